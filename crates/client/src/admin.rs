@@ -1,14 +1,16 @@
-//! Calls that show and change a cluster: topics, settings, groups, offsets, transactions, access control, quotas and
-//! the metadata quorum.
+//! Calls that show and change a cluster: topics, settings, groups, offsets, transactions, access
+//! control, quotas and the metadata quorum.
 //!
-//! A call about several things returns [`Each`], with a result for each of them. A call that asks all brokers returns
-//! [`BrokerResults`], with the results of those that answered.
+//! A call about several things returns [`Each`], with a result for each of them. A call that asks
+//! all brokers returns [`BrokerResults`], with the results of those that answered.
 //!
-//! Each request goes to the broker that can answer it, such as the leader of a partition or the coordinator of a
-//! group. Failed requests are repeated for up to [`crate::Config::api_timeout`], if that can help.
+//! Each request goes to the broker that can answer it, such as the leader of a partition or the
+//! coordinator of a group. Failed requests are repeated for up to [`crate::Config::api_timeout`],
+//! if that can help.
 //!
-//! If the response to a change was lost, the change is sent again. So a topic that the first attempt has created can
-//! be reported as existing. Kafka's own client does the same. [`Admin::lost_responses`] tells whether that can be the case.
+//! If the response to a change was lost, the change is sent again. So a topic that the first
+//! attempt has created can be reported as existing. Kafka's own client does the same.
+//! [`Admin::lost_responses`] tells whether that can be the case.
 //!
 //! `fanout` decides where requests go and which ones are repeated, and `route` sends them.
 mod acls;
@@ -98,16 +100,18 @@ impl Admin {
         &self.cluster
     }
 
-    /// Returns how many requests of this client and its clones were sent, and got no response. The cluster may have carried them out.
+    /// Returns how many requests of this client and its clones were sent, and got no response. The
+    /// cluster may have carried them out.
     ///
-    /// If the number has grown during a call, an error such as TOPIC_ALREADY_EXISTS can be the result of the call's own first attempt.
+    /// If the number has grown during a call, an error such as TOPIC_ALREADY_EXISTS can be the
+    /// result of the call's own first attempt.
     pub fn lost_responses(&self) -> u64 {
         self.lost_responses.load(Ordering::Relaxed)
     }
 }
 
-/// The results of a call about several things, in the order of the arguments. If something was named twice, it
-/// appears once.
+/// The results of a call about several things, in the order of the arguments. If something was
+/// named twice, it appears once.
 #[derive(Clone, Debug)]
 pub struct Each<K, V>(pub Vec<(K, Result<V, Error>)>);
 

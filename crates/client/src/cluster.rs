@@ -1,13 +1,17 @@
-//! A Kafka cluster, as one client sees it: its metadata, and a connection to each broker that is needed.
+//! A Kafka cluster, as one client sees it: its metadata, and a connection to each broker that is
+//! needed.
 //!
-//! - A connection is opened when a call needs it. Calls that need it at the same time share the attempt. After a
-//!   failure, calls get the same error until the back-off has passed.
-//! - Opening a connection and fetching metadata continue in their own tasks if the caller gives up. The next call
-//!   finds the result.
-//! - Requests that any broker can answer all go to one broker, until [`StalenessCheck`] suggests another one.
-//! - A connection to a silent broker is given up when [`SilenceDetector`] finds that the broker has left the cluster.
-//! - All metadata is dropped, and the bootstrap addresses are used again, if no known broker can be reached, if a
-//!   broker asks for it, or if there was no metadata for a long time (KIP-899, KIP-1102).
+//! - A connection is opened when a call needs it. Calls that need it at the same time share the
+//!   attempt. After a failure, calls get the same error until the back-off has passed.
+//! - Opening a connection and fetching metadata continue in their own tasks if the caller gives up.
+//!   The next call finds the result.
+//! - Requests that any broker can answer all go to one broker, until [`StalenessCheck`] suggests
+//!   another one.
+//! - A connection to a silent broker is given up when [`SilenceDetector`] finds that the broker has
+//!   left the cluster.
+//! - All metadata is dropped, and the bootstrap addresses are used again, if no known broker can be
+//!   reached, if a broker asks for it, or if there was no metadata for a long time (KIP-899,
+//!   KIP-1102).
 mod into_config;
 mod lookups;
 mod refresh_clock;
@@ -111,7 +115,8 @@ impl MetadataOutage {
         self.0 = None;
     }
 
-    /// Records a failure. Returns whether there has been no metadata for `limit`, and then begins to count again.
+    /// Records a failure. Returns whether there has been no metadata for `limit`, and then begins
+    /// to count again.
     fn has_lasted(&mut self, now: Instant, limit: Duration) -> bool {
         let is_over = *self.0.get_or_insert(now) + limit <= now;
         if is_over {
@@ -133,8 +138,8 @@ pub enum OnUnknownTopic {
 /// Delay between the attempts to connect to several bootstrap addresses.
 const CONNECT_STAGGER: Duration = Duration::from_millis(250);
 
-/// The first version of Metadata with reliable leader epochs. Before Kafka 2.4, the epoch could belong to another
-/// leader.
+/// The first version of Metadata with reliable leader epochs. Before Kafka 2.4, the epoch could
+/// belong to another leader.
 const FIRST_WITH_TRUE_EPOCHS: i16 = 9;
 
 /// Versions of DescribeCluster that can ask for controllers (KIP-919).
@@ -197,8 +202,9 @@ impl Cluster {
         })
     }
 
-    /// Returns a handle with the same metadata but its own connections. Requests that wait for a long time need it,
-    /// because a broker answers the requests of a connection one after the other.
+    /// Returns a handle with the same metadata but its own connections. Requests that wait for a
+    /// long time need it, because a broker answers the requests of a connection one after the
+    /// other.
     pub(crate) fn with_own_connections(&self) -> Self {
         Self(Arc::new(Inner {
             dialer: self.0.dialer.clone(),
@@ -211,8 +217,8 @@ impl Cluster {
         }))
     }
 
-    /// As [`Cluster::with_own_connections`], for the thread of group members. It must not use connections of the
-    /// program's runtime, because that does not run while the program computes.
+    /// As [`Cluster::with_own_connections`], for the thread of group members. It must not use
+    /// connections of the program's runtime, because that does not run while the program computes.
     pub(crate) fn for_members(&self) -> Self {
         Self(Arc::new(Inner {
             dialer: self.0.dialer.clone(),
@@ -248,8 +254,8 @@ impl Cluster {
             .clone()
     }
 
-    /// Returns a connection to any broker. If this call is dropped, a connection that is being opened stays for the
-    /// next call.
+    /// Returns a connection to any broker. If this call is dropped, a connection that is being
+    /// opened stays for the next call.
     pub async fn any(&self) -> Result<Connection, Error> {
         let slot = self.0.any.slot.clone().lock_owned().await;
         match slot
@@ -361,7 +367,8 @@ impl Cluster {
         found.ok()
     }
 
-    /// Records that a response of the present broker was wrong. The next request goes to another one.
+    /// Records that a response of the present broker was wrong. The next request goes to another
+    /// one.
     pub(crate) fn mark_stale(&self) {
         self.staleness().raise();
     }
@@ -394,8 +401,8 @@ impl Cluster {
         self.forget();
     }
 
-    /// Returns a connection to the broker with this id. If this call is dropped, a connection that is being opened
-    /// stays for the next call.
+    /// Returns a connection to the broker with this id. If this call is dropped, a connection that
+    /// is being opened stays for the next call.
     pub async fn node(&self, id: NodeId) -> Result<Connection, Error> {
         let slot = self
             .0
@@ -429,7 +436,8 @@ impl Cluster {
         let Some(broker) = metadata.brokers.get(&id) else {
             drop(slot);
             if metadata.brokers.is_empty() {
-                // All metadata was dropped. The error that prevents a new connection is the real reason.
+                // All metadata was dropped. The error that prevents a new connection is the real
+                // reason.
                 self.any().await?;
             }
             return Err(Error::UnknownBroker(id));
@@ -471,7 +479,8 @@ impl Cluster {
     /// Returns a connection to the controller if the cluster names one, or to any broker.
     pub(crate) async fn controller(&self) -> Result<Connection, Error> {
         match self.metadata().controller {
-            // With one broker, or with brokers that forward to the controller, any connection will do.
+            // With one broker, or with brokers that forward to the controller, any connection will
+            // do.
             Some(id) if self.metadata().brokers.len() > 1 => self.node(id).await,
             _ => self.any().await,
         }
@@ -481,7 +490,8 @@ impl Cluster {
         Retry::new(self.config())
     }
 
-    /// Fetches metadata about these topics and the brokers. Without topics, it fetches only the brokers.
+    /// Fetches metadata about these topics and the brokers. Without topics, it fetches only the
+    /// brokers.
     pub(crate) async fn refresh(
         &self,
         topics: &[Arc<str>],
@@ -549,8 +559,8 @@ impl Cluster {
         Ok(topics)
     }
 
-    /// Takes over new leaders that a broker named in an error response (KIP-951). Returns the partitions that are
-    /// known to have another leader than `from`.
+    /// Takes over new leaders that a broker named in an error response (KIP-951). Returns the
+    /// partitions that are known to have another leader than `from`.
     pub(crate) fn learn_leaders(
         &self,
         from: NodeId,
@@ -608,7 +618,8 @@ impl Cluster {
         let result = async {
             let connection = self.any().await?;
             used = Some(connection.clone());
-            // Controllers know no topics. If topics are needed, the request below fails with an error that says so.
+            // Controllers know no topics. If topics are needed, the request below fails with an
+            // error that says so.
             if self.config().controllers && !requests_topics {
                 let _ = requested.set((connection.address().clone(), ApiKey::DescribeCluster));
                 return request_controllers(&connection).await;
@@ -687,7 +698,8 @@ impl Cluster {
             .await
     }
 
-    /// As [`Cluster::topic`], with a time limit. Also waits until the topic has this number of partitions.
+    /// As [`Cluster::topic`], with a time limit. Also waits until the topic has this number of
+    /// partitions.
     pub(crate) async fn topic_with(
         &self,
         name: &str,
@@ -708,8 +720,8 @@ impl Cluster {
         .await
     }
 
-    /// Fetches the metadata of a topic, even if it is known. If this call is dropped, the topic may still be created
-    /// with [`OnUnknownTopic::Create`].
+    /// Fetches the metadata of a topic, even if it is known. If this call is dropped, the topic may
+    /// still be created with [`OnUnknownTopic::Create`].
     pub async fn fresh_topic(
         &self,
         name: &str,
@@ -765,8 +777,8 @@ impl Cluster {
         }
     }
 
-    /// Returns the leader of a partition. If there is none at the moment, it waits for one. It can be dropped at any
-    /// time.
+    /// Returns the leader of a partition. If there is none at the moment, it waits for one. It can
+    /// be dropped at any time.
     pub async fn leader(&self, topic: &str, partition: i32) -> Result<NodeId, Error> {
         let mut retry = self.retry();
         let mut found = self.topic(topic, OnUnknownTopic::Fail).await?;
@@ -837,8 +849,9 @@ fn shuffled(mut addresses: Vec<Address>) -> Vec<Address> {
     addresses
 }
 
-/// Connects to all addresses, each one a moment after the last, and returns the first connection. If all fail,
-/// returns the error of a failed authentication, because that needs a change, or else the error of the first address.
+/// Connects to all addresses, each one a moment after the last, and returns the first connection.
+/// If all fail, returns the error of a failed authentication, because that needs a change, or else
+/// the error of the first address.
 async fn first_to_connect(
     addresses: Vec<Address>,
     dialer: &Arc<Dialer>,

@@ -7,13 +7,16 @@ use std::time::Duration;
 /// The settings of a connection to a cluster. [`Config::new`] has Kafka's defaults.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Addresses of one or more brokers of the cluster (`bootstrap.servers`). The client learns the others from them.
+    /// Addresses of one or more brokers of the cluster (`bootstrap.servers`). The client learns the
+    /// others from them.
     pub bootstrap: Vec<Address>,
-    /// Whether `bootstrap` has the addresses of controllers, not brokers (`bootstrap.controllers`, KIP-919).
+    /// Whether `bootstrap` has the addresses of controllers, not brokers (`bootstrap.controllers`,
+    /// KIP-919).
     pub controllers: bool,
     /// Name of this client in the brokers' logs and quotas (`client.id`).
     pub client_id: String,
-    /// How long it may take to connect to a broker and authenticate (`socket.connection.setup.timeout.ms`).
+    /// How long it may take to connect to a broker and authenticate
+    /// (`socket.connection.setup.timeout.ms`).
     pub connect_timeout: Duration,
     /// How long [`crate::Cluster::connect`] tries to reach a broker. Zero tries each address once.
     pub bootstrap_timeout: Duration,
@@ -24,13 +27,16 @@ pub struct Config {
     pub api_timeout: Duration,
     /// Pauses between attempts (`retry.backoff.ms`, `retry.backoff.max.ms`).
     pub backoff: Backoff,
-    /// Age at which metadata is fetched again (`metadata.max.age.ms`). [`Duration::MAX`] means never.
+    /// Age at which metadata is fetched again (`metadata.max.age.ms`). [`Duration::MAX`] means
+    /// never.
     pub metadata_max_age: Duration,
     /// Largest response, in bytes (`receive.message.max.bytes`).
     pub max_response_size: usize,
-    /// How long an unused connection stays open (`connections.max.idle.ms`). With `None`, only the broker closes it.
+    /// How long an unused connection stays open (`connections.max.idle.ms`). With `None`, only the
+    /// broker closes it.
     pub max_idle: Option<Duration>,
-    /// Pauses between attempts to connect to the same broker (`reconnect.backoff.ms`, `reconnect.backoff.max.ms`).
+    /// Pauses between attempts to connect to the same broker (`reconnect.backoff.ms`,
+    /// `reconnect.backoff.max.ms`).
     pub reconnect_backoff: Backoff,
     /// What to do when none of the known brokers can be reached (`metadata.recovery.strategy`).
     pub recovery: Recovery,
@@ -132,8 +138,8 @@ pub(crate) const SETTINGS: &[Setting<Config>] = &[
     setting("request.timeout.ms", &[], |c, v| {
         v.millis(&mut c.request_timeout, POSITIVE)
     }),
-    // librdkafka's `request.timeout.ms` only limits how long a broker waits for its replicas. This is the
-    // corresponding setting.
+    // librdkafka's `request.timeout.ms` only limits how long a broker waits for its replicas. This
+    // is the corresponding setting.
     setting("socket.timeout.ms", &[], |c, v| {
         v.millis(&mut c.request_timeout, POSITIVE)
     }),
@@ -149,8 +155,8 @@ pub(crate) const SETTINGS: &[Setting<Config>] = &[
     setting("metadata.max.age.ms", &[], |c, v| {
         v.millis(&mut c.metadata_max_age, POSITIVE)
     }),
-    // librdkafka's `metadata.max.age.ms` is the age at which metadata becomes invalid. This is the corresponding
-    // setting.
+    // librdkafka's `metadata.max.age.ms` is the age at which metadata becomes invalid. This is the
+    // corresponding setting.
     setting("topic.metadata.refresh.interval.ms", &[], |c, v| {
         let mut interval = None;
         v.millis_or_off(&mut interval, -1, POSITIVE)?;

@@ -1,4 +1,5 @@
-//! Connections to brokers, with the settings and errors of this client around those of the crate `transport`.
+//! Connections to brokers, with the settings and errors of this client around those of the crate
+//! `transport`.
 use crate::{Address, Config, Error, future::BoxFuture, silence::Peer};
 use protocol::{ApiKey, Request};
 use std::{fmt, ops::RangeInclusive, sync::Arc, time::Duration};
@@ -65,7 +66,8 @@ impl Connection {
         self.transport.is_open()
     }
 
-    /// Closes the connection for all its users. Requests without a response fail as if it had been lost.
+    /// Closes the connection for all its users. Requests without a response fail as if it had been
+    /// lost.
     pub(crate) fn hang_up(&self) {
         self.transport.hang_up();
     }
@@ -80,8 +82,8 @@ impl Connection {
         self.transport.apis()
     }
 
-    /// Returns the level of a feature of the cluster, such as `transaction.version`. 0 if the cluster does not have
-    /// it (KIP-584).
+    /// Returns the level of a feature of the cluster, such as `transaction.version`. 0 if the
+    /// cluster does not have it (KIP-584).
     pub fn feature(&self, name: &str) -> i16 {
         self.transport.feature(name)
     }
@@ -107,7 +109,8 @@ impl Connection {
 
     /// Sends a request in the highest version that both sides support, and waits for the response.
     ///
-    /// If this call is dropped, the broker may still carry out the request. The connection stays open.
+    /// If this call is dropped, the broker may still carry out the request. The connection stays
+    /// open.
     pub async fn request<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
         self.request_in(request, self.version_of::<R>(i16::MAX)?)
             .await
@@ -182,8 +185,8 @@ impl<R: Request> PendingResponse<R> {
         }
     }
 
-    /// Says how long the broker may delay the response on purpose. From then on, the request fails if the broker has left the
-    /// cluster.
+    /// Says how long the broker may delay the response on purpose. From then on, the request fails
+    /// if the broker has left the cluster.
     pub(crate) fn expected_after(mut self, delay: Duration) -> Self {
         self.watch.expected_after = Some(delay);
         self
@@ -197,8 +200,8 @@ impl<R: Request> PendingResponse<R> {
         }
     }
 
-    /// Waits for the response. If this call is dropped, the broker may still carry out the request. The connection
-    /// stays open.
+    /// Waits for the response. If this call is dropped, the broker may still carry out the request.
+    /// The connection stays open.
     pub async fn response(self) -> Result<R::Response, Error> {
         Ok(self.untyped().frame().await?.decode::<R>()?)
     }
@@ -217,7 +220,8 @@ impl PendingFrame {
         self.sent.limit_timeout(limit);
     }
 
-    /// Waits for the response. The future is boxed, so that it is compiled once and its callers stay small.
+    /// Waits for the response. The future is boxed, so that it is compiled once and its callers
+    /// stay small.
     pub(crate) fn frame(self) -> BoxFuture<'static, Result<ResponseFrame, Error>> {
         let Self { sent, watch } = self;
         Box::pin(async move {
@@ -273,7 +277,8 @@ impl SilenceWatch {
 pub struct PendingWrite<R>(transport::PendingWrite<R>);
 
 impl<R: Request> PendingWrite<R> {
-    /// Waits until the request is written to the socket. If this call is dropped, the request is still written.
+    /// Waits until the request is written to the socket. If this call is dropped, the request is
+    /// still written.
     pub async fn written(self) -> Result<(), Error> {
         Ok(self.0.written().await?)
     }

@@ -1,13 +1,14 @@
-//! Reads records, either from partitions that the program names, or as a member of a consumer group.
+//! Reads records, either from partitions that the program names, or as a member of a consumer
+//! group.
 //!
-//! [`Consumer::poll`] returns one batch at a time, without copying it. The next records are fetched meanwhile, up to
-//! [`Config::prefetch`] bytes. [`Consumer::next`] and [`Consumer::stream`] return single records that own their
-//! memory.
+//! [`Consumer::poll`] returns one batch at a time, without copying it. The next records are fetched
+//! meanwhile, up to [`Config::prefetch`] bytes. [`Consumer::next`] and [`Consumer::stream`] return
+//! single records that own their memory.
 //!
-//! Each call can be dropped at any time, for example in a `select!`. Nothing is lost: `state` keeps what is in
-//! progress, and the next call continues with it. The modules `fetcher`, `queue`, `session`, `aborted` and
-//! `unreadable` decide about reading, `membership` and `rebalance` about groups. This module has the calls, and waits
-//! for them.
+//! Each call can be dropped at any time, for example in a `select!`. Nothing is lost: `state` keeps
+//! what is in progress, and the next call continues with it. The modules `fetcher`, `queue`,
+//! `session`, `aborted` and `unreadable` decide about reading, `membership` and `rebalance` about
+//! groups. This module has the calls, and waits for them.
 mod aborted;
 pub mod assignor;
 mod batch;
@@ -79,8 +80,8 @@ pub struct Consumer {
     /// Shared with the handle that a listener gets during a rebalance.
     state: Arc<Mutex<State>>,
     listener_call: Option<ListenerCall>,
-    /// Whether the program was told of a change by [`Consumer::next_event`]. Its next call shows that it has carried it
-    /// out.
+    /// Whether the program was told of a change by [`Consumer::next_event`]. Its next call shows
+    /// that it has carried it out.
     is_program_notified: bool,
     /// Whether this handle belongs to a listener. Then the partitions do not change.
     is_of_listener: bool,
@@ -135,8 +136,8 @@ impl Consumer {
         self.state().config.clone()
     }
 
-    /// Reads these partitions of a topic, or all of them if `partitions` is empty. If this call is dropped, nothing
-    /// is assigned.
+    /// Reads these partitions of a topic, or all of them if `partitions` is empty. If this call is
+    /// dropped, nothing is assigned.
     pub async fn assign_topic(
         &mut self,
         topic: &str,
@@ -160,8 +161,8 @@ impl Consumer {
         self.assign(&assigned, end).await
     }
 
-    /// Reads partitions, each from its start. They are added to those that are already assigned. If this call is
-    /// dropped, nothing is assigned.
+    /// Reads partitions, each from its start. They are added to those that are already assigned. If
+    /// this call is dropped, nothing is assigned.
     pub async fn assign(
         &mut self,
         partitions: &[(TopicPartition, Start)],
@@ -188,7 +189,8 @@ impl Consumer {
                 if let (Start::Offset(offset), OnOutOfRange::Fail) =
                     (*start, config.on_out_of_range)
                 {
-                    // An offset after the last committed record is allowed. The consumer waits there.
+                    // An offset after the last committed record is allowed. The consumer waits
+                    // there.
                     let bounds = bounds(&admin, IsolationLevel::ReadUncommitted, at).await?;
                     if !(bounds.0..=bounds.1).contains(&offset) {
                         return Err(out_of_range(at, offset, bounds));
@@ -204,8 +206,8 @@ impl Consumer {
         })
     }
 
-    /// Reads partitions from the offsets that the group has committed. Without one, `auto.offset.reset` decides. They
-    /// are added to those that are already assigned.
+    /// Reads partitions from the offsets that the group has committed. Without one,
+    /// `auto.offset.reset` decides. They are added to those that are already assigned.
     pub fn assign_committed(
         &mut self,
         partitions: impl IntoIterator<Item = TopicPartition>,
@@ -226,19 +228,20 @@ impl Consumer {
         self.state().unassign(at);
     }
 
-    /// Whether all records up to [`End::Latest`] were returned. Partitions that have failed are not waited for. It is
-    /// always false for a subscription.
+    /// Whether all records up to [`End::Latest`] were returned. Partitions that have failed are not
+    /// waited for. It is always false for a subscription.
     pub fn is_finished(&self) -> bool {
         self.state().is_finished()
     }
 
     /// Returns the next batch of records. `None` if `timeout` has passed or the end was reached.
     ///
-    /// Rebalances happen in this call. They do not extend it: the next call continues with them. If this call is
-    /// dropped, nothing is lost.
+    /// Rebalances happen in this call. They do not extend it: the next call continues with them. If
+    /// this call is dropped, nothing is lost.
     ///
-    /// A batch that cannot be read is fetched again. If that does not help, each poll fails until the program
-    /// continues behind the batch, with [`Consumer::skip_unreadable`] or [`Consumer::seek`].
+    /// A batch that cannot be read is fetched again. If that does not help, each poll fails until
+    /// the program continues behind the batch, with [`Consumer::skip_unreadable`] or
+    /// [`Consumer::seek`].
     pub async fn poll(&mut self, timeout: Duration) -> Result<Option<FetchedBatch>, Error> {
         let wanted = WaitCondition {
             find: State::next_batch,
@@ -248,13 +251,14 @@ impl Consumer {
         self.wait_for(timeout, wanted).await
     }
 
-    /// Continues behind batches that polls could not read. Returns `false` if there are none, or if the next batch
-    /// cannot be found.
+    /// Continues behind batches that polls could not read. Returns `false` if there are none, or if
+    /// the next batch cannot be found.
     pub fn skip_unreadable(&mut self) -> bool {
         self.state().skip_unreadable()
     }
 
-    /// Does all pending work until there is something that is wanted, `timeout` has passed, or nothing more comes.
+    /// Does all pending work until there is something that is wanted, `timeout` has passed, or
+    /// nothing more comes.
     async fn wait_for<T>(
         &mut self,
         timeout: Duration,
@@ -283,7 +287,8 @@ impl Consumer {
                 PollStep::Wait(now, wake_at) => {
                     let deadline = *deadline.get_or_insert(now + timeout);
                     if now >= deadline || (wanted.has_ended)(&self.state()) {
-                        // Tasks do the work for polls. They must be able to run even if no poll waits.
+                        // Tasks do the work for polls. They must be able to run even if no poll
+                        // waits.
                         tokio::task::yield_now().await;
                         return Ok(None);
                     }

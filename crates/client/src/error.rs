@@ -74,7 +74,8 @@ pub enum Error {
     },
     /// A response is too large, or the address does not belong to a broker.
     #[error(
-        "{address} sent a response of {length} bytes, but the limit is {limit}; is this the port of a Kafka broker?"
+        "{address} sent a response of {length} bytes, but the limit is {limit}; is this the port \
+         of a Kafka broker?"
     )]
     FrameLength {
         /// The address of the other side, as `HOST:PORT`.
@@ -84,7 +85,8 @@ pub enum Error {
         /// The maximum size of a response, in bytes.
         limit: usize,
     },
-    /// The broker answered requests in the wrong order. `expected` is the request that is next, if there is one.
+    /// The broker answered requests in the wrong order. `expected` is the request that is next, if
+    /// there is one.
     #[error("{address} sent a response to request {received} out of order")]
     OutOfStep {
         /// The address of the other side, as `HOST:PORT`.
@@ -122,7 +124,8 @@ pub enum Error {
         /// What is wrong.
         reason: String,
     },
-    /// The broker refused a request. `subject` is the topic, group or other thing that the error is about.
+    /// The broker refused a request. `subject` is the topic, group or other thing that the error is
+    /// about.
     #[error("{subject}: {} ({code})", message.as_deref().unwrap_or(code.message()))]
     Refused {
         /// What the error is about, such as a topic or a group.
@@ -181,10 +184,11 @@ pub enum Error {
         /// The topic and partition, as `TOPIC-NUMBER`.
         partition: String,
     },
-    /// The broker's log lost records that the consumer has already read (KIP-320). From offset `divergent` on, the log has
-    /// other records now. It is `None` if that offset is not known.
+    /// The broker's log lost records that the consumer has already read (KIP-320). From offset
+    /// `divergent` on, the log has other records now. It is `None` if that offset is not known.
     #[error(
-        "the log of {partition} was truncated before offset {offset}{}; seek to the offset from which to continue",
+        "the log of {partition} was truncated before offset {offset}{}; seek to the offset from \
+         which to continue",
         divergent.map(|at| format!(" and has other records from offset {at} on")).unwrap_or_default()
     )]
     LogTruncated {
@@ -204,7 +208,8 @@ pub enum Error {
         #[source]
         last: Box<Error>,
     },
-    /// A record was not delivered within `delivery.timeout.ms`. `last` is the last error, if there was one.
+    /// A record was not delivered within `delivery.timeout.ms`. `last` is the last error, if there
+    /// was one.
     #[error("a record of {partition} was not delivered within {after:?}")]
     DeliveryTimeout {
         /// The topic and partition, as `TOPIC-NUMBER`.
@@ -234,7 +239,8 @@ pub enum Error {
     Sasl(#[from] crate::sasl::Error),
     /// The share consumer must acknowledge all records itself, and some are missing.
     #[error(
-        "{records} records of the last poll are not acknowledged; acknowledge them before the next poll"
+        "{records} records of the last poll are not acknowledged; acknowledge them before the \
+         next poll"
     )]
     Unacknowledged {
         /// How many records are not acknowledged.
@@ -242,7 +248,8 @@ pub enum Error {
     },
     /// The share consumer does not hold this record.
     #[error(
-        "this consumer does not hold offset {offset} of {partition}, or has already acknowledged it"
+        "this consumer does not hold offset {offset} of {partition}, or has already acknowledged \
+         it"
     )]
     NotAcquired {
         /// The topic and partition, as `TOPIC-NUMBER`.
@@ -258,7 +265,8 @@ pub enum Error {
     NoGroup,
     /// The consumer has subscribed to topics, or has assigned partitions, and cannot do both.
     #[error(
-        "a consumer cannot subscribe and have assigned partitions at the same time; call `unsubscribe` or `unassign` first"
+        "a consumer cannot subscribe and have assigned partitions at the same time; call \
+         `unsubscribe` or `unassign` first"
     )]
     SubscribedAndAssigned,
     /// A pattern for topic names is not valid, or takes too long.
@@ -271,7 +279,8 @@ pub enum Error {
     },
     /// The consumer does not know where to begin.
     #[error(
-        "there is no committed offset for {partition}, and `auto.offset.reset` is `none`; seek to an offset"
+        "there is no committed offset for {partition}, and `auto.offset.reset` is `none`; seek \
+         to an offset"
     )]
     NoOffset {
         /// The topic and partition, as `TOPIC-NUMBER`.
@@ -287,18 +296,20 @@ pub enum Error {
     },
     /// A transactional producer can send records only in a transaction.
     #[error(
-        "no transaction is open; a producer with a transactional id must call `begin` before it sends records"
+        "no transaction is open; a producer with a transactional id must call `begin` before it \
+         sends records"
     )]
     NotInTransaction,
-    /// Consumers that read committed records see none of this transaction. The producer can begin another one.
+    /// Consumers that read committed records see none of this transaction. The producer can begin
+    /// another one.
     #[error("the transaction was aborted")]
     TransactionAborted {
         /// The error that made the producer abort, if there was one.
         #[source]
         cause: Option<Box<Error>>,
     },
-    /// It is not known yet whether the transaction was committed. [`crate::producer::TransactionalProducer::begin`] waits
-    /// until it is.
+    /// It is not known yet whether the transaction was committed.
+    /// [`crate::producer::TransactionalProducer::begin`] waits until it is.
     #[error("the coordinator did not confirm the end of the transaction within {after:?}")]
     TransactionUnconfirmed {
         /// How long the call has waited.
@@ -306,7 +317,8 @@ pub enum Error {
     },
     /// The producer was replaced by a newer one, and can no longer be used.
     #[error(
-        "another producer with the transactional id `{transactional_id}` has started, or the transaction timed out"
+        "another producer with the transactional id `{transactional_id}` has started, or the \
+         transaction timed out"
     )]
     ProducerFenced {
         /// The `transactional.id` of the producer.

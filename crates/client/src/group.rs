@@ -1,12 +1,15 @@
-//! Makes a program a member of any kind of group, for programs that share work which is not the partitions of topics.
+//! Makes a program a member of any kind of group, for programs that share work which is not the
+//! partitions of topics.
 //!
-//! The brokers let members of a group agree on a leader, and let the leader give something to each member. Consumers
-//! share partitions so, the workers of Kafka Connect share connectors, and schema registries elect the one that
-//! writes. A [`Protocol`] says what members tell each other, and what the leader decides. [`Member`] does the rest.
+//! The brokers let members of a group agree on a leader, and let the leader give something to each
+//! member. Consumers share partitions so, the workers of Kafka Connect share connectors, and schema
+//! registries elect the one that writes. A [`Protocol`] says what members tell each other, and what
+//! the leader decides. [`Member`] does the rest.
 //!
 //! In a group of Kafka Streams, the broker assigns the work. [`StreamsMember`] is a member of one.
 //!
-//! For consumers, use [`crate::Consumer`]. Its memberships stand on the same state machine, `classic`.
+//! For consumers, use [`crate::Consumer`]. Its memberships stand on the same state machine,
+//! `classic`.
 //!
 //! This program elects a leader among all programs of the group `cleaners`:
 //!
@@ -71,16 +74,19 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// What the members of a kind of group tell each other. Its methods are called by [`Member::next`] and must not wait.
+/// What the members of a kind of group tell each other. Its methods are called by [`Member::next`]
+/// and must not wait.
 pub trait Protocol {
     /// The kind of group, such as `connect`. All members must have the same.
     fn kind(&self) -> &str;
 
-    /// The names of the protocols that this member speaks, best first, each with what it tells the leader. The group
-    /// uses one that all members speak. It is asked for each time the member joins.
+    /// The names of the protocols that this member speaks, best first, each with what it tells the
+    /// leader. The group uses one that all members speak. It is asked for each time the member
+    /// joins.
     fn metadata(&mut self) -> Vec<(String, Bytes)>;
 
-    /// Decides as the leader what each member gets, by member id. Members that are left out get nothing.
+    /// Decides as the leader what each member gets, by member id. Members that are left out get
+    /// nothing.
     fn assign(&mut self, round: &Round, members: &[JoinedMember]) -> Vec<(String, Bytes)>;
 }
 
@@ -100,7 +106,8 @@ pub struct Round {
 pub struct Config {
     /// The name of the group (`group.id`).
     pub group_id: String,
-    /// Name of a static member. After a restart, it gets the same without a rebalance (`group.instance.id`).
+    /// Name of a static member. After a restart, it gets the same without a rebalance
+    /// (`group.instance.id`).
     pub instance_id: Option<String>,
     /// The group removes this member if it sends no heartbeat for this long (`session.timeout.ms`).
     pub session_timeout: Duration,
@@ -139,19 +146,22 @@ pub enum Event {
         /// Empty if the leader has left this member out.
         assignment: Bytes,
     },
-    /// The group begins another round. Before you call [`Member::next`] again, give up what other members may get in
-    /// it. The group waits for that for up to [`Config::rebalance_timeout`].
+    /// The group begins another round. Before you call [`Member::next`] again, give up what other
+    /// members may get in it. The group waits for that for up to [`Config::rebalance_timeout`].
     Rejoining,
-    /// The group has removed this member, and others may already have what it had. It joins again with the next call.
+    /// The group has removed this member, and others may already have what it had. It joins again
+    /// with the next call.
     Lost,
-    /// The member cannot work with the group, and has what it had no longer. The next call tries again.
+    /// The member cannot work with the group, and has what it had no longer. The next call tries
+    /// again.
     Failed(Error),
 }
 
 /// A member of a group. It leaves the group when it is dropped.
 ///
-/// Heartbeats come from a separate thread, so the group keeps this member while the program does other work. But
-/// members join and leaders decide only in [`Member::next`], and the whole group waits for that.
+/// Heartbeats come from a separate thread, so the group keeps this member while the program does
+/// other work. But members join and leaders decide only in [`Member::next`], and the whole group
+/// waits for that.
 #[derive(Debug)]
 pub struct Member<P> {
     protocol: P,
@@ -216,8 +226,8 @@ impl<P: Protocol> Member<P> {
         }
     }
 
-    /// Waits until something happens to this member. If this call is dropped, nothing is lost, so it can be a branch
-    /// of a `select!`.
+    /// Waits until something happens to this member. If this call is dropped, nothing is lost, so
+    /// it can be a branch of a `select!`.
     pub async fn next(&mut self) -> Event {
         if let Some(preparation) = self.preparation.take() {
             self.prepare(preparation);
@@ -282,8 +292,8 @@ impl<P: Protocol> Member<P> {
         }
     }
 
-    /// Asks the group for another round, for example because [`Protocol::metadata`] has changed. The brokers log the
-    /// reason.
+    /// Asks the group for another round, for example because [`Protocol::metadata`] has changed.
+    /// The brokers log the reason.
     pub fn rejoin(&self, reason: &str) {
         let _ = self.commands.send(Command::Rejoin(reason.to_owned()));
     }
@@ -298,8 +308,9 @@ impl<P: Protocol> Member<P> {
         &mut self.protocol
     }
 
-    /// Returns the identity of this member in the last round that it knows, for a transaction that commits offsets of
-    /// the group. If the group has removed the member since, the transaction fails.
+    /// Returns the identity of this member in the last round that it knows, for a transaction that
+    /// commits offsets of the group. If the group has removed the member since, the transaction
+    /// fails.
     pub fn metadata(&self) -> &GroupMetadata {
         &self.metadata
     }
@@ -309,8 +320,8 @@ impl<P: Protocol> Member<P> {
         self.session.clone()
     }
 
-    /// Leaves the group, and waits until the coordinator knows. If this call is dropped, the member still leaves. A
-    /// static member keeps its place until its session ends.
+    /// Leaves the group, and waits until the coordinator knows. If this call is dropped, the member
+    /// still leaves. A static member keeps its place until its session ends.
     pub async fn leave(self) {
         let Self {
             commands,

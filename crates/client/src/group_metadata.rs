@@ -1,5 +1,6 @@
-/// Identifies a member of a consumer group. A transaction that commits the member's offsets sends it along. The
-/// coordinator refuses them if another member may already read the partitions (KIP-447).
+/// Identifies a member of a consumer group. A transaction that commits the member's offsets sends
+/// it along. The coordinator refuses them if another member may already read the partitions
+/// (KIP-447).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMetadata {
     /// The id of the group.
@@ -13,8 +14,8 @@ pub struct GroupMetadata {
 }
 
 impl GroupMetadata {
-    /// Returns metadata that names only the group, for programs that distribute partitions themselves. The
-    /// coordinator does not check members then.
+    /// Returns metadata that names only the group, for programs that distribute partitions
+    /// themselves. The coordinator does not check members then.
     pub fn of_group(group_id: impl Into<String>) -> Self {
         Self {
             group_id: group_id.into(),

@@ -1,10 +1,12 @@
-//! A Kafka client with a producer, a consumer, a share consumer and an admin client. It works with any Kafka cluster.
+//! A Kafka client with a producer, a consumer, a share consumer and an admin client. It works with
+//! any Kafka cluster.
 //!
-//! Begin with [`Cluster::connect`]. A [`Cluster`] holds the connections to the brokers and what is known about their
-//! topics. Create a [`Producer`], [`Consumer`], [`ShareConsumer`] or [`Admin`] from it; they can share one `Cluster`.
+//! Begin with [`Cluster::connect`]. A [`Cluster`] holds the connections to the brokers and what is
+//! known about their topics. Create a [`Producer`], [`Consumer`], [`ShareConsumer`] or [`Admin`]
+//! from it; they can share one `Cluster`.
 //!
-//! This program writes a record and reads it. It also needs the crate tokio, with the features `macros` and
-//! `rt-multi-thread`.
+//! This program writes a record and reads it. It also needs the crate tokio, with the features
+//! `macros` and `rt-multi-thread`.
 //!
 //! ```no_run
 #![doc = include_str!("../examples/first.rs")]
@@ -12,27 +14,28 @@
 //!
 //! # Dropping a call
 //!
-//! You can drop the future of any call before it is ready, for example with a timeout or in a `select!`. Other calls
-//! continue. The documentation of each call says what has happened by then.
+//! You can drop the future of any call before it is ready, for example with a timeout or in a
+//! `select!`. Other calls continue. The documentation of each call says what has happened by then.
 //!
 //! # What you can rely on
 //!
-//! - Records of a partition are written in the order in which they were sent, and each one once (KIP-98). Without
-//!   idempotence, a repeated request can write duplicates.
+//! - Records of a partition are written in the order in which they were sent, and each one once
+//!   (KIP-98). Without idempotence, a repeated request can write duplicates.
 //! - [`Producer::send`] copies the record. Your buffers are free when it returns.
 //! - No response takes more memory than [`Config::max_response_size`].
 //!
 //! # How the code is built
 //!
-//! State machines decide what is sent, fetched and repeated, and when a member joins or leaves its group. They use no
-//! clock and no socket. They are in `producer::accumulator`, `producer::transactions`, `consumer::{fetcher, session,
-//! membership, assignor}`, `group::classic` and the modules of `share`. The code around them owns the tasks and
-//! connections.
+//! State machines decide what is sent, fetched and repeated, and when a member joins or leaves its
+//! group. They use no clock and no socket. They are in `producer::accumulator`,
+//! `producer::transactions`, `consumer::{fetcher, session, membership, assignor}`, `group::classic`
+//! and the modules of `share`. The code around them owns the tasks and connections.
 //!
-//! Sources: KIP-35 and KIP-511 (ApiVersions), KIP-227 (fetch sessions), KIP-320 (leader epochs, truncated logs),
-//! KIP-392 (reading from nearby replicas), KIP-429 and KIP-848 (groups), KIP-516 (topic ids), KIP-580 (back-off), KIP-794
-//! (sticky partitions), KIP-98 and KIP-360 (idempotent producers), KIP-890 (transactions), KIP-932 (share groups), KIP-951
-//! (new leaders in error responses).
+//! Sources: KIP-35 and KIP-511 (ApiVersions), KIP-227 (fetch sessions), KIP-320 (leader epochs,
+//! truncated logs), KIP-392 (reading from nearby replicas), KIP-429 and KIP-848 (groups), KIP-516
+//! (topic ids), KIP-580 (back-off), KIP-794 (sticky partitions), KIP-98 and KIP-360 (idempotent
+//! producers), KIP-890 (transactions), KIP-932 (share groups), KIP-951 (new leaders in error
+//! responses).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 // Programs must be able to name the types of all values that they get.

@@ -1,11 +1,12 @@
 //! The thread for members of consumer groups.
 //!
-//! A member must send heartbeats while the program computes. If the program's runtime has only one thread, it cannot
-//! do that, and the group would remove the member after `session.timeout.ms`, although only `max.poll.interval.ms`
-//! should limit the time between two polls (KIP-62). So all members of the process share a thread with a small
-//! runtime. It starts with the first member.
+//! A member must send heartbeats while the program computes. If the program's runtime has only one
+//! thread, it cannot do that, and the group would remove the member after `session.timeout.ms`,
+//! although only `max.poll.interval.ms` should limit the time between two polls (KIP-62). So all
+//! members of the process share a thread with a small runtime. It starts with the first member.
 //!
-//! Code on this thread must not wait for tasks of the program's runtime. See `Cluster::for_members`.
+//! Code on this thread must not wait for tasks of the program's runtime. See
+//! `Cluster::for_members`.
 use crate::future::boxed;
 use std::{io, sync::OnceLock, thread};
 use tokio::{

@@ -1,8 +1,8 @@
 //! What a client knows about a cluster: its brokers, and the partitions and leaders of topics.
 //!
-//! [`Metadata`] never changes; each response makes a new one. A partition never goes back to a leader with an older
-//! epoch while the topic stays the same, because a broker with old metadata may have answered (KIP-320). Responses
-//! without epochs are always taken over.
+//! [`Metadata`] never changes; each response makes a new one. A partition never goes back to a
+//! leader with an older epoch while the topic stays the same, because a broker with old metadata
+//! may have answered (KIP-320). Responses without epochs are always taken over.
 use crate::Address;
 use base::{ColdSort, CollectOrdered, NodeId, TopicId};
 use protocol::{ErrorCode, MetadataResponse, metadata::response::MetadataResponseTopic};
@@ -108,8 +108,8 @@ impl Metadata {
         self.topics.get(topic)?.partition(partition)?.leader
     }
 
-    /// Returns metadata with these leaders, or `None` if none of them is new. A leader that is not one of the known
-    /// brokers is ignored.
+    /// Returns metadata with these leaders, or `None` if none of them is new. A leader that is not
+    /// one of the known brokers is ignored.
     pub(crate) fn with_leaders(&self, hints: &[LeaderHint], brokers: &[Broker]) -> Option<Self> {
         let mut next = self.clone();
         let mut has_news = false;

@@ -1,21 +1,24 @@
 //! Chooses partitions for records that do not name one.
 //!
-//! [`Partitioner::Kafka`] hashes the key with murmur2, as Kafka's own producers do, so that records with the same key
-//! meet in one partition. For records without a key, [`Sticky`] stays with a partition for about one batch and then
-//! draws another one. Partitions with fewer waiting batches are more likely, so slow brokers get less (KIP-794). The
-//! other choices come from librdkafka, and round robin from Kafka.
+//! [`Partitioner::Kafka`] hashes the key with murmur2, as Kafka's own producers do, so that records
+//! with the same key meet in one partition. For records without a key, [`Sticky`] stays with a
+//! partition for about one batch and then draws another one. Partitions with fewer waiting batches
+//! are more likely, so slow brokers get less (KIP-794). The other choices come from librdkafka, and
+//! round robin from Kafka.
 //!
 //! Random numbers come from a seed. Equal seeds and records give equal choices.
 use std::{fmt, sync::Arc};
 
-/// How to choose the partition of a record that does not name one (`partitioner.class`, or librdkafka's
-/// `partitioner`).
+/// How to choose the partition of a record that does not name one (`partitioner.class`, or
+/// librdkafka's `partitioner`).
 ///
-/// librdkafka's partitioners put each key into the same partition as librdkafka does. Those with `Random` in their
-/// name choose a random partition for a record without a key. The others hash it like an empty key.
+/// librdkafka's partitioners put each key into the same partition as librdkafka does. Those with
+/// `Random` in their name choose a random partition for a record without a key. The others hash it
+/// like an empty key.
 #[derive(Clone, Default)]
 pub enum Partitioner {
-    /// Kafka's default: murmur2 of the key. Records without a key are spread as with [`Partitioner::Sticky`].
+    /// Kafka's default: murmur2 of the key. Records without a key are spread as with
+    /// [`Partitioner::Sticky`].
     #[default]
     Kafka,
     /// One partition for about a batch, then another one, whatever the key (Kafka's default with
@@ -31,11 +34,13 @@ pub enum Partitioner {
     ConsistentRandom,
     /// librdkafka's `murmur2`: the hash of Java's client, also for records without a key.
     Murmur2,
-    /// Murmur2 of the key. A random partition if there is no key. This was Kafka's default before 2.4.
+    /// Murmur2 of the key. A random partition if there is no key. This was Kafka's default before
+    /// 2.4.
     Murmur2Random,
     /// 32-bit FNV-1a of the key, as in Sarama.
     Fnv1a,
-    /// librdkafka's `fnv1a_random`: the FNV-1a hash of the key, and a random partition without a key.
+    /// librdkafka's `fnv1a_random`: the FNV-1a hash of the key, and a random partition without a
+    /// key.
     Fnv1aRandom,
     /// A function of the program. See [`Partitioner::custom`].
     Custom(Custom),
@@ -59,8 +64,9 @@ pub struct PartitionerInput<'a> {
 impl Partitioner {
     /// Chooses partitions with a function of the program.
     ///
-    /// `choose` must return a partition below [`PartitionerInput::partitions`], or the record is refused.
-    /// [`Producer::send`](crate::Producer::send) calls it. If it panics, only that call panics.
+    /// `choose` must return a partition below [`PartitionerInput::partitions`], or the record is
+    /// refused. [`Producer::send`](crate::Producer::send) calls it. If it panics, only that call
+    /// panics.
     ///
     /// ```
     /// # use mainstem_client::Partitioner;
@@ -98,7 +104,8 @@ pub(crate) struct Chooser {
     turn: usize,
 }
 
-/// Number of batches that wait for a partition. `None` if it has no leader, or its leader accepts nothing.
+/// Number of batches that wait for a partition. `None` if it has no leader, or its leader accepts
+/// nothing.
 pub(crate) type Load = Option<usize>;
 
 impl Chooser {
@@ -111,7 +118,8 @@ impl Chooser {
         }
     }
 
-    /// Returns the partition for a record of `size` bytes. That of a [`Partitioner::custom`] may not exist.
+    /// Returns the partition for a record of `size` bytes. That of a [`Partitioner::custom`] may
+    /// not exist.
     pub(crate) fn choose(
         &mut self,
         record: &PartitionerInput<'_>,
@@ -229,7 +237,8 @@ pub fn murmur2(data: &[u8]) -> u32 {
     hash ^ (hash >> 15)
 }
 
-/// Returns the partition that Kafka's clients choose for a key in a topic with `partitions` partitions (at least 1).
+/// Returns the partition that Kafka's clients choose for a key in a topic with `partitions`
+/// partitions (at least 1).
 pub fn partition_for_key(key: &[u8], partitions: usize) -> usize {
     (murmur2(key) & 0x7fff_ffff) as usize % partitions
 }
@@ -288,7 +297,8 @@ fn draw(
     unreachable!("what was drawn lies below the sum of the weights")
 }
 
-/// The generator splitmix64. It is good enough to spread records, and can be repeated from its seed.
+/// The generator splitmix64. It is good enough to spread records, and can be repeated from its
+/// seed.
 #[derive(Clone, Debug)]
 struct SplitMix64(u64);
 

@@ -1,5 +1,5 @@
-//! Patterns of topic names, as in Kafka's Java clients. They must match the whole name, and can use look-around and
-//! back references.
+//! Patterns of topic names, as in Kafka's Java clients. They must match the whole name, and can use
+//! look-around and back references.
 use crate::Error;
 use java::regex::AnchoredPattern;
 
@@ -15,7 +15,8 @@ impl TopicPattern {
             .map_err(|error| unusable(text, &error))
     }
 
-    /// Whether the whole name matches. Fails if that takes too much backtracking, where Java would continue.
+    /// Whether the whole name matches. Fails if that takes too much backtracking, where Java would
+    /// continue.
     pub fn is_match(&self, topic: &str) -> Result<bool, Error> {
         self.0
             .matches(topic)

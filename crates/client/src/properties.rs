@@ -1,8 +1,9 @@
 //! Settings as text, by the names that Kafka's Java clients and librdkafka use.
 //!
-//! An unknown key is an error, which suggests the most similar one. A setting that has no effect, or that is for another
-//! kind of client, gives a warning with the reason. A setting that protects data or changes results, and that the client
-//! cannot obey, is an error. [`producer_policy`] and its siblings have these rules.
+//! An unknown key is an error, which suggests the most similar one. A setting that has no effect,
+//! or that is for another kind of client, gives a warning with the reason. A setting that protects
+//! data or changes results, and that the client cannot obey, is an error. [`producer_policy`] and
+//! its siblings have these rules.
 //!
 //! ```
 //! use mainstem_client::{Config, Properties, consumer};
@@ -19,8 +20,8 @@
 //! # Ok::<(), mainstem_client::properties::Error>(())
 //! ```
 //!
-//! Values have Kafka's form: times in milliseconds, sizes in bytes, lists with commas. Files that a setting names, such as
-//! certificates, are read by [`Cluster::connect`](crate::Cluster::connect).
+//! Values have Kafka's form: times in milliseconds, sizes in bytes, lists with commas. Files that a
+//! setting names, such as certificates, are read by [`Cluster::connect`](crate::Cluster::connect).
 mod policy;
 
 use crate::{
@@ -69,7 +70,8 @@ impl fmt::Display for Warning {
 }
 
 impl Properties {
-    /// Parses the text of a `.properties` file. If a key appears more than once, its last value counts.
+    /// Parses the text of a `.properties` file. If a key appears more than once, its last value
+    /// counts.
     pub fn parse(text: &str) -> Result<Self, Error> {
         Self::read(text.as_bytes())
     }
@@ -96,8 +98,8 @@ impl Properties {
         self.0.get(key).map(String::as_str)
     }
 
-    /// Returns the keys of all settings that have an effect, sorted. Of several names for a setting, it has only the
-    /// first.
+    /// Returns the keys of all settings that have an effect, sorted. Of several names for a
+    /// setting, it has only the first.
     pub fn known_keys() -> Vec<&'static str> {
         let mut keys: Vec<_> = transport::settings::known_keys()
             .chain(first_names(config::SETTINGS))
@@ -115,8 +117,8 @@ impl Properties {
         self.apply_common(admin_policy(), client)
     }
 
-    /// Applies the settings of connections to `client`, and those of producers to `producer`. Other fields stay as
-    /// they are.
+    /// Applies the settings of connections to `client`, and those of producers to `producer`. Other
+    /// fields stay as they are.
     pub fn apply_to_producer(
         &self,
         client: &mut Config,
@@ -128,8 +130,8 @@ impl Properties {
         Ok(warnings)
     }
 
-    /// Checks combinations of settings. If the program set both, they must fit together. Otherwise the default is
-    /// adapted.
+    /// Checks combinations of settings. If the program set both, they must fit together. Otherwise
+    /// the default is adapted.
     fn reconcile_producer(
         &self,
         client: &Config,
@@ -185,8 +187,8 @@ impl Properties {
         Ok(())
     }
 
-    /// Applies the settings of connections to `client`, and those of consumers to `consumer`. Other fields stay as
-    /// they are.
+    /// Applies the settings of connections to `client`, and those of consumers to `consumer`. Other
+    /// fields stay as they are.
     pub fn apply_to_consumer(
         &self,
         client: &mut Config,
@@ -213,8 +215,8 @@ impl Properties {
                 ),
                 (
                     "partition.assignment.strategy",
-                    "with the protocol `consumer`, the broker assigns partitions; remove the first, or choose one of the \
-                     broker's assignors with `group.remote.assignor`",
+                    "with the protocol `consumer`, the broker assigns partitions; remove the \
+                     first, or choose one of the broker's assignors with `group.remote.assignor`",
                 ),
             ];
 
@@ -238,15 +240,15 @@ impl Properties {
             .is_some_and(|value| value.trim().eq_ignore_ascii_case("false"));
         if stores_by_hand && consumer.group_id.is_some() && consumer.auto_commit_interval.is_some()
         {
-            let reason = "automatic commits include all records of earlier polls; set `enable.auto.commit=false` and \
-                          commit offsets in your program";
+            let reason = "automatic commits include all records of earlier polls; set \
+                 `enable.auto.commit=false` and commit offsets in your program";
             return conflict("enable.auto.offset.store", "enable.auto.commit", reason);
         }
         Ok(())
     }
 
-    /// Applies the settings of connections to `client`, and those of share consumers to `share`. Other fields stay as
-    /// they are.
+    /// Applies the settings of connections to `client`, and those of share consumers to `share`.
+    /// Other fields stay as they are.
     pub fn apply_to_share_consumer(
         &self,
         client: &mut Config,
@@ -292,8 +294,8 @@ fn conflict(first: &'static str, second: &'static str, reason: &str) -> Result<(
     })
 }
 
-/// Pairs of librdkafka's settings that are one setting here: the key that is ignored, the key that counts, and the
-/// reason.
+/// Pairs of librdkafka's settings that are one setting here: the key that is ignored, the key that
+/// counts, and the reason.
 const OVERRULED: &[(&str, &str, &str)] = &[
     (
         "metadata.max.age.ms",

@@ -29,7 +29,8 @@ impl Retry {
         self.timeout.saturating_sub(self.started.elapsed())
     }
 
-    /// Waits before the next attempt. Returns the error if another attempt cannot help or the time is up.
+    /// Waits before the next attempt. Returns the error if another attempt cannot help or the time
+    /// is up.
     pub(crate) async fn after(&mut self, error: Error) -> Result<(), Error> {
         if !error.is_retriable() {
             return Err(error);

@@ -1,18 +1,20 @@
 //! Reads records as a member of a share group (KIP-932).
 //!
-//! A share group works like a queue. Several members can read the same partition, and each record goes to one of
-//! them, which locks it until it is acknowledged.
+//! A share group works like a queue. Several members can read the same partition, and each record
+//! goes to one of them, which locks it until it is acknowledged.
 //!
-//! [`ShareConsumer::poll`] returns records of one partition. With [`Acknowledgement::Implicit`], the next poll
-//! accepts them. With [`Acknowledgement::Explicit`], the program calls [`ShareConsumer::acknowledge`] for each
-//! record. Acknowledgements are sent with the next fetch, or at once with [`ShareConsumer::commit`]. If a record is
-//! not acknowledged before its lock ends, another member gets it. That is also true for records that were fetched but
-//! not returned yet. They are dropped then.
+//! [`ShareConsumer::poll`] returns records of one partition. With [`Acknowledgement::Implicit`],
+//! the next poll accepts them. With [`Acknowledgement::Explicit`], the program calls
+//! [`ShareConsumer::acknowledge`] for each record. Acknowledgements are sent with the next fetch,
+//! or at once with [`ShareConsumer::commit`]. If a record is not acknowledged before its lock ends,
+//! another member gets it. That is also true for records that were fetched but not returned yet.
+//! They are dropped then.
 //!
-//! A task sends heartbeats to the coordinator. Records are fetched only by polls, because their locks begin then.
+//! A task sends heartbeats to the coordinator. Records are fetched only by polls, because their
+//! locks begin then.
 //!
-//! `session` decides about requests, `in_flight` about acknowledgements, and `membership` about heartbeats. This
-//! module has the requests and the waiting records.
+//! `session` decides about requests, `in_flight` about acknowledgements, and `membership` about
+//! heartbeats. This module has the requests and the waiting records.
 mod in_flight;
 mod member;
 mod membership;
@@ -73,8 +75,8 @@ pub struct Config {
 /// Who acknowledges records (`share.acknowledgement.mode`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acknowledgement {
-    /// The next poll accepts all records of the last one, except those that the program has acknowledged in another
-    /// way.
+    /// The next poll accepts all records of the last one, except those that the program has
+    /// acknowledged in another way.
     Implicit,
     /// The program acknowledges each record before the next poll.
     Explicit,
@@ -138,8 +140,9 @@ pub(crate) const SETTINGS: &[Setting<Config>] = &[
     setting("check.crcs", &[], |c, v| v.flag(&mut c.check_crcs)),
 ];
 
-/// The results of acknowledgements, by partition. An error means that at least one of them did not count, because its
-/// lock had ended or the session with the broker was lost. Those records are delivered again.
+/// The results of acknowledgements, by partition. An error means that at least one of them did not
+/// count, because its lock had ended or the session with the broker was lost. Those records are
+/// delivered again.
 pub type Outcomes = BTreeMap<TopicPartition, Result<(), Error>>;
 
 /// Reads records as a member of a share group. See the [module](self).
@@ -230,7 +233,8 @@ pub struct ShareRecord<'a> {
 }
 
 impl AcquiredBatch {
-    /// Returns how the timestamp of the record at this offset was set. `None` if the batch has no such record.
+    /// Returns how the timestamp of the record at this offset was set. `None` if the batch has no
+    /// such record.
     pub fn timestamp_type(&self, offset: i64) -> Option<records::TimestampType> {
         self.batches
             .iter()
@@ -254,8 +258,8 @@ impl AcquiredBatch {
 }
 
 impl ShareConsumer {
-    /// Creates a member of a share group. It joins when it subscribes to a topic. Heartbeats come from a separate
-    /// thread, even while the program computes.
+    /// Creates a member of a share group. It joins when it subscribes to a topic. Heartbeats come
+    /// from a separate thread, even while the program computes.
     pub fn new(cluster: &Cluster, config: Config) -> Self {
         let member_id = member_id();
         let (desired_state, wished) = watch::channel(DesiredState::default());
@@ -270,7 +274,8 @@ impl ShareConsumer {
         };
         Self {
             refresh: RefreshClock::new(Instant::now(), cluster.config()),
-            // A broker holds a fetch back until it has records, so fetches need their own connections.
+            // A broker holds a fetch back until it has records, so fetches need their own
+            // connections.
             cluster: cluster.with_own_connections(),
             config,
             member_id,
@@ -289,7 +294,8 @@ impl ShareConsumer {
         }
     }
 
-    /// Reads these topics. It replaces an earlier subscription. Without topics, the consumer leaves the group.
+    /// Reads these topics. It replaces an earlier subscription. Without topics, the consumer leaves
+    /// the group.
     pub fn subscribe<T: Into<String>>(&mut self, topics: impl IntoIterator<Item = T>) {
         let topics: BTreeSet<String> = topics.into_iter().map(Into::into).collect_set();
         self.give_back_all_but(&topics);
@@ -316,16 +322,16 @@ impl ShareConsumer {
         all.collect()
     }
 
-    /// Returns how long a record stays locked (the group's setting `share.record.lock.duration.ms`). `None` until a
-    /// broker has sent it.
+    /// Returns how long a record stays locked (the group's setting
+    /// `share.record.lock.duration.ms`). `None` until a broker has sent it.
     pub fn lock_duration(&self) -> Option<Duration> {
         self.lock
     }
 
     /// Returns the next records. `None` if `timeout` has passed.
     ///
-    /// If a batch cannot be read, it is rejected and the call fails. The next call continues behind it. If this call
-    /// is dropped, nothing is lost.
+    /// If a batch cannot be read, it is rejected and the call fails. The next call continues behind
+    /// it. If this call is dropped, nothing is lost.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Option<AcquiredBatch>, Error> {
         let silent: usize = self.held.iter().map(|held| held.in_flight.silent()).sum();
         match self.config.acknowledgement {
@@ -351,7 +357,8 @@ impl ShareConsumer {
             }
 
             if let Some(batch) = self.next_ready() {
-                // Send acknowledgements while the program works on records that were already fetched.
+                // Send acknowledgements while the program works on records that were already
+                // fetched.
                 self.send_acknowledgements_now();
                 self.work();
                 return Ok(Some(batch));
@@ -381,8 +388,8 @@ impl ShareConsumer {
 
     /// Acknowledges a record. If you do that more than once, the last call counts.
     ///
-    /// It is sent with the next poll or commit. A record with [`AcknowledgeType::Renew`] must be acknowledged again
-    /// later.
+    /// It is sent with the next poll or commit. A record with [`AcknowledgeType::Renew`] must be
+    /// acknowledged again later.
     pub fn acknowledge(
         &mut self,
         at: &TopicPartition,
@@ -399,11 +406,11 @@ impl ShareConsumer {
         })
     }
 
-    /// Sends all acknowledgements, and waits for the responses. With [`Acknowledgement::Implicit`], it accepts all
-    /// returned records.
+    /// Sends all acknowledgements, and waits for the responses. With [`Acknowledgement::Implicit`],
+    /// it accepts all returned records.
     ///
-    /// If this call is dropped, the acknowledgements are still sent. [`ShareConsumer::outcomes`] then has the
-    /// results.
+    /// If this call is dropped, the acknowledgements are still sent. [`ShareConsumer::outcomes`]
+    /// then has the results.
     pub async fn commit(&mut self) -> Result<Outcomes, Error> {
         self.commit_soon();
         let deadline = Instant::now() + self.cluster.config().api_timeout.min(FOREVER);
@@ -426,7 +433,8 @@ impl ShareConsumer {
         Ok(self.outcomes())
     }
 
-    /// As [`ShareConsumer::commit`], but does not wait. [`ShareConsumer::outcomes`] has the results.
+    /// As [`ShareConsumer::commit`], but does not wait. [`ShareConsumer::outcomes`] has the
+    /// results.
     pub fn commit_soon(&mut self) {
         if self.config.acknowledgement == Acknowledgement::Implicit {
             self.held
@@ -445,8 +453,9 @@ impl ShareConsumer {
 
     /// Closes the consumer within `timeout`.
     ///
-    /// It sends all acknowledgements, releases the other records and leaves the group. If this call is dropped, the
-    /// consumer still leaves the group, but the last acknowledged records may be delivered again.
+    /// It sends all acknowledgements, releases the other records and leaves the group. If this call
+    /// is dropped, the consumer still leaves the group, but the last acknowledged records may be
+    /// delivered again.
     pub async fn close(self, timeout: Duration) -> Result<Outcomes, Error> {
         self.close_boxed(timeout).await
     }

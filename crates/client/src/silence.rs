@@ -1,16 +1,19 @@
 //! Finds out whether a broker that does not respond has left the cluster.
 //!
-//! A machine that loses its power or its network closes no connection, and the cluster replaces it long before a request times
-//! out. So while a response is overdue, the client asks another broker, a witness, for the list of brokers. It gives the request
-//! up only if a second witness confirms that the broker is missing there. A broker that is merely slow keeps its requests.
+//! A machine that loses its power or its network closes no connection, and the cluster replaces it
+//! long before a request times out. So while a response is overdue, the client asks another broker,
+//! a witness, for the list of brokers. It gives the request up only if a second witness confirms
+//! that the broker is missing there. A broker that is merely slow keeps its requests.
 //!
-//! A silent broker with the only replica of some partition stays in that list until its session ends, and loses all other partitions
-//! earlier. So a broker also counts as gone if it is missing or out of sync, and does not respond on a second connection.
+//! A silent broker with the only replica of some partition stays in that list until its session
+//! ends, and loses all other partitions earlier. So a broker also counts as gone if it is missing
+//! or out of sync, and does not respond on a second connection.
 //!
-//! All overdue requests share the probes. Nothing is sent, and no task runs, while responses come in time. The exception is a
-//! fetch that may wait for seconds: see [`idle`].
+//! All overdue requests share the probes. Nothing is sent, and no task runs, while responses come
+//! in time. The exception is a fetch that may wait for seconds: see [`idle`].
 //!
-//! Not here: a broker that is still in sync and no longer leads. See `producer/flights.rs` and `consumer/overdue.rs`.
+//! Not here: a broker that is still in sync and no longer leads. See `producer/flights.rs` and
+//! `consumer/overdue.rs`.
 mod idle;
 mod witnesses;
 
@@ -86,7 +89,8 @@ impl SilenceDetector {
             .clone()
     }
 
-    /// Returns when one of the suspects is gone. `known` is from the time of the request, so it still has their addresses.
+    /// Returns when one of the suspects is gone. `known` is from the time of the request, so it
+    /// still has their addresses.
     fn until_gone(
         self: Arc<Self>,
         suspects: Vec<NodeId>,
@@ -132,8 +136,8 @@ impl SilenceDetector {
         })
     }
 
-    /// Adds the brokers that witnesses have named. Otherwise a client that needs no new metadata would lose a witness with each
-    /// failover, although that broker has come back.
+    /// Adds the brokers that witnesses have named. Otherwise a client that needs no new metadata
+    /// would lose a witness with each failover, although that broker has come back.
     fn learn_brokers(&self, named: Vec<Broker>) {
         let mut metadata = self
             .metadata
@@ -164,7 +168,8 @@ impl SilenceDetector {
         self.removed.notify_waiters();
     }
 
-    /// Starts a probe if one is due. It has a task of its own, because other requests wait for it as well.
+    /// Starts a probe if one is due. It has a task of its own, because other requests wait for it
+    /// as well.
     fn probe_one_of(
         self: &Arc<Self>,
         brokers: &[NodeId],
@@ -290,8 +295,8 @@ impl Peer {
             .any(|at| *at > since)
     }
 
-    /// Returns when something that is `expected_after` this time is overdue, and a candidate has left the cluster. It returns
-    /// earlier if another request or a probe finds that out.
+    /// Returns when something that is `expected_after` this time is overdue, and a candidate has
+    /// left the cluster. It returns earlier if another request or a probe finds that out.
     pub(crate) async fn until_gone(&self, expected_after: Duration) {
         let known = self.detector.metadata();
         if !self.has_witness(&known) {

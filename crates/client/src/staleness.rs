@@ -1,13 +1,14 @@
 //! Decides when to refresh metadata from another broker.
 //!
-//! A broker that has lost its controllers still answers, but with old metadata. One response does not show that. This
-//! is suspicious:
+//! A broker that has lost its controllers still answers, but with old metadata. One response does
+//! not show that. This is suspicious:
 //!
-//! - Somebody asks again before the metadata is old, because something was missing, and the response has no news.
+//! - Somebody asks again before the metadata is old, because something was missing, and the
+//!   response has no news.
 //! - The broker names a coordinator that does not answer as one.
 //!
-//! Then the client asks another broker. It does so at most once per pause, so that waiting for a topic that does not
-//! exist costs little.
+//! Then the client asks another broker. It does so at most once per pause, so that waiting for a
+//! topic that does not exist costs little.
 //!
 //! This module has no clock and no connection, and does not choose the other broker.
 use std::time::{Duration, Instant};
@@ -20,7 +21,8 @@ pub(crate) struct StalenessCheck {
 }
 
 impl StalenessCheck {
-    /// Records a response with metadata. `max_age` is the age at which the client normally asks again.
+    /// Records a response with metadata. `max_age` is the age at which the client normally asks
+    /// again.
     pub(crate) fn on_response(&mut self, now: Instant, is_news: bool, max_age: Duration) {
         let is_early = self.last_response.is_some_and(|last| now < last + max_age);
         self.is_raised = !is_news && (self.is_raised || is_early);

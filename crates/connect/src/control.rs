@@ -1,7 +1,9 @@
-//! Controls a worker: [`Connect`] checks configurations, passes requests on to the worker, and waits for what they do.
+//! Controls a worker: [`Connect`] checks configurations, passes requests on to the worker, and
+//! waits for what they do.
 //!
-//! One task owns the state of a worker and is the only one that changes it. It is in the module `standalone` for a worker by
-//! itself, and in `distributed` for one in a group. Everybody else sends it a message and waits for the response.
+//! One task owns the state of a worker and is the only one that changes it. It is in the module
+//! `standalone` for a worker by itself, and in `distributed` for one in a group. Everybody else
+//! sends it a message and waits for the response.
 mod checks;
 mod connect;
 mod java_supervisor;

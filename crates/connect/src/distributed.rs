@@ -1,7 +1,9 @@
-//! Distributed mode: connectors and tasks run on one of its workers each, and move to others when one is lost.
+//! Distributed mode: connectors and tasks run on one of its workers each, and move to others when
+//! one is lost.
 //!
-//! Everything that the workers agree on is in topics ([`crate::distributed::state`]), and the leader decides who runs what
-//! ([`crate::distributed::balance`]). Both are as in Kafka Connect, so its workers and ours can share a group.
+//! Everything that the workers agree on is in topics ([`crate::distributed::state`]), and the
+//! leader decides who runs what ([`crate::distributed::balance`]). Both are as in Kafka Connect, so
+//! its workers and ours can share a group.
 
 pub(crate) mod actor;
 pub mod balance;

@@ -1,10 +1,13 @@
-//! Pure: which connectors and tasks a worker has, what state they are in, and what must start or stop.
+//! Pure: which connectors and tasks a worker has, what state they are in, and what must start or
+//! stop.
 //!
-//! Requests and reports come in, and [`Action`]s come out; the caller carries them out in order. Every start has a number of
-//! its own, the run. So a late report about an earlier start changes nothing.
+//! Requests and reports come in, and [`Action`]s come out; the caller carries them out in order.
+//! Every start has a number of its own, the run. So a late report about an earlier start changes
+//! nothing.
 //!
-//! A connector first divides its work, which gives tasks their settings ([`TaskConfigs`]). Then only tasks start that
-//! are new or changed. A failed task starts again after `errors.restart.delay.ms`.
+//! A connector first divides its work, which gives tasks their settings ([`TaskConfigs`]). Then
+//! only tasks start that are new or changed. A failed task starts again after
+//! `errors.restart.delay.ms`.
 //!
 //! Sources: KIP-745 (restarts), KIP-875 (stopped connectors), KIP-980 (initial states).
 pub(crate) mod restarts;
@@ -21,7 +24,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-// A variant cannot be renamed without breaking programs that match it. These names work in expressions and in patterns.
+// A variant cannot be renamed without breaking programs that match it. These names work in
+// expressions and in patterns.
 pub use Report::Divided as TaskConfigs;
 pub use Request::{Aim as SetTargetState, ForgetTopics as ResetTopics};
 
@@ -136,7 +140,8 @@ pub struct Connector {
 }
 
 impl Connector {
-    /// Describes a connector whose parts run on any worker of a group. `tasks` has their settings and statuses.
+    /// Describes a connector whose parts run on any worker of a group. `tasks` has their settings
+    /// and statuses.
     pub(crate) fn shared(
         new: NewConnector,
         now: Instant,
@@ -216,7 +221,8 @@ pub enum Request {
     Put(String, NewConnector),
     /// Deletes a connector.
     Delete(String),
-    /// Sets the target state of a connector: pauses, resumes or stops it. Its other name is [`SetTargetState`].
+    /// Sets the target state of a connector: pauses, resumes or stops it. Its other name is
+    /// [`SetTargetState`].
     Aim(String, Target),
     /// Restarts a connector, its tasks, or both.
     Restart {
@@ -366,7 +372,8 @@ pub(crate) fn within_limit(
 ) -> Result<Vec<Settings>, String> {
     match limit {
         Some(limit) if tasks.len() > limit => Err(format!(
-            "The connector {name} has generated {} tasks, which is greater than {limit}, the maximum number of tasks it is configured to create.",
+            "The connector {name} has generated {} tasks, which is greater than {limit}, the \
+             maximum number of tasks it is configured to create.",
             tasks.len()
         )),
         _ => Ok(tasks),
@@ -732,7 +739,8 @@ impl Herder {
             .collect()
     }
 
-    /// Returns how long the caller can wait until it must call [`Herder::tick`]. `None` if nothing is planned.
+    /// Returns how long the caller can wait until it must call [`Herder::tick`]. `None` if nothing
+    /// is planned.
     pub fn next_tick(&self, now: Instant) -> Option<Duration> {
         let tasks = self
             .connectors

@@ -1,7 +1,8 @@
 //! Kafka Connect's worker: connectors move data into topics and out of them by configuration alone.
 //!
-//! To write a connector, implement [`connector::SourceTask`] or [`connector::SinkTask`], put it into a
-//! [`catalogue::Catalogue`], and give that to [`Connect::start`]. [`rest::serve`] lets Kafka Connect's tools control the worker.
+//! To write a connector, implement [`connector::SourceTask`] or [`connector::SinkTask`], put it
+//! into a [`catalogue::Catalogue`], and give that to [`Connect::start`]. [`rest::serve`] lets Kafka
+//! Connect's tools control the worker.
 //!
 //! # How the code is built
 //!
@@ -16,23 +17,25 @@
 //! | `control` | [`Connect`], through which programs and the REST API reach a worker of either mode |
 //! | `rest` | Kafka Connect's REST API |
 //!
-//! A layer uses only those above it in this table, and its modules form no circle. `cargo xtask tidy` checks both.
+//! A layer uses only those above it in this table, and its modules form no circle.
+//! `cargo xtask tidy` checks both.
 //!
 //! Invariants:
 //! - An offset is committed only when the other side has the records.
-//! - A loss is stored, and no task of its connector starts until somebody accepts it or sets the offsets.
+//! - A loss is stored, and no task of its connector starts until somebody accepts it or sets the
+//!   offsets.
 //! - A task that fails, panics or hangs harms no other.
 //! - A connector with an owner does only what that owner may, and stops when a right is lost.
 //! - No response, log or error shows a password.
-//! - An exactly-once source writes records and source offsets in one transaction. It reads its offsets only after the leader has
-//!   fenced the earlier generation of its tasks.
+//! - An exactly-once source writes records and source offsets in one transaction. It reads its
+//!   offsets only after the leader has fenced the earlier generation of its tasks.
 //!
 //! What a plug-in implements is in the crate `mainstem-connect-api`, and is re-exported here.
 //!
-//! Sources: KIP-26 (Connect), KIP-158 (topics of sources), KIP-297 (configuration providers), KIP-298 (errors), KIP-458
-//! (overrides of client settings), KIP-558 (topics in use), KIP-610 (rejected records), KIP-618 (exactly-once sources),
-//! KIP-745 (restarts), KIP-875 (offsets), KIP-980
-//! (initial states).
+//! Sources: KIP-26 (Connect), KIP-158 (topics of sources), KIP-297 (configuration providers),
+//! KIP-298 (errors), KIP-458 (overrides of client settings), KIP-558 (topics in use), KIP-610
+//! (rejected records), KIP-618 (exactly-once sources), KIP-745 (restarts), KIP-875 (offsets),
+//! KIP-980 (initial states).
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

@@ -1,15 +1,19 @@
 //! Kafka Connect's REST API, so that its tools work with this worker.
 //!
 //! Responses and status codes are those of Apache Kafka Connect 4.3.1, with these differences:
-//! - A request that is wrong gets 400, or 404 if it names something unknown, where Kafka Connect fails with 500.
-//! - Passwords are shown as `[hidden]`. In a new configuration, `[hidden]` stands for the known password.
+//! - A request that is wrong gets 400, or 404 if it names something unknown, where Kafka Connect
+//!   fails with 500.
+//! - Passwords are shown as `[hidden]`. In a new configuration, `[hidden]` stands for the known
+//!   password.
 //! - `GET /metrics` has the worker's metrics for Prometheus.
 //! - It can include the connectors of Apache Kafka's worker; see `java`.
 //!
-//! A page in a browser must not control a worker on the same machine. So `web` checks `Host` and `Origin`, and bodies must be
-//! `application/json`, which browsers send to other sites only with permission.
+//! A page in a browser must not control a worker on the same machine. So `web` checks `Host` and
+//! `Origin`, and bodies must be `application/json`, which browsers send to other sites only with
+//! permission.
 //!
-//! With a login, the rights on a connector are those on the group `connect-NAME`; see `rights`. A connector then has an owner; see `owners`.
+//! With a login, the rights on a connector are those on the group `connect-NAME`; see `rights`. A
+//! connector then has an owner; see `owners`.
 mod api;
 mod connectors;
 mod group;

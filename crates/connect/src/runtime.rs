@@ -1,7 +1,8 @@
 //! Runs connectors and their tasks, in the same way in standalone and in distributed mode.
 //!
-//! `worker` owns the running tasks, whose loops are `source` and `sink`. Their decisions are free of I/O: `delivery` knows which offsets
-//! are safe to commit, and `failures` what happens after an error.
+//! `worker` owns the running tasks, whose loops are `source` and `sink`. Their decisions are free
+//! of I/O: `delivery` knows which offsets are safe to commit, and `failures` what happens after an
+//! error.
 
 pub(crate) mod admission;
 pub(crate) mod budget;

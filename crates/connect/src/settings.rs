@@ -1,4 +1,5 @@
-//! The settings of workers and connectors under Kafka Connect's names, and what is wrong with given values.
+//! The settings of workers and connectors under Kafka Connect's names, and what is wrong with given
+//! values.
 
 pub(crate) mod clients;
 pub(crate) mod connector;

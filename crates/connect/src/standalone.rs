@@ -1,7 +1,7 @@
 //! Standalone mode: one task owns the [`Herder`] and the running connectors.
 //!
-//! Connectors that were created by request are gone when the worker stops, as in Kafka Connect, unless it has a
-//! [`ConnectorFile`]. The source offsets stay in a file of their own.
+//! Connectors that were created by request are gone when the worker stops, as in Kafka Connect,
+//! unless it has a [`ConnectorFile`]. The source offsets stay in a file of their own.
 
 pub(crate) mod connector_file;
 

@@ -3,8 +3,9 @@
 use crate::config_def::Settings;
 use std::fmt;
 
-/// The settings of Kafka clients, as the worker uses them for one connector: the worker's own, then those with `producer.`,
-/// `consumer.` or `admin.`, then the connector's overrides. The keys have no prefix.
+/// The settings of Kafka clients, as the worker uses them for one connector: the worker's own, then
+/// those with `producer.`, `consumer.` or `admin.`, then the connector's overrides. The keys have
+/// no prefix.
 ///
 /// They can have secrets, so printing them shows no value.
 #[derive(Clone, Default, PartialEq, Eq)]

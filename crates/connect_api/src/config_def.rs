@@ -1,8 +1,10 @@
-//! Pure: the settings that a plug-in has, with their types, defaults and bounds, and what is wrong with given values.
+//! Pure: the settings that a plug-in has, with their types, defaults and bounds, and what is wrong
+//! with given values.
 //!
-//! A connector, converter, transformation or predicate returns a [`ConfigDef`]. The worker uses it to check what people
-//! post, to answer `PUT /connector-plugins/{plugin}/config/validate` as Kafka Connect does, and to parse the values into
-//! a [`Config`] before the plug-in sees them. [`ConfigDef::with_policy`] says what happens to all other settings.
+//! A connector, converter, transformation or predicate returns a [`ConfigDef`]. The worker uses it
+//! to check what people post, to answer `PUT /connector-plugins/{plugin}/config/validate` as Kafka
+//! Connect does, and to parse the values into a [`Config`] before the plug-in sees them.
+//! [`ConfigDef::with_policy`] says what happens to all other settings.
 //!
 //! ```
 //! use mainstem_connect_api::config_def::{ConfigDef, Importance, Key, Type};
@@ -144,7 +146,8 @@ impl fmt::Debug for Key {
     }
 }
 
-// Definitions call the generic methods hundreds of times. Inlined, they would cost much compile time and gain nothing.
+// Definitions call the generic methods hundreds of times. Inlined, they would cost much compile
+// time and gain nothing.
 impl Key {
     /// Creates a required setting of medium importance.
     #[inline(never)]
@@ -360,7 +363,8 @@ impl ConfigDef {
         self
     }
 
-    /// Adds all settings of `other` with a prefix, under one heading. Their places there begin at `order`.
+    /// Adds all settings of `other` with a prefix, under one heading. Their places there begin at
+    /// `order`.
     pub fn embed(mut self, prefix: &str, group: &str, order: i32, other: &Self) -> Self {
         for (place, key) in (order..).zip(&other.keys) {
             let mut key = key.clone();
@@ -410,8 +414,8 @@ impl ConfigDef {
         self.keys.iter().find(|key| key.name == name)
     }
 
-    /// Parses all values. The error is about the first one that cannot be used. Keys that are not defined stay in
-    /// [`Config::settings`].
+    /// Parses all values. The error is about the first one that cannot be used. Keys that are not
+    /// defined stay in [`Config::settings`].
     pub fn parse(&self, settings: &Settings) -> Result<Config, Error> {
         let values = self
             .keys
@@ -444,7 +448,8 @@ pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) ->
         .map(|(_, there)| there)
 }
 
-/// Returns whether the worker skips the bad records of a connector with these settings (`errors.tolerance=all`).
+/// Returns whether the worker skips the bad records of a connector with these settings
+/// (`errors.tolerance=all`).
 pub fn tolerates_errors(settings: &Settings) -> bool {
     settings
         .get("errors.tolerance")

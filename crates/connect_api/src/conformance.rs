@@ -1,10 +1,12 @@
 //! What every connector must keep to, as tests for its own crate.
 //!
-//! Tasks are dropped at random moments, as the worker does with one that does not stop in time. The next one goes on at the last
-//! committed positions. Nothing may be lost, and nothing may change its order. A sink that promises exactly once also meets a zombie: a task that
-//! was frozen and replaced, and then goes on.
+//! Tasks are dropped at random moments, as the worker does with one that does not stop in time. The
+//! next one goes on at the last committed positions. Nothing may be lost, and nothing may change
+//! its order. A sink that promises exactly once also meets a zombie: a task that was frozen and
+//! replaced, and then goes on.
 //!
-//! [`check_source_disruption`] and [`check_sink_disruption`] change the other side. The result must be right, or the task must say why not.
+//! [`check_source_disruption`] and [`check_sink_disruption`] change the other side. The result must
+//! be right, or the task must say why not.
 //!
 //! ```no_run
 //! # async fn test(plugin: mainstem_connect_api::plugin::ConnectorPlugin, settings: mainstem_connect_api::config_def::Settings) {

@@ -1,17 +1,19 @@
-//! What plug-ins implement: connectors with their tasks, converters, transformations and predicates.
+//! What plug-ins implement: connectors with their tasks, converters, transformations and
+//! predicates.
 //!
-//! Data goes over this boundary in batches, and nothing is called back: what Java's tasks ask of their context (to go
-//! back to an offset, to report a record) is part of what ours return. So a connector can run in another process.
+//! Data goes over this boundary in batches, and nothing is called back: what Java's tasks ask of
+//! their context (to go back to an offset, to report a record) is part of what ours return. So a
+//! connector can run in another process.
 //!
 //! # A task can end at any `await`
-//! The worker drops the future of a task that does not end in time. Whatever a call has under way must be repeatable by
-//! the next task, which begins at the last offsets that were committed. Wrap what blocks the thread, such as reading
-//! files, into [`tokio::task::spawn_blocking`].
+//! The worker drops the future of a task that does not end in time. Whatever a call has under way
+//! must be repeatable by the next task, which begins at the last offsets that were committed. Wrap
+//! what blocks the thread, such as reading files, into [`tokio::task::spawn_blocking`].
 //!
 //! # What the worker does
-//! It starts tasks, converts and transforms their records, writes or reads topics, commits offsets, repeats failed
-//! calls, skips bad records if it may, and shows the state of everything. A panic makes a task FAILED and harms no
-//! other.
+//! It starts tasks, converts and transforms their records, writes or reads topics, commits offsets,
+//! repeats failed calls, skips bad records if it may, and shows the state of everything. A panic
+//! makes a task FAILED and harms no other.
 
 use crate::{
     Error, Result,
@@ -33,25 +35,29 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// What the asynchronous methods return, as the traits are used as `dyn`. Write `Box::pin(async move { ... })`.
+/// What the asynchronous methods return, as the traits are used as `dyn`. Write
+/// `Box::pin(async move { ... })`.
 pub type Step<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Divides the work of a connector among tasks. It reads its configuration, and may look at the other system. If it must
-/// look at the worker's Kafka cluster, [`Config::clients`](crate::config_def::Config::clients) has the settings for that.
+/// Divides the work of a connector among tasks. It reads its configuration, and may look at the
+/// other system. If it must look at the worker's Kafka cluster,
+/// [`Config::clients`](crate::config_def::Config::clients) has the settings for that.
 ///
-/// A connector with a single task needs none of its own; see [`ConnectorPlugin`](crate::plugin::ConnectorPlugin).
+/// A connector with a single task needs none of its own; see
+/// [`ConnectorPlugin`](crate::plugin::ConnectorPlugin).
 pub trait Connector: Send {
     /// Returns the settings of each task, at most `max_tasks`.
     fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>>;
 
-    /// Connects to the other system and returns what is wrong there. It is called for `validate`, before anything
-    /// starts.
+    /// Connects to the other system and returns what is wrong there. It is called for `validate`,
+    /// before anything starts.
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
         Box::pin(async { Vec::new() })
     }
 
-    /// Returns why a sink cannot write a record with this configuration. It is called for `validate`, with the first records of the
-    /// topics. The configuration counts as wrong if none of them can be written.
+    /// Returns why a sink cannot write a record with this configuration. It is called for
+    /// `validate`, with the first records of the topics. The configuration counts as wrong if none
+    /// of them can be written.
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
         let _ = record;
         Vec::new()
@@ -68,14 +74,14 @@ pub trait Connector: Send {
         Ok(())
     }
 
-    /// Returns whether a source can deliver each record exactly once with this configuration. `exactly.once.support=required` is
-    /// accepted only for [`ExactlyOnceSupport::Supported`].
+    /// Returns whether a source can deliver each record exactly once with this configuration.
+    /// `exactly.once.support=required` is accepted only for [`ExactlyOnceSupport::Supported`].
     fn exactly_once_support(&self) -> ExactlyOnceSupport {
         ExactlyOnceSupport::Unknown
     }
 
-    /// Returns whether the tasks of a source implement [`SourceTask::define_transactions`]. Only then is
-    /// `transaction.boundary=connector` accepted.
+    /// Returns whether the tasks of a source implement [`SourceTask::define_transactions`]. Only
+    /// then is `transaction.boundary=connector` accepted.
     fn can_define_transactions(&self) -> bool {
         false
     }
@@ -89,8 +95,8 @@ pub trait Connector: Send {
         Box::pin(async { Ok(Vec::new()) })
     }
 
-    /// Is called once when the connector has been deleted and its tasks have ended. It removes what the connector made
-    /// in the other system, and returns a sentence about each thing that stays.
+    /// Is called once when the connector has been deleted and its tasks have ended. It removes what
+    /// the connector made in the other system, and returns a sentence about each thing that stays.
     fn removed(&mut self) -> Step<'_, Vec<String>> {
         Box::pin(async { Vec::new() })
     }
@@ -122,20 +128,22 @@ pub trait SourceTask: Send {
         let _ = accepted;
     }
 
-    /// Returns what the task knows about its work. It is called after each poll, also after a failed one, and must not block.
+    /// Returns what the task knows about its work. It is called after each poll, also after a
+    /// failed one, and must not block.
     fn progress(&self) -> Progress {
         Progress::default()
     }
 
-    /// Offers a part of the committed positions before [`SourceTask::start`]. A source with very many source partitions keeps what it
-    /// needs and returns `true`, so that they are never all in memory. `start` then does not get them. A later position replaces an earlier one.
+    /// Offers a part of the committed positions before [`SourceTask::start`]. A source with very
+    /// many source partitions keeps what it needs and returns `true`, so that they are never all in
+    /// memory. `start` then does not get them. A later position replaces an earlier one.
     fn restore(&mut self, part: &SourceOffsets) -> Result<bool> {
         let _ = part;
         Ok(false)
     }
 
-    /// Is called once, before all other methods but `accept_losses` and `restore`. `from` has the connector's positions that were committed last, also
-    /// those of other tasks.
+    /// Is called once, before all other methods but `accept_losses` and `restore`. `from` has the
+    /// connector's positions that were committed last, also those of other tasks.
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
         let _ = from;
         Box::pin(async { Ok(()) })
@@ -143,34 +151,40 @@ pub trait SourceTask: Send {
 
     /// Returns the next records, in order.
     ///
-    /// It waits until there are some, but returns none after some seconds, so that `delivered` gets its turn.
+    /// It waits until there are some, but returns none after some seconds, so that `delivered` gets
+    /// its turn.
     ///
-    /// A record that cannot be read is an error with [`Error::about`]. Return the records before it first.
+    /// A record that cannot be read is an error with [`Error::about`]. Return the records before it
+    /// first.
     ///
     /// `room` is how many bytes the worker can take. A single record may be larger.
     fn poll(&mut self, room: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>>;
 
-    /// Returns positions that the source has reached without a record, such as the end of an empty file. It is called after each
-    /// successful poll, also after one without records. Return each position once.
+    /// Returns positions that the source has reached without a record, such as the end of an empty
+    /// file. It is called after each successful poll, also after one without records. Return each
+    /// position once.
     ///
-    /// A position lies behind all records of its source partition that were returned so far. It is committed like the offset of a record.
-    /// [`offset_tombstone`](crate::record::offset_tombstone) deletes the offset of a source partition that is gone.
+    /// A position lies behind all records of its source partition that were returned so far. It is
+    /// committed like the offset of a record. [`offset_tombstone`](crate::record::offset_tombstone)
+    /// deletes the offset of a source partition that is gone.
     fn take_positions(&mut self) -> SourceOffsets {
         SourceOffsets::new()
     }
 
-    /// Says where transactions end among the records that `poll` has just returned. With `transaction.boundary=connector`, it is
-    /// called after each successful poll, also after one without records.
+    /// Says where transactions end among the records that `poll` has just returned. With
+    /// `transaction.boundary=connector`, it is called after each successful poll, also after one
+    /// without records.
     fn define_transactions(&mut self, records: &[SourceRecord], context: &mut TransactionContext) {
         let _ = (records, context);
     }
 
-    /// Is called before [`SourceTask::start`] if the first records are only shown. The task then returns at once what it would
-    /// otherwise hold back for a while.
+    /// Is called before [`SourceTask::start`] if the first records are only shown. The task then
+    /// returns at once what it would otherwise hold back for a while.
     fn will_be_shown(&mut self) {}
 
-    /// Returns a record without values for each kind of record that the task can return, as far as their schemas are known. It is called
-    /// after [`SourceTask::start`] to check the names of fields in a configuration. Nobody sees these records.
+    /// Returns a record without values for each kind of record that the task can return, as far as
+    /// their schemas are known. It is called after [`SourceTask::start`] to check the names of
+    /// fields in a configuration. Nobody sees these records.
     fn examples(&mut self) -> Step<'_, Result<Vec<Record>>> {
         Box::pin(async { Ok(Vec::new()) })
     }
@@ -180,7 +194,8 @@ pub trait SourceTask: Send {
         false
     }
 
-    /// Returns what the task waits for before it can return records that are there. The status of the task shows it.
+    /// Returns what the task waits for before it can return records that are there. The status of
+    /// the task shows it.
     fn waits_for(&self) -> Option<String> {
         None
     }
@@ -190,28 +205,32 @@ pub trait SourceTask: Send {
         None
     }
 
-    /// Returns the compression that the task chooses for its topics, unless `compression.type` is set. It is asked once, before the first poll.
+    /// Returns the compression that the task chooses for its topics, unless `compression.type` is
+    /// set. It is asked once, before the first poll.
     fn topic_codecs(&self) -> Option<client::producer::TopicCodecs> {
         None
     }
 
-    /// Is called when the connector is paused. The task releases what would hinder others until the next poll, such as an open query.
+    /// Is called when the connector is paused. The task releases what would hinder others until the
+    /// next poll, such as an open query.
     fn paused(&mut self) {}
 
-    /// Returns whether the worker must call [`SourceTask::written`]. It is asked once, after [`SourceTask::start`].
+    /// Returns whether the worker must call [`SourceTask::written`]. It is asked once, after
+    /// [`SourceTask::start`].
     fn wants_written_records(&self) -> bool {
         false
     }
 
-    /// Tells where records are in Kafka, in the order of each source partition. It is called between two polls, and before
-    /// [`SourceTask::delivered`] covers these records. Records that were dropped, skipped or aborted are left out.
+    /// Tells where records are in Kafka, in the order of each source partition. It is called
+    /// between two polls, and before [`SourceTask::delivered`] covers these records. Records that
+    /// were dropped, skipped or aborted are left out.
     fn written<'a>(&'a mut self, records: &'a [WrittenRecord]) -> Step<'a, Result<()>> {
         let _ = records;
         Box::pin(async { Ok(()) })
     }
 
-    /// All records up to these positions are in Kafka, and the positions have been committed. A source that keeps data
-    /// until it was read can let go of it.
+    /// All records up to these positions are in Kafka, and the positions have been committed. A
+    /// source that keeps data until it was read can let go of it.
     fn delivered<'a>(&'a mut self, up_to: &'a SourceOffsets) -> Step<'a, Result<()>> {
         let _ = up_to;
         Box::pin(async { Ok(()) })
@@ -225,23 +244,26 @@ pub trait SinkTask: Send {
         let _ = accepted;
     }
 
-    /// Returns what the task knows about its work. It is called after each `put` and `flush`, also after a failed one, and must not block.
+    /// Returns what the task knows about its work. It is called after each `put` and `flush`, also
+    /// after a failed one, and must not block.
     fn progress(&self) -> Progress {
         Progress::default()
     }
 
-    /// Returns which parts of records the task looks at. The others are not converted, and have the bytes of their topic. See
-    /// [`payload`](crate::payload).
+    /// Returns which parts of records the task looks at. The others are not converted, and have the
+    /// bytes of their topic. See [`payload`](crate::payload).
     fn looks_at(&self) -> Parts {
         Parts::ALL
     }
 
-    /// Returns whether numbers without a schema must keep all their digits; see [`Converter::decode_exactly`].
+    /// Returns whether numbers without a schema must keep all their digits; see
+    /// [`Converter::decode_exactly`].
     fn wants_exact_numbers(&self) -> bool {
         false
     }
 
-    /// Returns the maximum number of records in one call of [`SinkTask::put`]. The worker does not wait to fill a batch.
+    /// Returns the maximum number of records in one call of [`SinkTask::put`]. The worker does not
+    /// wait to fill a batch.
     fn max_batch_records(&self) -> usize {
         // Kafka's default of `max.poll.records`.
         500
@@ -252,20 +274,22 @@ pub trait SinkTask: Send {
         Box::pin(async { Ok(()) })
     }
 
-    /// Tells the ids of a topic before its partitions are assigned. A task that keeps offsets in the other system stores them beside
-    /// each offset. They never change while the task has a partition of the topic.
+    /// Tells the ids of a topic before its partitions are assigned. A task that keeps offsets in
+    /// the other system stores them beside each offset. They never change while the task has a
+    /// partition of the topic.
     fn identify_topic(&mut self, topic: &str, identity: &TopicIdentity) {
         let _ = (topic, identity);
     }
 
-    /// Offers the fingerprints of the records of the next `put`, in their order. A task that keeps offsets in the other system stores
-    /// that of its last record beside each offset.
+    /// Offers the fingerprints of the records of the next `put`, in their order. A task that keeps
+    /// offsets in the other system stores that of its last record beside each offset.
     fn identify_records(&mut self, fingerprints: &mut dyn Iterator<Item = Fingerprint>) {
         let _ = fingerprints;
     }
 
-    /// Returns the fingerprint that the other system has stored for a partition. Before the worker skips records because `assigned` or
-    /// `put` says so, it compares that with the topic. Another record at its offset is a loss; see [`CommittedPosition::is_truncated`].
+    /// Returns the fingerprint that the other system has stored for a partition. Before the worker
+    /// skips records because `assigned` or `put` says so, it compares that with the topic. Another
+    /// record at its offset is a loss; see [`CommittedPosition::is_truncated`].
     fn last_written(&self, at: &TopicPartition) -> Option<Fingerprint> {
         let _ = at;
         None
@@ -276,15 +300,16 @@ pub trait SinkTask: Send {
         let _ = (at, committed);
     }
 
-    /// Returns a short text that is committed with the offset of a partition. It is asked after `flush`. With it, a later task can
-    /// tell that the other system has gone back to an older state.
+    /// Returns a short text that is committed with the offset of a partition. It is asked after
+    /// `flush`. With it, a later task can tell that the other system has gone back to an older
+    /// state.
     fn bookmark(&self, at: &TopicPartition) -> Option<String> {
         let _ = at;
         None
     }
 
-    /// The task gets records of these partitions from now on. It can return offsets to begin at instead of the
-    /// committed ones, for example because the other system stores them.
+    /// The task gets records of these partitions from now on. It can return offsets to begin at
+    /// instead of the committed ones, for example because the other system stores them.
     fn assigned<'a>(&'a mut self, partitions: &'a [TopicPartition]) -> Step<'a, Result<Offsets>> {
         let _ = partitions;
         Box::pin(async { Ok(Offsets::new()) })
@@ -295,16 +320,17 @@ pub trait SinkTask: Send {
     /// After a retriable error, the same records come again.
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>>;
 
-    /// Returns when `put` must be called even if no records come, for example to close a file on time. It then gets none.
+    /// Returns when `put` must be called even if no records come, for example to close a file on
+    /// time. It then gets none.
     ///
-    /// The worker asks again after every call. The timer also runs while the connector is paused, but not during
-    /// [`SinkReply::pause`] or the backoff after a retriable error.
+    /// The worker asks again after every call. The timer also runs while the connector is paused,
+    /// but not during [`SinkReply::pause`] or the backoff after a retriable error.
     fn call_again_at(&self) -> Option<Instant> {
         None
     }
 
-    /// Writes what `put` took, as far as it must, and returns what is durable in the other system. Only that is
-    /// committed.
+    /// Writes what `put` took, as far as it must, and returns what is durable in the other system.
+    /// Only that is committed.
     fn flush(&mut self) -> Step<'_, Result<Durable>> {
         Box::pin(async { Ok(Durable::Everything) })
     }
@@ -322,7 +348,8 @@ pub type Offsets = BTreeMap<TopicPartition, i64>;
 /// What a sink task has to say about the records that it was given.
 #[derive(Debug, Default)]
 pub struct SinkReply {
-    /// Records that can never be written, by their index in the batch. They are treated as `errors.tolerance` says.
+    /// Records that can never be written, by their index in the batch. They are treated as
+    /// `errors.tolerance` says.
     pub rejected: Vec<(usize, Error)>,
     /// Partitions to read again from these offsets on.
     pub rewind: Offsets,
@@ -347,19 +374,22 @@ pub trait Converter: Send + Sync {
     /// Decodes a value. `None` is a record without one.
     fn decode(&self, topic: &str, bytes: Option<&Bytes>) -> Result<Data>;
 
-    /// Decodes a value, with a decimal in place of each number without a schema that would lose digits as a double.
+    /// Decodes a value, with a decimal in place of each number without a schema that would lose
+    /// digits as a double.
     fn decode_exactly(&self, topic: &str, bytes: Option<&Bytes>) -> Result<Data> {
         self.decode(topic, bytes)
     }
 
     /// Returns whether the id of a schema, with which values begin, may be in a header instead.
     ///
-    /// The worker then puts the value of `__key_schema_id` or `__value_schema_id` in front of the bytes to decode.
+    /// The worker then puts the value of `__key_schema_id` or `__value_schema_id` in front of the
+    /// bytes to decode.
     fn reads_schema_id_header(&self) -> bool {
         false
     }
 
-    /// Splits an encoded value into that header and the rest, if the converter writes the id of its schema there.
+    /// Splits an encoded value into that header and the rest, if the converter writes the id of its
+    /// schema there.
     fn split_schema_id(&self, encoded: &Bytes) -> Result<Option<(Bytes, Bytes)>> {
         let _ = encoded;
         Ok(None)
@@ -382,7 +412,8 @@ pub trait Transformation: Send {
         Parts::ALL
     }
 
-    /// Returns settings of the transformation, each with a field that it names. The worker warns if records do not have such a field.
+    /// Returns settings of the transformation, each with a field that it names. The worker warns if
+    /// records do not have such a field.
     ///
     /// They are fields of the value if the transformation looks at it, and otherwise of the key.
     fn named_fields(&self) -> Vec<(&'static str, &str)> {

@@ -41,7 +41,8 @@ impl Error {
         }
     }
 
-    /// An error that may be gone after a while, such as a database that is unavailable. The worker calls again.
+    /// An error that may be gone after a while, such as a database that is unavailable. The worker
+    /// calls again.
     #[cold]
     #[inline(never)]
     pub fn retriable(message: impl Into<String>) -> Self {
@@ -51,7 +52,8 @@ impl Error {
         }
     }
 
-    /// Makes the worker wait at least this long before it repeats the call, as the header `Retry-After` asks.
+    /// Makes the worker wait at least this long before it repeats the call, as the header
+    /// `Retry-After` asks.
     pub fn retry_after(self, min_backoff: Duration) -> Self {
         Self {
             min_backoff_ms: min_backoff.as_millis().try_into().unwrap_or(u32::MAX),
@@ -64,10 +66,11 @@ impl Error {
         Duration::from_millis(self.min_backoff_ms.into())
     }
 
-    /// Says that data is missing, or would be if the task went on. The worker stores the error until somebody accepts it; see [`loss`](crate::loss).
+    /// Says that data is missing, or would be if the task went on. The worker stores the error
+    /// until somebody accepts it; see [`loss`](crate::loss).
     ///
-    /// `id` names this gap and no later one, for example by the position at which it begins. `message` says what is lost, and where the
-    /// task goes on if that is accepted.
+    /// `id` names this gap and no later one, for example by the position at which it begins.
+    /// `message` says what is lost, and where the task goes on if that is accepted.
     #[cold]
     #[inline(never)]
     pub fn loss(id: &str, message: impl Into<String>) -> Self {
@@ -87,7 +90,8 @@ impl Error {
         self.loss_id.as_deref()
     }
 
-    /// Says that the record at hand is not to blame, as when a schema registry is away or refuses the login.
+    /// Says that the record at hand is not to blame, as when a schema registry is away or refuses
+    /// the login.
     ///
     /// The record is then never skipped, whatever `errors.tolerance` says.
     pub fn unrelated_to_record(self) -> Self {
@@ -102,7 +106,8 @@ impl Error {
         self.is_unrelated_to_record
     }
 
-    /// Says that a new task would do harm, so the worker leaves the task failed until somebody restarts it.
+    /// Says that a new task would do harm, so the worker leaves the task failed until somebody
+    /// restarts it.
     pub fn without_restart(self) -> Self {
         Self {
             allows_restart: false,
@@ -115,7 +120,8 @@ impl Error {
         self.allows_restart
     }
 
-    /// Adds the cause. If that is a loss or an error [without restart](Error::without_restart), so is this one.
+    /// Adds the cause. If that is a loss or an error [without restart](Error::without_restart), so
+    /// is this one.
     #[cold]
     #[inline(never)]
     pub fn because(mut self, source: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
@@ -130,10 +136,11 @@ impl Error {
         self
     }
 
-    /// Says that a source cannot read one record, and that the task is behind it now. The worker skips the record if the connector's
-    /// settings allow that, and polls again.
+    /// Says that a source cannot read one record, and that the task is behind it now. The worker
+    /// skips the record if the connector's settings allow that, and polls again.
     ///
-    /// `record` has the position behind it. Its value is what people need to find the cause: it becomes the dead letter.
+    /// `record` has the position behind it. Its value is what people need to find the cause: it
+    /// becomes the dead letter.
     pub fn about(mut self, record: SourceRecord) -> Self {
         self.record = Some(Box::new(record));
         self
@@ -174,7 +181,8 @@ impl Error {
         self.retriable
     }
 
-    /// Returns the message with all causes below it, one a line, as the field `trace` of a status shows them.
+    /// Returns the message with all causes below it, one a line, as the field `trace` of a status
+    /// shows them.
     pub fn trace(&self) -> String {
         let mut trace = self.to_string();
         let mut cause = self.source();

@@ -1,9 +1,12 @@
-//! What a plug-in of Kafka Connect implements: connectors with their tasks, converters, transformations and predicates.
+//! What a plug-in of Kafka Connect implements: connectors with their tasks, converters,
+//! transformations and predicates.
 //!
-//! A connector implements [`connector::SourceTask`] or [`connector::SinkTask`], declares its settings in a
-//! [`config_def::ConfigDef`], and describes itself as a [`plugin::ConnectorPlugin`]. [`conformance`] tests it without a cluster.
+//! A connector implements [`connector::SourceTask`] or [`connector::SinkTask`], declares its
+//! settings in a [`config_def::ConfigDef`], and describes itself as a [`plugin::ConnectorPlugin`].
+//! [`conformance`] tests it without a cluster.
 //!
-//! Not here: the worker that runs plug-ins. It is the crate `mainstem-connect`, which a connector does not need.
+//! Not here: the worker that runs plug-ins. It is the crate `mainstem-connect`, which a connector
+//! does not need.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

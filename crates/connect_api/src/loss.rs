@@ -1,8 +1,9 @@
 //! Pure: gaps in the data, and the identities of logs by which a task finds them.
 //!
-//! An offset means nothing after a restore, or in a topic that was created again. So a task stores the identity of its log beside each
-//! position, and compares it before it goes on. If records are missing, it fails with [`Error::loss`]. The worker stores that error, and
-//! starts no task of the connector until somebody accepts the loss or sets the offsets.
+//! An offset means nothing after a restore, or in a topic that was created again. So a task stores
+//! the identity of its log beside each position, and compares it before it goes on. If records are
+//! missing, it fails with [`Error::loss`]. The worker stores that error, and starts no task of the
+//! connector until somebody accepts the loss or sets the offsets.
 
 use crate::{Error, Result};
 use client::{consumer::ConsumedRecord, murmur2};
@@ -24,7 +25,8 @@ impl AcceptedLosses {
         self.0.contains(id)
     }
 
-    /// Fails with [`Error::loss`] unless this loss was accepted. After `Ok`, the task goes on behind the gap.
+    /// Fails with [`Error::loss`] unless this loss was accepted. After `Ok`, the task goes on
+    /// behind the gap.
     pub fn check(&self, id: &str, message: &str) -> Result<()> {
         if self.contains(id) {
             Ok(())
@@ -34,7 +36,8 @@ impl AcceptedLosses {
     }
 }
 
-/// The topic to which an offset belongs. An id is `None` if the cluster does not report it, or if a position was stored without it.
+/// The topic to which an offset belongs. An id is `None` if the cluster does not report it, or if a
+/// position was stored without it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicIdentity {
     /// The id of the Kafka cluster.
@@ -55,7 +58,8 @@ pub enum TopicChange {
 }
 
 impl TopicIdentity {
-    /// Compares this topic with the one of a stored position. An id that either lacks counts as equal.
+    /// Compares this topic with the one of a stored position. An id that either lacks counts as
+    /// equal.
     pub fn change_since(&self, stored: &Self) -> Option<TopicChange> {
         let differ = |a: &Option<String>, b: &Option<String>| a.is_some() && b.is_some() && a != b;
         if differ(&self.cluster_id, &stored.cluster_id) {
@@ -65,17 +69,20 @@ impl TopicIdentity {
     }
 }
 
-/// Tells a record from another one at the same offset. A Kafka cluster that was restored from a backup keeps its ids, and uses offsets again.
+/// Tells a record from another one at the same offset. A Kafka cluster that was restored from a
+/// backup keeps its ids, and uses offsets again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprint {
     /// The offset of the record.
     pub offset: i64,
-    /// Covers its timestamp, and the length and both ends of its key and value, as they are in the topic.
+    /// Covers its timestamp, and the length and both ends of its key and value, as they are in the
+    /// topic.
     pub checksum: u32,
 }
 
 impl Fingerprint {
-    /// Returns the fingerprint of a record, in constant time. Sinks store it, so the formula must not change.
+    /// Returns the fingerprint of a record, in constant time. Sinks store it, so the formula must
+    /// not change.
     pub fn of(record: &ConsumedRecord) -> Self {
         const END_BYTES: usize = 32;
         let mut checksum = murmur2(&record.timestamp.to_be_bytes());
@@ -106,7 +113,7 @@ pub struct CommittedPosition {
     pub offset: i64,
     /// What [`SinkTask::bookmark`](crate::connector::SinkTask::bookmark) returned for this commit.
     pub bookmark: Option<String>,
-    /// Whether the log has lost its end, and somebody has accepted that. It has other records from `offset` on, so a higher offset in
-    /// the other system must not make the task skip them.
+    /// Whether the log has lost its end, and somebody has accepted that. It has other records from
+    /// `offset` on, so a higher offset in the other system must not make the task skip them.
     pub is_truncated: bool,
 }

@@ -1,10 +1,12 @@
 //! Pure: keys, values and headers that nobody has looked at, so that they still are as they came.
 //!
-//! To convert a record costs more than all other steps together. So transformations, predicates and sinks say which [`Parts`]
-//! of a record they look at, and the worker converts only those. Every other part keeps the bytes of its topic, and leaves
-//! with them if the record is written again. A part that cannot be converted does no harm where nobody looks at it.
+//! To convert a record costs more than all other steps together. So transformations, predicates and
+//! sinks say which [`Parts`] of a record they look at, and the worker converts only those. Every
+//! other part keeps the bytes of its topic, and leaves with them if the record is written again. A
+//! part that cannot be converted does no harm where nobody looks at it.
 //!
-//! Such a part is [`Data`] like any other, with a schema that no converter makes ([`raw`]). What takes its place is ordinary data.
+//! Such a part is [`Data`] like any other, with a schema that no converter makes ([`raw`]). What
+//! takes its place is ordinary data.
 
 use bytes::Bytes;
 use schema::data::{Data, Schema, Value};
@@ -73,8 +75,8 @@ static RAW: LazyLock<Arc<Schema>> = LazyLock::new(|| {
         .into()
 });
 
-/// Makes data of bytes that are already as a converter would write them. A source connector that copies records can return it,
-/// too.
+/// Makes data of bytes that are already as a converter would write them. A source connector that
+/// copies records can return it, too.
 pub fn raw(bytes: Option<Bytes>) -> Data {
     Data {
         schema: Some(Arc::clone(&RAW)),
@@ -82,8 +84,8 @@ pub fn raw(bytes: Option<Bytes>) -> Data {
     }
 }
 
-/// Returns the bytes of data that was never converted, and `None` for all other data. The inner `None` is a record's missing key
-/// or value.
+/// Returns the bytes of data that was never converted, and `None` for all other data. The inner
+/// `None` is a record's missing key or value.
 pub fn raw_bytes(data: &Data) -> Option<Option<Bytes>> {
     let is_raw = data
         .schema

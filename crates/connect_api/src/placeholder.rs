@@ -1,4 +1,5 @@
-//! Pure: recognises what a change event has in place of a large value that an update did not change.
+//! Pure: recognises what a change event has in place of a large value that an update did not
+//! change.
 
 use schema::data::{Value, View};
 

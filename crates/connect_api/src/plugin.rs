@@ -156,7 +156,8 @@ impl ConnectorPlugin {
         }
     }
 
-    /// Describes a sink connector whose tasks all have its own settings. They share the partitions of the topics.
+    /// Describes a sink connector whose tasks all have its own settings. They share the partitions
+    /// of the topics.
     #[inline(never)]
     pub fn sink<T: SinkTask + 'static>(
         class: impl Into<String>,
@@ -187,8 +188,9 @@ impl ConnectorPlugin {
         self
     }
 
-    /// Promises that the constructor of the [`Connector`] names all [resources](crate::resources) that it and its tasks use. Without this,
-    /// a team can use the class only if the operator trusts it with all that the worker has.
+    /// Promises that the constructor of the [`Connector`] names all [resources](crate::resources)
+    /// that it and its tasks use. Without this, a team can use the class only if the operator
+    /// trusts it with all that the worker has.
     pub fn declaring_resources(mut self) -> Self {
         self.connector.declares_resources = true;
         self

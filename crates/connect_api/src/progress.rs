@@ -12,7 +12,8 @@ pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct Progress {
     /// When the other system last responded, with or without records.
     pub last_contact: Option<Instant>,
-    /// The time that the task lets pass between two requests on purpose. It does not count as silence.
+    /// The time that the task lets pass between two requests on purpose. It does not count as
+    /// silence.
     pub contact_interval: Duration,
     /// How many records wait to be read.
     pub lag_records: Option<u64>,
@@ -20,7 +21,8 @@ pub struct Progress {
     pub lag_bytes: Option<u64>,
     /// How far the task is behind its source in time.
     pub lag_time: Option<Duration>,
-    /// How many records this task has dropped by itself, because a setting says so. Those that the worker skips are not among them.
+    /// How many records this task has dropped by itself, because a setting says so. Those that the
+    /// worker skips are not among them.
     pub dropped_records: u64,
     /// What people should know although the task goes on, such as a guess that it has made.
     pub warnings: Vec<String>,
@@ -35,7 +37,8 @@ impl Progress {
         (silence >= self.contact_interval.saturating_add(SILENCE_TIMEOUT)).then_some(silence)
     }
 
-    /// Fails with a retriable error if `peer` has been silent for too long. The task then drops its connection.
+    /// Fails with a retriable error if `peer` has been silent for too long. The task then drops its
+    /// connection.
     ///
     /// Call it only after a read has timed out, because a task that was paused has not listened.
     pub fn check_silence(&self, now: Instant, peer: &str) -> Result<()> {

@@ -59,7 +59,8 @@ impl Record {
     }
 }
 
-/// A JSON object that names a part of a source or a place in it, such as `{"filename": "/var/log/messages"}`.
+/// A JSON object that names a part of a source or a place in it, such as
+/// `{"filename": "/var/log/messages"}`.
 pub type Document = BTreeMap<String, serde_json::Value>;
 
 /// Returns a document with these fields.
@@ -70,7 +71,8 @@ pub fn document<'a>(fields: impl IntoIterator<Item = (&'a str, serde_json::Value
         .collect_map()
 }
 
-/// The part of a source that a record came from, such as a file or a table. Each part has its own position.
+/// The part of a source that a record came from, such as a file or a table. Each part has its own
+/// position.
 pub type SourcePartition = Arc<Document>;
 
 /// A place in a part of a source: where to go on after the record that carries it.
@@ -82,7 +84,8 @@ pub type SourceOffsets = HashMap<SourcePartition, SourceOffset>;
 /// The only key of [`offset_tombstone`].
 const TOMBSTONE: &str = "mainstem.tombstone";
 
-/// Returns the position that deletes the offset of its source partition, for example when a file was moved away.
+/// Returns the position that deletes the offset of its source partition, for example when a file
+/// was moved away.
 pub fn offset_tombstone() -> SourceOffset {
     document([(TOMBSTONE, true.into())])
 }
@@ -99,8 +102,8 @@ pub struct SourceRecord {
     pub record: Record,
     /// The source partition that it came from.
     pub partition: SourcePartition,
-    /// Where to go on after this record. `None` if reading cannot go on there, as in the middle of a transaction. The
-    /// next record that has an offset then covers this one.
+    /// Where to go on after this record. `None` if reading cannot go on there, as in the middle of
+    /// a transaction. The next record that has an offset then covers this one.
     pub offset: Option<SourceOffset>,
 }
 

@@ -1,11 +1,14 @@
-//! What a connector uses of its worker: files, network addresses, cloud roles, and topics that it reaches with a client of its own.
+//! What a connector uses of its worker: files, network addresses, cloud roles, and topics that it
+//! reaches with a client of its own.
 //!
-//! The connector of a team may use only what the operator allows. So the constructors of a connector call [`require`] for each
-//! resource, where they read its setting and before they touch it. The plug-in promises that with
+//! The connector of a team may use only what the operator allows. So the constructors of a
+//! connector call [`require`] for each resource, where they read its setting and before they touch
+//! it. The plug-in promises that with
 //! [`ConnectorPlugin::declaring_resources`](crate::plugin::ConnectorPlugin::declaring_resources).
 //!
-//! The worker's check applies to the thread while a constructor runs. It is no part of the `Config`, because a connector that
-//! translates its settings into another `Config` would lose it. Outside a constructor, [`require`] allows everything.
+//! The worker's check applies to the thread while a constructor runs. It is no part of the
+//! `Config`, because a connector that translates its settings into another `Config` would lose it.
+//! Outside a constructor, [`require`] allows everything.
 
 use crate::{Result, config_def::Settings};
 use std::{cell::RefCell, path::PathBuf, rc::Rc};
@@ -21,7 +24,8 @@ pub enum Resource {
     Address(String),
     /// A reference to a configuration provider, without `${` and `}`.
     Secret(String),
-    /// The worker's identity in `aws`, `gcp` or `azure`, or the ARN of a role that is assumed with it.
+    /// The worker's identity in `aws`, `gcp` or `azure`, or the ARN of a role that is assumed with
+    /// it.
     CloudRole(String),
     /// A class, a client setting or a feature whose use the worker cannot limit.
     Feature(String),
@@ -93,12 +97,15 @@ pub fn require_cloud(urls: &[String], files: &[String], roles: &[String]) -> Res
         .try_for_each(require)
 }
 
-/// Beginnings of the client settings that change neither where a client connects nor how the worker's login is sent.
+/// Beginnings of the client settings that change neither where a client connects nor how the
+/// worker's login is sent.
 const HARMLESS_CLIENT_SETTINGS: &str = "acks auto.commit. auto.offset.reset batch. client.id client.rack compression. delivery. \
-    enable.auto.commit enable.idempotence fetch.max.wait.ms fetch.min.bytes group. heartbeat. isolation.level linger.ms max.block.ms \
-    max.in.flight max.poll. max.request.size partition request.timeout.ms retr sasl.jaas.config session. transaction.timeout.ms";
+     enable.auto.commit enable.idempotence fetch.max.wait.ms fetch.min.bytes group. heartbeat. \
+     isolation.level linger.ms max.block.ms max.in.flight max.poll. max.request.size partition \
+     request.timeout.ms retr sasl.jaas.config session. transaction.timeout.ms";
 
-/// Requires the settings that a connector lays over those of the worker's Kafka client. Each that is not harmless is a feature of its name.
+/// Requires the settings that a connector lays over those of the worker's Kafka client. Each that
+/// is not harmless is a feature of its name.
 pub fn require_client_settings(settings: &Settings) -> Result<()> {
     let is_harmless = |key: &str| {
         HARMLESS_CLIENT_SETTINGS

@@ -1,8 +1,10 @@
-//! Pure: what a source connector says about exactly-once delivery, and where its transactions end (KIP-618).
+//! Pure: what a source connector says about exactly-once delivery, and where its transactions end
+//! (KIP-618).
 //!
-//! A worker with `exactly.once.source.support=enabled` writes the records of a source and their offsets in one transaction.
-//! A connector needs no code for that. It must resume exactly behind a committed offset, and give each source partition to one task
-//! at a time. It declares this with [`Connector::exactly_once_support`](crate::connector::Connector::exactly_once_support).
+//! A worker with `exactly.once.source.support=enabled` writes the records of a source and their
+//! offsets in one transaction. A connector needs no code for that. It must resume exactly behind a
+//! committed offset, and give each source partition to one task at a time. It declares this with
+//! [`Connector::exactly_once_support`](crate::connector::Connector::exactly_once_support).
 
 use crate::{Error, Result};
 use std::collections::BTreeMap;
@@ -25,7 +27,8 @@ pub enum ExactlyOnceSupport {
 pub enum TransactionEnd {
     /// Its records become visible, and their offsets are committed.
     Commit,
-    /// Its records never become visible. Their offsets are committed all the same, so the source does not read them again.
+    /// Its records never become visible. Their offsets are committed all the same, so the source
+    /// does not read them again.
     Abort,
 }
 
@@ -59,15 +62,18 @@ impl TransactionContext {
         self.requests.push((Some(index), TransactionEnd::Abort));
     }
 
-    /// Returns the requested ends of a poll with `count` records, each by the number of records before it.
+    /// Returns the requested ends of a poll with `count` records, each by the number of records
+    /// before it.
     ///
-    /// Fails for an index that no record has, and for a transaction that is both to be committed and aborted.
+    /// Fails for an index that no record has, and for a transaction that is both to be committed
+    /// and aborted.
     pub fn into_ends(self, count: usize) -> Result<BTreeMap<usize, TransactionEnd>> {
         let mut ends = BTreeMap::new();
         for (index, end) in self.requests {
             if let Some(index) = index.filter(|index| *index >= count) {
                 return Err(Error::new(format!(
-                    "the task ends a transaction after the record with index {index}, but its poll has {count} records"
+                    "the task ends a transaction after the record with index {index}, but its \
+                     poll has {count} records"
                 )));
             }
             let before = index.map_or(count, |index| index + 1);

@@ -1,7 +1,7 @@
 //! Makes up records, to try things with: users who look at pages, order and rate.
 //!
-//! The settings and the fields of the quickstarts are those of Confluent's `DatagenConnector`. An Avro schema may stand in
-//! place of a quickstart.
+//! The settings and the fields of the quickstarts are those of Confluent's `DatagenConnector`. An
+//! Avro schema may stand in place of a quickstart.
 mod quickstarts;
 mod random_avro;
 
@@ -36,34 +36,54 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 pub fn source() -> ConnectorPlugin {
     let definition = ConfigDef::of(vec![
         required("kafka.topic", "Topic to write to."),
-        text("quickstart", "", &format!("What the records are about: {}.", quickstarts::names().join(", ")))
-            .importance(High)
-            .check(|value| match value.to_string().as_str() {
-                "" => Ok(()),
-                name => Quickstart::named(name).map(drop),
-            }),
+        text(
+            "quickstart",
+            "",
+            &format!(
+                "What the records are about: {}.",
+                quickstarts::names().join(", ")
+            ),
+        )
+        .importance(High)
+        .check(|value| match value.to_string().as_str() {
+            "" => Ok(()),
+            name => Quickstart::named(name).map(drop),
+        }),
         text(
             "schema.string",
             "",
-            "Avro schema of the records, in place of a quickstart. `arg.properties` in its types describe the values.",
+            "Avro schema of the records, in place of a quickstart. `arg.properties` in its types \
+             describe the values.",
         ),
-        text("schema.filename", "", "File on the worker with such a schema."),
+        text(
+            "schema.filename",
+            "",
+            "File on the worker with such a schema.",
+        ),
         long(
             "max.interval",
             500,
             "Maximum pause between two records, in milliseconds. 0 makes them as fast as possible.",
         )
         .importance(High),
-        long("iterations", -1, "Number of records from each task. Without end if it is less than 1.")
-            .importance(High),
+        long(
+            "iterations",
+            -1,
+            "Number of records from each task. Without end if it is less than 1.",
+        )
+        .importance(High),
         Key::new("random.seed", Type::Long)
             .optional()
             .importance(Low)
-            .doc("Number that decides about all values. Two connectors with the same one make the same records."),
+            .doc(
+                "Number that decides about all values. Two connectors with the same one make the \
+                 same records.",
+            ),
         text(
             "schema.keyfield",
             "",
-            "Field that becomes the key. Empty for that of the quickstart, or for no key with a schema.",
+            "Field that becomes the key. Empty for that of the quickstart, or for no key with a \
+             schema.",
         ),
     ])
     .with_policy(
@@ -226,7 +246,8 @@ impl Task {
         })
     }
 
-    /// Makes the next record. It depends on the seed and the numbers of the task and the record only.
+    /// Makes the next record. It depends on the seed and the numbers of the task and the record
+    /// only.
     fn next(&mut self) -> Result<SourceRecord> {
         let seed =
             self.seed ^ self.number.rotate_left(48) ^ self.made.wrapping_mul(0x9e37_79b9_7f4a_7c15);

@@ -21,13 +21,21 @@ use connect_api::{
 /// Returns `FileStreamSourceConnector`, which sends the lines of a file and follows it as it grows.
 pub fn source() -> ConnectorPlugin {
     let definition = ConfigDef::of(vec![
-        keys::optional("file", "File to read. Without it, the standard input is read.").importance(High),
+        keys::optional(
+            "file",
+            "File to read. Without it, the standard input is read.",
+        )
+        .importance(High),
         keys::required("topic", "Topic for the lines."),
-        keys::int("batch.size", 2000, "Maximum number of lines in one batch.").at_least(1).importance(Low),
+        keys::int("batch.size", 2000, "Maximum number of lines in one batch.")
+            .at_least(1)
+            .importance(Low),
         keys::long(
             "last.line.delay.ms",
             -1,
-            "Editors often leave the last line without an end. It is sent when the file has not changed for this time. -1 waits for its end, as Kafka does, because the writer of a log can pause within a line.",
+            "Editors often leave the last line without an end. It is sent when the file has not \
+             changed for this time. -1 waits for its end, as Kafka does, because the writer of a \
+             log can pause within a line.",
         )
         .importance(Low),
     ])

@@ -43,7 +43,8 @@ pub fn all() -> Vec<ConnectorPlugin> {
         http::source(),
     ]);
 
-    // A mirror changes the topics, groups and ACLs of a whole cluster, so no list of resources limits it.
+    // A mirror changes the topics, groups and ACLs of a whole cluster, so no list of resources
+    // limits it.
     all.into_iter()
         .map(ConnectorPlugin::declaring_resources)
         .chain(mirror::plugins())

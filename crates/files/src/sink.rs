@@ -1,6 +1,8 @@
-//! The sink. It writes each record exactly once, whatever cuts the files and however many tasks think that they own a partition.
+//! The sink. It writes each record exactly once, whatever cuts the files and however many tasks
+//! think that they own a partition.
 //!
-//! The open files of a topic partition are closed together, and become visible through its [commit log](commit_log).
+//! The open files of a topic partition are closed together, and become visible through its [commit
+//! log](commit_log).
 
 mod commit_log;
 mod content;
@@ -40,7 +42,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How much memory the bytes of a task's open files may take before the largest go to temporary files.
+/// How much memory the bytes of a task's open files may take before the largest go to temporary
+/// files.
 const MAX_MEMORY: usize = 40 << 20;
 /// How much memory those files may take apart from their bytes before some are closed.
 const MAX_OVERHEAD: usize = 24 << 20;
@@ -265,7 +268,8 @@ impl Sink {
             .map_err(|error| refusal(plan.target.root_key(), format!("cannot be used: {error}")))
     }
 
-    /// Whatever can fail and be retried happens before the first record is taken. Each run of one partition has an origin.
+    /// Whatever can fail and be retried happens before the first record is taken. Each run of one
+    /// partition has an origin.
     fn put(
         &mut self,
         records: &[SinkRecord],
@@ -310,7 +314,8 @@ impl Sink {
         self.has_stopped = !reply.rejected.is_empty() && !self.plan.tolerates_errors;
         self.limit_memory()?;
 
-        // Dead letters go first, since a commit passes their records for ever. The timer brings the next call, which shows an outage.
+        // Dead letters go first, since a commit passes their records for ever. The timer brings the
+        // next call, which shows an outage.
         if reply.rejected.is_empty() || self.has_stopped {
             self.commit(&*store).or_else(|error| {
                 if error.is_retriable() {

@@ -1,6 +1,8 @@
-//! The source. Each file is a source partition, and its offset is the number of records that were read.
+//! The source. Each file is a source partition, and its offset is the number of records that were
+//! read.
 //!
-//! A bad file is set aside and named in the task's status, while the others go on. An outage is retried, and never counts against a file.
+//! A bad file is set aside and named in the task's status, while the others go on. An outage is
+//! retried, and never counts against a file.
 
 mod confluent;
 mod envelope;

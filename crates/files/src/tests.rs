@@ -1,4 +1,5 @@
-//! The connectors over a folder, without a worker. The suite `files` has the other stores, and other people's readers and writers.
+//! The connectors over a folder, without a worker. The suite `files` has the other stores, and
+//! other people's readers and writers.
 
 mod disruptions;
 mod formats;

@@ -1,7 +1,8 @@
 //! Pure: Avro, with the results of Confluent's `AvroData`.
 //!
-//! An [`Avro`] knows for each node of its schema how a value is written there and what Kafka Connect's schema of it is.
-//! So bytes become a [`Value`] in one pass. [`from_connect`] makes an Avro schema for values that have none yet.
+//! An [`Avro`] knows for each node of its schema how a value is written there and what Kafka
+//! Connect's schema of it is. So bytes become a [`Value`] in one pass. [`from_connect`] makes an
+//! Avro schema for values that have none yet.
 //!
 //! - A union with null is an optional value. Other unions are structs with a field for each member.
 //! - A field of the type null is an optional string.
@@ -54,7 +55,8 @@ pub struct Avro {
     tree: Arc<tree::Tree>,
 }
 
-/// The parameter with the comma-separated aliases of a field. See [`Codec::with_annotations`](crate::Codec::with_annotations).
+/// The parameter with the comma-separated aliases of a field. See
+/// [`Codec::with_annotations`](crate::Codec::with_annotations).
 pub const ALIASES: &str = "mainstem.avro.aliases";
 /// The parameter with the logical type, such as `timestamp-micros`.
 pub const LOGICAL_TYPE: &str = "mainstem.avro.logicalType";
@@ -94,7 +96,8 @@ impl Avro {
         read::read(&self.root, &RecordBuffer::shared(buffer), start)
     }
 
-    /// Like [`Avro::read`], and moves `at` behind the value. Also returns how many values it consists of, and fails beyond `max_values`.
+    /// Like [`Avro::read`], and moves `at` behind the value. Also returns how many values it
+    /// consists of, and fails beyond `max_values`.
     pub fn read_next(
         &self,
         buffer: &Arc<Bytes>,
@@ -114,7 +117,8 @@ impl Avro {
         write::write(&self.root, value, Defaults::Always, bytes)
     }
 
-    /// Reads a key or a value as Confluent's serializers write it: a whole value of the type `bytes` has no length.
+    /// Reads a key or a value as Confluent's serializers write it: a whole value of the type
+    /// `bytes` has no length.
     pub(crate) fn read_payload(&self, buffer: &Arc<Bytes>, start: usize) -> Result<Value, Error> {
         if self.tree.is_bare_bytes() {
             return self.read(&Arc::new(binary::with_length(&buffer[start..]).into()), 0);
@@ -149,7 +153,8 @@ impl Avro {
             && read::fields(fields.iter().zip(columns), buffer, start, row).is_ok())
     }
 
-    /// Appends a record with these values. Returns `None` if the schema is no record with so many fields.
+    /// Appends a record with these values. Returns `None` if the schema is no record with so many
+    /// fields.
     pub(crate) fn write_fields(
         &self,
         values: &[Value],

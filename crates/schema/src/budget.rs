@@ -1,6 +1,7 @@
 //! Pure: bounds the memory that reading one record takes.
 //!
-//! In every format, a few bytes can stand for a struct with a thousand fields. So the values are counted.
+//! In every format, a few bytes can stand for a struct with a thousand fields. So the values are
+//! counted.
 
 use crate::Error;
 

@@ -1,7 +1,8 @@
 //! Keys and values in topics whose schemas are in a registry.
 //!
-//! A record begins with the [id of its schema](SchemaId). With Protobuf, the indexes of the message in its file come next.
-//! What follows is in the format of that schema. Id and indexes may also be in a header.
+//! A record begins with the [id of its schema](SchemaId). With Protobuf, the indexes of the message
+//! in its file come next. What follows is in the format of that schema. Id and indexes may also be
+//! in a header.
 
 mod adoption;
 mod bare_bytes;
@@ -98,7 +99,8 @@ struct CacheKey {
     path: Vec<usize>,
     /// The message that is taken in place of those, if the file has it.
     message: Option<String>,
-    /// Only for reading: a property that is not required may be absent, but must not be written as null.
+    /// Only for reading: a property that is not required may be absent, but must not be written as
+    /// null.
     optional_for_nonrequired: bool,
     /// A schema that can be read may have rules that forbid writing it.
     is_for_writing: bool,
@@ -165,9 +167,11 @@ impl Codec {
         }
     }
 
-    /// Treats the wrapper types in a Protobuf schema, such as `google.protobuf.StringValue`, as their values.
+    /// Treats the wrapper types in a Protobuf schema, such as `google.protobuf.StringValue`, as
+    /// their values.
     ///
-    /// Unlike [`Nulls::Wrapper`], this does not put wrappers into the schemas that the codec generates.
+    /// Unlike [`Nulls::Wrapper`], this does not put wrappers into the schemas that the codec
+    /// generates.
     #[must_use]
     pub fn with_unwrapped_primitives(self, unwraps_primitives: bool) -> Self {
         Self {
@@ -176,7 +180,8 @@ impl Codec {
         }
     }
 
-    /// Gives the schemas of the Avro records that it reads the parameters [`avro::ALIASES`] and [`avro::LOGICAL_TYPE`].
+    /// Gives the schemas of the Avro records that it reads the parameters [`avro::ALIASES`] and
+    /// [`avro::LOGICAL_TYPE`].
     #[must_use]
     pub fn with_annotations(self) -> Self {
         Self {
@@ -208,7 +213,8 @@ impl Codec {
         self.decode_with_header(bytes, None)
     }
 
-    /// Reads a key or a value whose schema id may be in a header. If there is such a header, it counts.
+    /// Reads a key or a value whose schema id may be in a header. If there is such a header, it
+    /// counts.
     pub fn decode_with_header(
         &self,
         bytes: &Bytes,
@@ -230,7 +236,8 @@ impl Codec {
         })
     }
 
-    /// Takes the id off what this codec has encoded. Returns a header with the schema's GUID, and the rest.
+    /// Takes the id off what this codec has encoded. Returns a header with the schema's GUID, and
+    /// the rest.
     pub fn move_id_to_header(&self, encoded: &Bytes) -> Result<(Bytes, Bytes), Error> {
         let (id, indexes) = split_prefix(encoded)?;
         let (_, payload) = self.split_indexes(indexes)?;
@@ -663,7 +670,8 @@ mod tests {
         }
 
         let registry: Arc<dyn Registry> = Arc::new(Memory::default());
-        let file = "syntax = \"proto3\"; message A { int32 a = 1; } message B { message C { string c = 1; } }";
+        let file = "syntax = \"proto3\"; message A { int32 a = 1; } message B { message C { string c = \
+             1; } }";
         registry
             .register("t-value", &Definition::new(Format::Protobuf, file))
             .unwrap();

@@ -1,12 +1,13 @@
 //! Pure: Kafka Connect's data model, a [`Value`] and the [`Schema`] that says what it is.
 //!
-//! Converters, transforms, SQL and the registry's formats all use these types, so a record is translated once.
+//! Converters, transforms, SQL and the registry's formats all use these types, so a record is
+//! translated once.
 //!
-//! - A [`Value`] takes 24 bytes. A struct is the list of its values by position; the names are in its schema,
-//!   which all records share. So a struct costs one allocation.
+//! - A [`Value`] takes 24 bytes. A struct is the list of its values by position; the names are in
+//!   its schema, which all records share. So a struct costs one allocation.
 //! - [`Text`] and [`Blob`] can be parts of the buffer that a record came in.
-//! - Decimals, dates, times and timestamps are values of their own. Java has them as logical types of a schema,
-//!   and as plain objects where there is no schema.
+//! - Decimals, dates, times and timestamps are values of their own. Java has them as logical types
+//!   of a schema, and as plain objects where there is no schema.
 //! - `==` compares representations, as Java's `equals` does: `1.10` is not `1.1`, and NaN is NaN.
 //!   [`Value::compare`] compares by number and order.
 //!

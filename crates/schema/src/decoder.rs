@@ -23,7 +23,8 @@ pub fn resolve(registry: &dyn Registry, definition: &Definition) -> Result<Parse
     )?)
 }
 
-/// Turns keys and values into JSON with the schemas that they name. It fetches and parses each schema once.
+/// Turns keys and values into JSON with the schemas that they name. It fetches and parses each
+/// schema once.
 #[derive(Debug)]
 pub struct RecordDecoder {
     registry: Arc<dyn Registry>,
@@ -51,18 +52,20 @@ impl RecordDecoder {
         }
     }
 
-    /// Writes Avro's dates, times and timestamps as ISO 8601 text instead of numbers. [`ParsedSchema::from_json`] takes both.
+    /// Writes Avro's dates, times and timestamps as ISO 8601 text instead of numbers.
+    /// [`ParsedSchema::from_json`] takes both.
     #[must_use]
     pub fn with_dates(mut self) -> Self {
         self.shows_dates = true;
         self
     }
 
-    /// Appends a key or a value as JSON. Returns `None` if it names no schema. Unless it succeeds, `out` is as before.
+    /// Appends a key or a value as JSON. Returns `None` if it names no schema. Unless it succeeds,
+    /// `out` is as before.
     ///
     /// `id_header` is the value of the record's last [key](crate::KEY_SCHEMA_ID_HEADER) or
-    /// [value](crate::VALUE_SCHEMA_ID_HEADER) header. Other data can begin like a schema id, such as a small integer of
-    /// eight bytes. The error is then [`Error::NotFound`] or [`Error::Data`].
+    /// [value](crate::VALUE_SCHEMA_ID_HEADER) header. Other data can begin like a schema id, such
+    /// as a small integer of eight bytes. The error is then [`Error::NotFound`] or [`Error::Data`].
     pub fn to_json(
         &self,
         bytes: &[u8],

@@ -1,7 +1,8 @@
 //! Pure: a JSON text as a tree whose values know where they stood.
 //!
-//! Avro schemas and JSON Schemas are parsed from it, so that an error has a line and a column. Numbers keep their digits
-//! and members their order, because the text that a registry stores depends on both.
+//! Avro schemas and JSON Schemas are parsed from it, so that an error has a line and a column.
+//! Numbers keep their digits and members their order, because the text that a registry stores
+//! depends on both.
 
 use crate::{
     ParseError,
@@ -192,7 +193,8 @@ impl Json {
         }
     }
 
-    /// Returns how much work it is to copy or print the value: 1 for each part, and for each 64 bytes of text.
+    /// Returns how much work it is to copy or print the value: 1 for each part, and for each 64
+    /// bytes of text.
     pub(crate) fn weight(&self) -> usize {
         1 + match &self.content {
             Content::Null | Content::Boolean(_) => 0,

@@ -10,7 +10,8 @@ pub enum Error {
     /// The registry does not have the requested schema or subject.
     #[error("the schema registry has no {0}")]
     NotFound(String),
-    /// The registry refused a request, for example because a schema is not compatible with the one before.
+    /// The registry refused a request, for example because a schema is not compatible with the one
+    /// before.
     #[error("the schema registry refused the request with {code}: {message}")]
     Refused {
         /// The registry's error code.

@@ -27,8 +27,8 @@ pub(crate) fn fits(from: &Schema, to: &Schema) -> bool {
 
 /// Returns the field of `known` whose value goes into `field` of `wanted`.
 ///
-/// That is the one with its name. Otherwise it is one that has no place of its own in `wanted`, and whose name differs only in
-/// case or, for a `oneof`, in the index behind it.
+/// That is the one with its name. Otherwise it is one that has no place of its own in `wanted`, and
+/// whose name differs only in case or, for a `oneof`, in the index behind it.
 fn source_of<'a>(field: &Field, wanted: &Fields, known: &'a Fields) -> Option<&'a Field> {
     known.named(&field.name).or_else(|| {
         let is_alike = |it: &&Field| {
@@ -102,8 +102,8 @@ pub(crate) fn left_out(from: &Schema, to: &Schema) -> Vec<String> {
     }
 }
 
-/// Whether `to` has a place for each field of `from`, with its type. A 32-bit integer stands for any integer, and a double for
-/// a float too, as the columns of SQL do.
+/// Whether `to` has a place for each field of `from`, with its type. A 32-bit integer stands for
+/// any integer, and a double for a float too, as the columns of SQL do.
 pub(crate) fn has_place_for(to: &Schema, from: &Schema) -> bool {
     match (from.kind(), to.kind()) {
         _ if from.logical() != to.logical() => false,
@@ -133,7 +133,8 @@ pub(crate) fn to_float32(number: f64) -> Option<Value> {
     (float.is_finite() == number.is_finite()).then_some(Value::Float32(float))
 }
 
-/// Fields find each other [by name](source_of). Numbers become wider, and decimals get the other scale.
+/// Fields find each other [by name](source_of). Numbers become wider, and decimals get the other
+/// scale.
 pub(crate) fn fit(
     value: &Value,
     from: &Schema,

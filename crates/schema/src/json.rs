@@ -1,10 +1,11 @@
 //! Pure: the JSON reader and writer for records.
 //!
-//! Connect's `JsonConverter`, the JSON Schema format and SQL all use it. A [`Dialect`] holds the points in which their
-//! syntax differs. Each of them decides by itself how arrays and objects map to its types.
+//! Connect's `JsonConverter`, the JSON Schema format and SQL all use it. A [`Dialect`] holds the
+//! points in which their syntax differs. Each of them decides by itself how arrays and objects map
+//! to its types.
 //!
-//! The [`Reader`] yields tokens and builds no tree, so a value goes straight to its field. Numbers keep all their digits,
-//! which decimals need. The [`Writer`] writes numbers as Java does.
+//! The [`Reader`] yields tokens and builds no tree, so a value goes straight to its field. Numbers
+//! keep all their digits, which decimals need. The [`Writer`] writes numbers as Java does.
 //!
 //! ```
 //! use mainstem_schema::json::{Dialect, Reader, Token, Writer};
@@ -22,7 +23,8 @@
 //! # Ok::<(), mainstem_schema::json::Error>(())
 //! ```
 //!
-//! Not here: JSON that is neither a record nor a schema, such as REST bodies. That is read with `serde_json`.
+//! Not here: JSON that is neither a record nor a schema, such as REST bodies. That is read with
+//! `serde_json`.
 
 mod plain;
 mod reader;
@@ -42,9 +44,11 @@ pub use self::{
 pub struct Dialect {
     /// Maximum nesting of arrays and objects. Each level takes room on the caller's stack.
     max_depth: usize,
-    /// Maximum length of a number. Converting one to a decimal takes time in proportion to the square of its length.
+    /// Maximum length of a number. Converting one to a decimal takes time in proportion to the
+    /// square of its length.
     max_number_length: usize,
-    /// Whether a number may begin with zeros, and be followed at once by another sign, point or exponent.
+    /// Whether a number may begin with zeros, and be followed at once by another sign, point or
+    /// exponent.
     lenient_numbers: bool,
     /// Whether strings may contain control characters without an escape.
     control_characters: bool,
@@ -106,14 +110,16 @@ impl Dialect {
     };
 }
 
-/// Returns the number of bytes before the first quote, backslash or control character. It looks at eight at a time.
+/// Returns the number of bytes before the first quote, backslash or control character. It looks at
+/// eight at a time.
 #[inline]
 fn unescaped_length(bytes: &[u8]) -> usize {
     const ONES: u64 = u64::MAX / 0xff;
     let (words, rest) = bytes.as_chunks::<8>();
     for (index, word) in words.iter().enumerate() {
         let word = u64::from_le_bytes(*word);
-        // A byte below 0x80 gets its high bit from a subtraction only if it is smaller, or if an earlier one was.
+        // A byte below 0x80 gets its high bit from a subtraction only if it is smaller, or if an
+        // earlier one was.
         let equal = |byte: u8| (word ^ (ONES * u64::from(byte))).wrapping_sub(ONES);
         let found =
             (equal(b'"') | equal(b'\\') | word.wrapping_sub(ONES * 0x20)) & !word & (ONES * 0x80);

@@ -1,12 +1,16 @@
 //! Pure: JSON Schema, with the results of Confluent's `JsonSchemaData`.
 //!
-//! A record is JSON. What its parts are in Kafka Connect follows from the schema: `type` says it roughly, and the
-//! properties `connect.type`, `connect.parameters` and others exactly, if Kafka Connect has written the schema.
+//! A record is JSON. What its parts are in Kafka Connect follows from the schema: `type` says it
+//! roughly, and the properties `connect.type`, `connect.parameters` and others exactly, if Kafka
+//! Connect has written the schema.
 //!
-//! - `oneOf` and `anyOf` with null are optional values. Others are structs with a field for each choice.
+//! - `oneOf` and `anyOf` with null are optional values. Others are structs with a field for each
+//!   choice.
 //! - References into the same document and into schemas that the registry names are followed.
-//! - Where a schema contains itself, or allows any value, the value is a [string of JSON](Schema::json).
-//! - Values need only have the right types, unless [`Mapping::validate_json`](crate::Mapping::validate_json) is set.
+//! - Where a schema contains itself, or allows any value, the value is a [string of
+//!   JSON](Schema::json).
+//! - Values need only have the right types, unless
+//!   [`Mapping::validate_json`](crate::Mapping::validate_json) is set.
 
 mod confluent_text;
 mod from_connect;

@@ -1,5 +1,5 @@
-//! Values with a schema: the one data model that Connect and SQL share, the formats of a schema registry that it is
-//! written in, and a client for such a registry.
+//! Values with a schema: the one data model that Connect and SQL share, the formats of a schema
+//! registry that it is written in, and a client for such a registry.
 //!
 //! - [`data`] has the values and their schemas.
 //! - [`avro`] reads and writes them, with the results of Confluent's `AvroData`.
@@ -8,16 +8,19 @@
 //! - [`json`] is the JSON reader and writer of JSON Schema, Connect's `JsonConverter` and SQL.
 //! - [`typed`] maps values to Rust types that implement `serde`'s traits.
 //! - [`registry`] keeps schemas: in another server, or in memory.
-//! - [`Codec`] puts both together. It reads and writes keys and values with the id of their schema in front.
-//! - [`ParsedSchema`] is a whole schema of any format: its stored text, its compatibility, and its records as JSON.
+//! - [`Codec`] puts both together. It reads and writes keys and values with the id of their schema
+//!   in front.
+//! - [`ParsedSchema`] is a whole schema of any format: its stored text, its compatibility, and its
+//!   records as JSON.
 //! - [`RecordDecoder`] shows any record that names its schema as JSON.
 //!
-//! Each format has a complete tree, whose types may contain themselves, and the converters build on it. Where Connect's
-//! schemas cannot say what a value is, it is a string of JSON. The `.proto` parser is our own, because a registry must
-//! print a file as Confluent's does.
+//! Each format has a complete tree, whose types may contain themselves, and the converters build on
+//! it. Where Connect's schemas cannot say what a value is, it is a string of JSON. The `.proto`
+//! parser is our own, because a registry must print a file as Confluent's does.
 //!
-//! Invariants: a struct costs one allocation, text may stay in the buffer that its record came in, and a record costs no
-//! more memory than its length allows. Only [`registry`] has I/O, and it asks for each schema once.
+//! Invariants: a struct costs one allocation, text may stay in the buffer that its record came in,
+//! and a record costs no more memory than its length allows. Only [`registry`] has I/O, and it asks
+//! for each schema once.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

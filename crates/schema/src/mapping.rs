@@ -1,4 +1,5 @@
-//! Pure: settings of Confluent's converters that change how Connect's schemas map to those of a format.
+//! Pure: settings of Confluent's converters that change how Connect's schemas map to those of a
+//! format.
 
 use crate::{
     Error,
@@ -7,48 +8,57 @@ use crate::{
 };
 use std::fmt::Write;
 
-/// How a [`Codec`](crate::Codec) maps between Connect's schemas and those of its format. Most defaults are Confluent's.
+/// How a [`Codec`](crate::Codec) maps between Connect's schemas and those of its format. Most
+/// defaults are Confluent's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Mapping {
-    /// Whether names that Avro or Protobuf do not allow are changed, so that `unit price` becomes `unit_price`
-    /// (`scrub.invalid.names`). Otherwise they are an error.
+    /// Whether names that Avro or Protobuf do not allow are changed, so that `unit price` becomes
+    /// `unit_price` (`scrub.invalid.names`). Otherwise they are an error.
     pub scrub_invalid_names: bool,
     /// Whether a null in an optional field is written as null, even if the field has a default
     /// (`ignore.default.for.nullables`). Protobuf does so unless `null_defaults` says otherwise.
     pub ignore_default_for_nullables: bool,
-    /// Whether the properties that a JSON Schema does not list as `required` are read as optional fields
-    /// (`use.optional.for.nonrequired`).
+    /// Whether the properties that a JSON Schema does not list as `required` are read as optional
+    /// fields (`use.optional.for.nonrequired`).
     pub optional_for_nonrequired: bool,
-    /// Whether a generated JSON Schema allows properties that it does not name (`object.additional.properties`).
+    /// Whether a generated JSON Schema allows properties that it does not name
+    /// (`object.additional.properties`).
     pub additional_properties: bool,
-    /// Whether JSON that is read or written must meet all constraints of its schema (`json.fail.invalid.schema`).
+    /// Whether JSON that is read or written must meet all constraints of its schema
+    /// (`json.fail.invalid.schema`).
     pub validate_json: bool,
-    /// Whether a key or value that is a Protobuf wrapper, such as `google.protobuf.StringValue`, is a primitive and not a
-    /// struct (`wrapper.for.raw.primitives`). Unlike in Confluent's converter, the default is `false`.
+    /// Whether a key or value that is a Protobuf wrapper, such as `google.protobuf.StringValue`, is
+    /// a primitive and not a struct (`wrapper.for.raw.primitives`). Unlike in Confluent's
+    /// converter, the default is `false`.
     pub wrapper_for_raw_primitives: bool,
-    /// Whether a whole Avro key or value of the type `bytes`, or a decimal, has its length in front, as the release with data
-    /// format 2 wrote it (`mainstem.bytes.with.length`). A record without the right length is read as Confluent writes it.
+    /// Whether a whole Avro key or value of the type `bytes`, or a decimal, has its length in
+    /// front, as the release with data format 2 wrote it (`mainstem.bytes.with.length`). A record
+    /// without the right length is read as Confluent writes it.
     pub bytes_with_length: bool,
-    /// Whether such keys and values are known to have no length (`mainstem.bytes.with.length=false`). With neither of
-    /// the two, the records must show their form, and one that does not is an [`Error::Setting`].
+    /// Whether such keys and values are known to have no length
+    /// (`mainstem.bytes.with.length=false`). With neither of the two, the records must show their
+    /// form, and one that does not is an [`Error::Setting`].
     pub bytes_without_length: bool,
     /// Whether an enum of Protobuf is read as its number, and not as its name (`int.for.enums`).
     pub int_for_enums: bool,
-    /// Whether the schemas of Protobuf's types have full names, with their package (`enhanced.protobuf.schema.support`).
+    /// Whether the schemas of Protobuf's types have full names, with their package
+    /// (`enhanced.protobuf.schema.support`).
     pub full_protobuf_names: bool,
     /// Whether the members of a `oneof` are read as fields of their message (`flatten.unions`).
     pub flatten_unions: bool,
     /// Whether the field for a `oneof` has its index behind its name (`generate.index.for.unions`).
     pub index_for_unions: bool,
-    /// Whether values are written with the latest schema of a subject that lacks the generated one, if that has a place for
-    /// all their fields. Keys and Protobuf always are. Other values are only if the subject refuses the generated schema.
+    /// Whether values are written with the latest schema of a subject that lacks the generated one,
+    /// if that has a place for all their fields. Keys and Protobuf always are. Other values are
+    /// only if the subject refuses the generated schema.
     pub adopts_latest: bool,
-    /// Whether a new subject gets exactly the text that Confluent's converters generate, and a value is written as the Protobuf
-    /// message with its name. A subject that has the text without this setting keeps it.
+    /// Whether a new subject gets exactly the text that Confluent's converters generate, and a
+    /// value is written as the Protobuf message with its name. A subject that has the text without
+    /// this setting keeps it.
     pub confluent_text: bool,
-    /// Whether [`Codec::decode_in_topic`](crate::Codec::decode_in_topic) reads with the latest version of the subject
-    /// (`use.latest.version`).
+    /// Whether [`Codec::decode_in_topic`](crate::Codec::decode_in_topic) reads with the latest
+    /// version of the subject (`use.latest.version`).
     pub reads_with_latest: bool,
     /// For Protobuf, and for Avro without `connect.meta.data`, whose schemas lack defaults.
     pub null_defaults: NullDefaults,
@@ -116,9 +126,11 @@ impl Defaults {
     }
 }
 
-/// Returns the schema with field names that the format allows. Values need no change, since fields keep their positions.
+/// Returns the schema with field names that the format allows. Values need no change, since fields
+/// keep their positions.
 ///
-/// The names of structs change for Protobuf only. Avro keeps the original in `connect.name`, so its generator needs it.
+/// The names of structs change for Protobuf only. Avro keeps the original in `connect.name`, so its
+/// generator needs it.
 pub(crate) fn scrub_schema(schema: &Schema, format: Format) -> Result<Schema, Error> {
     let scrubbed = match schema.kind() {
         Kind::Array(items) => schema.with_kind(Kind::Array(scrub_schema(items, format)?.into())),
@@ -127,7 +139,8 @@ pub(crate) fn scrub_schema(schema: &Schema, format: Format) -> Result<Schema, Er
             scrub_schema(values, format)?.into(),
         )),
         Kind::Struct(fields) => {
-            // The fields of a union are named after their types, and Avro does not write these names.
+            // The fields of a union are named after their types, and Avro does not write these
+            // names.
             let is_union = format == Format::Avro && schema.name() == Some(crate::avro::UNION);
             let mut structure = Schema::structure();
             for field in fields {
@@ -164,7 +177,8 @@ pub(crate) fn scrub_full_name(name: &str, format: Format) -> String {
         .join(".")
 }
 
-/// Returns Confluent's replacement for a name: its form encoding, with `_` for all that is no letter or digit.
+/// Returns Confluent's replacement for a name: its form encoding, with `_` for all that is no
+/// letter or digit.
 fn scrub_name(name: &str, format: Format) -> String {
     let needs_prefix =
         |first: char| first.is_ascii_digit() || (first == '_' && format == Format::Protobuf);

@@ -1,6 +1,8 @@
-//! Pure: a schema of any format, as a registry needs it: its text, its compatibility, and its records as JSON.
+//! Pure: a schema of any format, as a registry needs it: its text, its compatibility, and its
+//! records as JSON.
 //!
-//! Unlike [`data::Schema`](crate::data::Schema), it keeps all that the text says, and its types may contain themselves.
+//! Unlike [`data::Schema`](crate::data::Schema), it keeps all that the text says, and its types may
+//! contain themselves.
 
 use crate::{Error, avro, json_schema, protobuf, registry::Format};
 use std::{fmt, sync::Arc};
@@ -111,13 +113,15 @@ impl fmt::Display for Difference {
     }
 }
 
-/// Which changes of a JSON Schema count as compatible (`compatibilityPolicy`). Other formats have no choice.
+/// Which changes of a JSON Schema count as compatible (`compatibilityPolicy`). Other formats have
+/// no choice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Policy {
     /// Only changes after which the reader accepts all that the writer does.
     #[default]
     Strict,
-    /// Also adding and removing optional properties, whether or not the object allows additional ones.
+    /// Also adding and removing optional properties, whether or not the object allows additional
+    /// ones.
     Lenient,
 }
 
@@ -133,9 +137,11 @@ enum Tree {
 }
 
 impl ParsedSchema {
-    /// Parses a schema. `references` has all that it uses, directly or not, each after those that it uses itself.
+    /// Parses a schema. `references` has all that it uses, directly or not, each after those that
+    /// it uses itself.
     ///
-    /// This accepts what registries may have stored. Call [`ParsedSchema::validate`] for a schema that is new.
+    /// This accepts what registries may have stored. Call [`ParsedSchema::validate`] for a schema
+    /// that is new.
     pub fn parse(
         format: Format,
         text: &str,
@@ -152,8 +158,8 @@ impl ParsedSchema {
         }))
     }
 
-    /// Checks what a registry asks of new schemas only: Avro's names and defaults, JSON Schema's patterns, and
-    /// Protobuf's numbers.
+    /// Checks what a registry asks of new schemas only: Avro's names and defaults, JSON Schema's
+    /// patterns, and Protobuf's numbers.
     pub fn validate(&self) -> Result<(), ParseError> {
         match &self.0 {
             Tree::Avro(tree) => tree.validate(),
@@ -180,7 +186,8 @@ impl ParsedSchema {
         }
     }
 
-    /// Returns the text that Confluent's registry stores for this schema. It does not depend on white space.
+    /// Returns the text that Confluent's registry stores for this schema. It does not depend on
+    /// white space.
     pub fn canonical_text(&self) -> String {
         match &self.0 {
             Tree::Avro(tree) => tree.canonical_text(),
@@ -189,7 +196,8 @@ impl ParsedSchema {
         }
     }
 
-    /// Returns the text that is stored with `normalize=true`. It does not depend on the order of properties either.
+    /// Returns the text that is stored with `normalize=true`. It does not depend on the order of
+    /// properties either.
     pub fn normalized_text(&self) -> String {
         match &self.0 {
             Tree::Avro(tree) => tree.normalized_text(),
@@ -198,7 +206,8 @@ impl ParsedSchema {
         }
     }
 
-    /// Returns the normalized text with each fraction as the nearest double. So `1e3` equals `1000.0`, as it does for Karapace.
+    /// Returns the normalized text with each fraction as the nearest double. So `1e3` equals
+    /// `1000.0`, as it does for Karapace.
     pub fn rounded_text(&self) -> String {
         match &self.0 {
             Tree::Json(tree) => tree.rounded_text(),
@@ -222,7 +231,8 @@ impl ParsedSchema {
         }
     }
 
-    /// Returns why this schema cannot read all that `writer` allows: nothing if it can, and at most 100 reasons.
+    /// Returns why this schema cannot read all that `writer` allows: nothing if it can, and at most
+    /// 100 reasons.
     pub fn incompatibilities(&self, writer: &Self, policy: Policy) -> Vec<Difference> {
         match (&self.0, &writer.0) {
             (Tree::Avro(reader), Tree::Avro(writer)) => reader.incompatibilities(writer),
@@ -241,10 +251,11 @@ impl ParsedSchema {
         }
     }
 
-    /// Appends a record as JSON on one line. `payload` is what follows the schema id. After an error, `out` is as before.
+    /// Appends a record as JSON on one line. `payload` is what follows the schema id. After an
+    /// error, `out` is as before.
     ///
-    /// Numbers keep all their digits. In Avro, an optional value is written plainly, and the value of any other union is
-    /// an object with the name of its type as the only key.
+    /// Numbers keep all their digits. In Avro, an optional value is written plainly, and the value
+    /// of any other union is an object with the name of its type as the only key.
     pub fn to_json(&self, payload: &[u8], out: &mut String) -> Result<(), Error> {
         let length = out.len();
         let result = match &self.0 {
@@ -265,7 +276,8 @@ impl ParsedSchema {
             .inspect_err(|_| out.truncate(length))
     }
 
-    /// Validates JSON and appends it as a record, without the schema id. After an error, `out` is as before.
+    /// Validates JSON and appends it as a record, without the schema id. After an error, `out` is
+    /// as before.
     ///
     /// `message` selects a message of a Protobuf schema other than the first one.
     pub fn from_json(
@@ -294,7 +306,8 @@ pub(crate) fn check_size(text: &str) -> Result<(), ParseError> {
         return Ok(());
     }
     Err(ParseError::new(format!(
-        "the schema has {} bytes, and the maximum is {MAX_SCHEMA_BYTES}; split it into schemas that reference each other",
+        "the schema has {} bytes, and the maximum is {MAX_SCHEMA_BYTES}; split it into schemas \
+         that reference each other",
         text.len()
     )))
 }

@@ -1,13 +1,16 @@
-//! Pure: Protobuf: its schemas, and its records as Confluent's converter maps them to Kafka Connect.
+//! Pure: Protobuf: its schemas, and its records as Confluent's converter maps them to Kafka
+//! Connect.
 //!
-//! A [`tree::File`] is a whole schema, as a registry needs it. A [`Protobuf`] is one of its messages as tables of fields,
-//! with which bytes become a [`Value`] in one pass. [`from_connect`] makes a file for values that have none yet.
+//! A [`tree::File`] is a whole schema, as a registry needs it. A [`Protobuf`] is one of its
+//! messages as tables of fields, with which bytes become a [`Value`] in one pass. [`from_connect`]
+//! makes a file for values that have none yet.
 //!
 //! - A `oneof` is a struct with a field for each member, of which one has a value.
-//! - `google.protobuf.Timestamp`, `google.type.Date`, `google.type.TimeOfDay` and `confluent.type.Decimal` are values.
+//! - `google.protobuf.Timestamp`, `google.type.Date`, `google.type.TimeOfDay` and
+//!   `confluent.type.Decimal` are values.
 //! - A field that is left out has the default of Protobuf, unless the file says `optional`.
-//! - Connect's schemas cannot contain themselves. So a message inside one of its own type is a string with JSON, and so
-//!   are `google.protobuf.Struct`, `Value` and `ListValue`.
+//! - Connect's schemas cannot contain themselves. So a message inside one of its own type is a
+//!   string with JSON, and so are `google.protobuf.Struct`, `Value` and `ListValue`.
 
 mod descriptor;
 mod differences;
@@ -42,7 +45,8 @@ use std::{fmt, sync::Arc};
 /// The names of messages for structs that have none. Numbers follow.
 const DEFAULT_NAME: &str = "ConnectDefault";
 pub(crate) const UNION: &str = "io.confluent.connect.protobuf.Union";
-/// The parameters of Connect's schemas: a field's number, the name of an enum, and the type of an integer.
+/// The parameters of Connect's schemas: a field's number, the name of an enum, and the type of an
+/// integer.
 pub(crate) const TAG: &str = "io.confluent.connect.protobuf.Tag";
 pub(crate) const ENUM: &str = "io.confluent.connect.protobuf.Enum";
 const INTEGER_TYPE: &str = "io.confluent.connect.protobuf.Type";
@@ -163,7 +167,8 @@ impl Protobuf {
             && read::fields((&self.message, columns), buffer, start, row).is_ok()
     }
 
-    /// Chooses whether a record that is a wrapper, such as `google.protobuf.StringValue`, is its value or a struct.
+    /// Chooses whether a record that is a wrapper, such as `google.protobuf.StringValue`, is its
+    /// value or a struct.
     pub(crate) fn with_unwrapped_records(self, unwraps: bool) -> Self {
         Self {
             unwrapped: self.wrapped.clone().filter(|_| unwraps),
@@ -247,8 +252,9 @@ enum Type {
     Decimal {
         scale: i32,
         precision: Option<u32>,
-        /// The least precision that a record states. Confluent's converter states that of the value. With a file that imports
-        /// [`META`], as those of [`earlier_form()`] do, it is the field's, so that keys keep their bytes.
+        /// The least precision that a record states. Confluent's converter states that of the
+        /// value. With a file that imports [`META`], as those of [`earlier_form()`] do, it is the
+        /// field's, so that keys keep their bytes.
         least_precision: u32,
     },
 }

@@ -1,7 +1,7 @@
 //! Schema registries: where producers and consumers find the schemas of topics.
 //!
-//! [`Client`] speaks the REST API of Confluent's Schema Registry. [`Memory`] keeps schemas in this process, for
-//! tests. The calls are blocking, because a schema is fetched once and then cached.
+//! [`Client`] speaks the REST API of Confluent's Schema Registry. [`Memory`] keeps schemas in this
+//! process, for tests. The calls are blocking, because a schema is fetched once and then cached.
 
 mod client;
 mod config;
@@ -118,7 +118,8 @@ pub trait Registry: fmt::Debug + Send + Sync {
         Err(no_guid(id))
     }
 
-    /// Fails if the schema with this id has a rule that a writer must execute, such as the encryption of a field.
+    /// Fails if the schema with this id has a rule that a writer must execute, such as the
+    /// encryption of a field.
     ///
     /// The default is for registries that have no rules.
     fn check_writable(&self, id: i32) -> Result<(), Error> {
@@ -160,7 +161,8 @@ pub trait Registry: fmt::Debug + Send + Sync {
         )))
     }
 
-    /// Fails if the schema with this id has a rule that turns the records of other versions into its own.
+    /// Fails if the schema with this id has a rule that turns the records of other versions into
+    /// its own.
     ///
     /// The default is for registries that have no rules.
     fn check_reads_other_versions(&self, id: i32) -> Result<(), Error> {
@@ -168,7 +170,8 @@ pub trait Registry: fmt::Debug + Send + Sync {
         Ok(())
     }
 
-    /// Returns the id of a schema, and makes it the latest version of the subject if the subject does not have it.
+    /// Returns the id of a schema, and makes it the latest version of the subject if the subject
+    /// does not have it.
     fn register(&self, subject: &str, definition: &Definition) -> Result<i32, Error>;
 
     /// Returns the id of a schema that the subject already has.
@@ -203,7 +206,8 @@ pub(crate) fn unless_refused<T>(result: Result<T, Error>) -> Result<Option<T>, E
 
 fn no_guid(id: i32) -> Error {
     Error::Setting(format!(
-        "the registry has no GUID for the schema {id}; write the id in front of the data, not in a header"
+        "the registry has no GUID for the schema {id}; write the id in front of the data, not in \
+         a header"
     ))
 }
 
@@ -218,7 +222,8 @@ pub(crate) fn definition(registry: &dyn Registry, id: SchemaId) -> Result<Arc<De
 /// Maximum number of schemas that one schema may use, directly or through others.
 const MAX_REFERENCES: usize = 1_000;
 
-/// Returns all schemas that a definition references, with their names. Each comes after those that it references.
+/// Returns all schemas that a definition references, with their names. Each comes after those that
+/// it references.
 pub fn references(
     registry: &dyn Registry,
     definition: &Definition,

@@ -1,7 +1,8 @@
 //! Pure: how a record names its schema.
 //!
-//! The name is the byte 0 and an id of four bytes, or the byte 1 and a GUID of sixteen. It stands in front of the key or
-//! value, or in a header. Protobuf's message indexes follow it in either place.
+//! The name is the byte 0 and an id of four bytes, or the byte 1 and a GUID of sixteen. It stands
+//! in front of the key or value, or in a header. Protobuf's message indexes follow it in either
+//! place.
 
 use crate::Error;
 use std::{fmt, str::FromStr};
@@ -11,7 +12,8 @@ pub const KEY_SCHEMA_ID_HEADER: &str = "__key_schema_id";
 /// The header that names the schema of a record's value.
 pub const VALUE_SCHEMA_ID_HEADER: &str = "__value_schema_id";
 
-/// The fingerprint of a schema, which is the same in every registry and context. It is written as a UUID.
+/// The fingerprint of a schema, which is the same in every registry and context. It is written as a
+/// UUID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Guid(pub [u8; 16]);
 
@@ -55,7 +57,8 @@ pub enum SchemaId {
 }
 
 impl SchemaId {
-    /// Splits bytes into the name of a schema and what follows it. Returns `None` if they do not begin with one.
+    /// Splits bytes into the name of a schema and what follows it. Returns `None` if they do not
+    /// begin with one.
     pub fn split(bytes: &[u8]) -> Option<(Self, &[u8])> {
         match bytes.split_first()? {
             (0, rest) => rest

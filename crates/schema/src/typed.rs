@@ -34,7 +34,8 @@ pub fn to_value<T: Serialize + ?Sized>(value: &T, schema: &Schema) -> Result<Val
 
 /// Returns a value of `writer` as a Rust value.
 ///
-/// Fields that the Rust type does not have are skipped. Those that `writer` lacks get their default in `reader`.
+/// Fields that the Rust type does not have are skipped. Those that `writer` lacks get their default
+/// in `reader`.
 pub fn from_value<T: DeserializeOwned>(
     value: &Value,
     writer: &Schema,

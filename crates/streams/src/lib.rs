@@ -1,7 +1,8 @@
 //! Stream processing inside any Rust program, with the results of Kafka Streams.
 //!
-//! A program writes down a *topology*: which topics it reads, what it does with their records, and where the results go.
-//! This one counts words. It runs here in the [`TestDriver`], which needs no cluster:
+//! A program writes down a *topology*: which topics it reads, what it does with their records, and
+//! where the results go. This one counts words. It runs here in the [`TestDriver`], which needs no
+//! cluster:
 //!
 //! ```
 //! use mainstem_streams::{prelude::*, serde::{I64, Str}, TestDriver};
@@ -26,24 +27,29 @@
 //!
 //! # The parts
 //!
-//! - [`StreamsBuilder`] makes streams ([`KStream`]: every record counts for itself) and tables ([`KTable`]: the last value of
-//!   each key). Their methods are named as in Kafka Streams and mean the same.
-//! - [`serde`] has the formats of keys and values. They may be chosen at run time, as [`DynSerde`](serde::DynSerde).
-//! - [`Application`] runs a topology on a cluster, together with other instances. [`Config`] has its main settings, and
-//!   [`Settings`] takes all of them as text, by the names of Kafka Streams. A [`Handle`] observes and controls it.
-//! - [`ClientConfig`] has the settings of connections, such as TLS and SASL. [`client`] is the whole client library.
-//! - [`Task`] runs a topology for one partition. It has no clock, socket or thread: who owns it brings records and
-//!   takes results.
+//! - [`StreamsBuilder`] makes streams ([`KStream`]: every record counts for itself) and tables
+//!   ([`KTable`]: the last value of each key). Their methods are named as in Kafka Streams and mean
+//!   the same.
+//! - [`serde`] has the formats of keys and values. They may be chosen at run time, as
+//!   [`DynSerde`](serde::DynSerde).
+//! - [`Application`] runs a topology on a cluster, together with other instances. [`Config`] has
+//!   its main settings, and [`Settings`] takes all of them as text, by the names of Kafka Streams.
+//!   A [`Handle`] observes and controls it.
+//! - [`ClientConfig`] has the settings of connections, such as TLS and SASL. [`client`] is the
+//!   whole client library.
+//! - [`Task`] runs a topology for one partition. It has no clock, socket or thread: who owns it
+//!   brings records and takes results.
 //! - [`backend`] keeps the state of tables and aggregates.
 //!
 //! # Bad records
 //!
-//! A record that cannot be read, and one whose function fails or panics, goes to the [`ErrorPolicy`]. It skips the record,
-//! sends it to a dead letter queue, or stops the task.
+//! A record that cannot be read, and one whose function fails or panics, goes to the
+//! [`ErrorPolicy`]. It skips the record, sends it to a dead letter queue, or stops the task.
 //!
 //! # Names
 //!
-//! State is found by the name of its store, so stores must have one. What lies before or behind them may change.
+//! State is found by the name of its store, so stores must have one. What lies before or behind
+//! them may change.
 //!
 //! # Inside the crate
 //!
@@ -59,17 +65,21 @@
 //! | `cluster` | group membership, the producer, restores, standbys, global tables, the topic monitor |
 //! | `runtime` | stream threads, start and stop, interactive queries |
 //!
-//! A layer uses only those above it in this table, and its modules form no cycle. `cargo xtask tidy` checks both.
+//! A layer uses only those above it in this table, and its modules form no cycle.
+//! `cargo xtask tidy` checks both.
 //!
 //! These invariants hold across the layers:
 //!
 //! - Results are those of Kafka Streams, except where the compatibility page names a fault of it.
-//! - A window closes, and state expires, only when all known writers have passed its end. `planning::watermarks` says how.
+//! - A window closes, and state expires, only when all known writers have passed its end.
+//!   `planning::watermarks` says how.
 //! - Each dropped record is counted, and logged at a bounded rate.
-//! - State reaches its backend after its changelog and the offsets are committed. The data and positions of all tasks of a
-//!   commit are one atomic write.
-//! - Caches are flushed only before a commit, and a full one causes an early commit. Joins of tables rely on that.
-//! - A checkpoint is stored with the id of its topic. State that came from another topic is rebuilt.
+//! - State reaches its backend after its changelog and the offsets are committed. The data and
+//!   positions of all tasks of a commit are one atomic write.
+//! - Caches are flushed only before a commit, and a full one causes an early commit. Joins of
+//!   tables rely on that.
+//! - A checkpoint is stored with the id of its topic. State that came from another topic is
+//!   rebuilt.
 //! - A stream thread writes only while its session is alive.
 
 #![forbid(unsafe_code)]

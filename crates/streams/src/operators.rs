@@ -1,4 +1,5 @@
-//! The operators that the DSL puts into topologies. Each is Kafka's of the same name, with its rules about nulls.
+//! The operators that the DSL puts into topologies. Each is Kafka's of the same name, with its
+//! rules about nulls.
 
 pub(crate) mod aggregate;
 mod buffered_change;

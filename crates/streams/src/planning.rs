@@ -1,4 +1,5 @@
-//! Pure: decides which topics and tasks an application has, where the tasks run, and what their state lacks.
+//! Pure: decides which topics and tasks an application has, where the tasks run, and what their
+//! state lacks.
 
 pub(crate) mod alignment;
 pub(crate) mod assign;

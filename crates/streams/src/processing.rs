@@ -1,4 +1,5 @@
-//! Takes the records of one task through a topology. Nothing here has a socket, so tests run the code that a cluster runs.
+//! Takes the records of one task through a topology. Nothing here has a socket, so tests run the
+//! code that a cluster runs.
 
 pub(crate) mod aggregate_cache;
 pub(crate) mod engine;

@@ -1,9 +1,11 @@
 //! A real broker inside a test of a Rust program, for any Kafka client.
 //!
-//! Each [`TestBroker`] is a cluster of one node, with a free port on the loopback address and a temporary directory. It has
-//! its own threads, so it works in a test with any async runtime, or with none.
+//! Each [`TestBroker`] is a cluster of one node, with a free port on the loopback address and a
+//! temporary directory. It has its own threads, so it works in a test with any async runtime, or
+//! with none.
 //!
-//! This is a crate of its own so that a program's tests do not compile Connect and SQL. `mainstem-node` starts those.
+//! This is a crate of its own so that a program's tests do not compile Connect and SQL.
+//! `mainstem-node` starts those.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -121,7 +123,8 @@ fn serve(
                 .map(|(_, address)| address.to_string());
             let _ = report.send(address.ok_or_else(|| StartError::NoListener.into()));
             let _ = stopped.await;
-            // It does not matter whether the logs are closed in order, because they are deleted next.
+            // It does not matter whether the logs are closed in order, because they are deleted
+            // next.
             let _ = broker.shutdown().await;
             Ok(())
         })

@@ -1,7 +1,8 @@
 //! Writes Rust.
 //!
-//! Conditions on versions are written only where the versions of the struct leave a choice, so most structs
-//! decode in straight lines. What every message has in common is in `protocol::codec`, by hand.
+//! Conditions on versions are written only where the versions of the struct leave a choice, so most
+//! structs decode in straight lines. What every message has in common is in `protocol::codec`, by
+//! hand.
 
 mod layouts;
 mod page;

@@ -1,7 +1,8 @@
-//! Rust made from the schema files: `crates/kafka/protocol/schema/*.kafka` into `crates/kafka/protocol/src/generated/`.
+//! Rust made from the schema files: `crates/kafka/protocol/schema/*.kafka` into
+//! `crates/kafka/protocol/src/generated/`.
 //!
-//! One module a file. What is made is committed, so that building needs no generator and a change of the
-//! schema shows its consequence in review; `--check` proves that the two agree.
+//! One module a file. What is made is committed, so that building needs no generator and a change
+//! of the schema shows its consequence in review; `--check` proves that the two agree.
 #![forbid(unsafe_code)]
 
 mod emit;
@@ -21,7 +22,8 @@ const SCHEMA: &str = "crates/kafka/protocol/schema";
 const SOURCES: &str = "crates/kafka/protocol/src";
 const EXTENSION: &str = "kafka";
 
-/// Writes the generated files, or with `check` fails if one is stale. Paths are relative to the workspace's root.
+/// Writes the generated files, or with `check` fails if one is stale. Paths are relative to the
+/// workspace's root.
 pub fn run(check: bool) -> Result<()> {
     let files = load(Path::new(SCHEMA))?;
     let made = emit::all(&files);
@@ -70,7 +72,8 @@ fn shown(path: &Path) -> String {
     format!("{SOURCES}/{}", path.display())
 }
 
-/// Reads every schema file of a folder, ordered by name, and checks the rules that concern more than one of them.
+/// Reads every schema file of a folder, ordered by name, and checks the rules that concern more
+/// than one of them.
 pub fn load(folder: &Path) -> Result<Vec<schema::File>> {
     let mut paths: Vec<PathBuf> = fs::read_dir(folder)
         .with_context(|| folder.display().to_string())?

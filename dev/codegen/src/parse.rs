@@ -1,6 +1,7 @@
 //! Reads the schema notation.
 //!
-//! A file holds messages. What stands further right belongs to what stands further left, two spaces a step:
+//! A file holds messages. What stands further right belongs to what stands further left, two spaces
+//! a step:
 //!
 //! ```text
 //! # Prose before a line, or after one, is its documentation.
@@ -18,14 +19,19 @@
 //! ```
 //!
 //! A field line is: name, type, versions, and attributes in any order.
-//! - `?` after the type: null is allowed in all versions of the field; `nullable 7+`: only in those.
-//! - No versions: all of the surrounding struct. `7+`, `4-12` or `5` otherwise, which must lie within those.
-//! - `= VALUE` is the default where it is not zero, false or empty; `min` and `max` are the type's. `records?` defaults to null.
+//! - `?` after the type: null is allowed in all versions of the field; `nullable 7+`: only in
+//!   those.
+//! - No versions: all of the surrounding struct. `7+`, `4-12` or `5` otherwise, which must lie
+//!   within those.
+//! - `= VALUE` is the default where it is not zero, false or empty; `min` and `max` are the type's.
+//!   `records?` defaults to null.
 //! - `tag N`, `key`, `ignorable`, `fixed`, `@ENTITY`: see [`Field`].
-//! - A struct used once is described below the field that has it, one used more often by `struct NAME`.
+//! - A struct used once is described below the field that has it, one used more often by
+//!   `struct NAME`.
 //!
-//! Other messages are introduced by `record`, `key`, `value`, `header` or `data`, with their number if they have
-//! one, their name and versions. `api N NAME removed` keeps the number of a retired key.
+//! Other messages are introduced by `record`, `key`, `value`, `header` or `data`, with their number
+//! if they have one, their name and versions. `api N NAME removed` keeps the number of a retired
+//! key.
 use super::schema::{Api, Base, Default as Initial, Field, File, Kind, Message, Struct, Versions};
 use std::fmt;
 
@@ -71,8 +77,8 @@ impl Line<'_> {
     }
 }
 
-/// Lines with words, each with the comments above and beside it. A blank line ends a comment that stands alone,
-/// which then belongs to the file and is found on a line without words.
+/// Lines with words, each with the comments above and beside it. A blank line ends a comment that
+/// stands alone, which then belongs to the file and is found on a line without words.
 fn lines(text: &str) -> LineResult<Vec<Line<'_>>> {
     let mut lines = Vec::new();
     let mut docs: Vec<String> = Vec::new();

@@ -1,9 +1,10 @@
 //! What a schema file says, after every omission has been filled in.
 //!
-//! Version ranges are effective ones: a field's range lies within that of its struct, a struct's within that of
-//! its message. Structs are listed flat, in the order of their first line.
+//! Version ranges are effective ones: a field's range lies within that of its struct, a struct's
+//! within that of its message. Structs are listed flat, in the order of their first line.
 //!
-//! The tests of crate `protocol` read the schema too, to check the generated code against it without the generator.
+//! The tests of crate `protocol` read the schema too, to check the generated code against it
+//! without the generator.
 
 /// First and last version; an open range ends where its message does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

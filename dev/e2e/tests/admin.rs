@@ -1,4 +1,5 @@
-//! Making, changing and deleting topics; records, elections, features, and what the cluster says of itself.
+//! Making, changing and deleting topics; records, elections, features, and what the cluster says of
+//! itself.
 use protocol::{
     AlterPartitionReassignmentsRequest, CreatePartitionsRequest, CreateTopicsRequest,
     DeleteRecordsRequest, DeleteTopicsRequest, DescribeClientQuotasRequest, DescribeLogDirsRequest,
@@ -637,7 +638,8 @@ fn no_partition_is_being_moved() {
     assert_eq!(codes.collect::<Vec<_>>(), expected);
 }
 
-/// DescribeQuorum names the leader, its epoch, the high watermark and the voters of the metadata log.
+/// DescribeQuorum names the leader, its epoch, the high watermark and the voters of the metadata
+/// log.
 #[test]
 fn the_quorum_is_described() {
     let broker = TestBroker::start();
@@ -691,7 +693,8 @@ fn the_quorum_is_described() {
     }
 }
 
-/// DescribeLogDirs has each folder's partitions with their sizes, and from version 4 how much room there is.
+/// DescribeLogDirs has each folder's partitions with their sizes, and from version 4 how much room
+/// there is.
 #[test]
 fn log_dirs_are_described() {
     let broker = TestBroker::start();
@@ -744,7 +747,8 @@ fn log_dirs_are_described() {
     );
 }
 
-/// UpdateFeatures checks levels against what is supported, and with `validate_only` changes nothing.
+/// UpdateFeatures checks levels against what is supported, and with `validate_only` changes
+/// nothing.
 #[test]
 fn features_are_updated() {
     let broker = TestBroker::start();

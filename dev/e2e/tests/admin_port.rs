@@ -34,8 +34,8 @@ fn connect(address: SocketAddr, sent: &str) -> TcpStream {
     stream
 }
 
-/// A health probe leaks more connections than the broker may open files. Clients and other probes are served, and the leaked
-/// connections are closed.
+/// A health probe leaks more connections than the broker may open files. Clients and other probes
+/// are served, and the leaked connections are closed.
 #[test]
 fn leaked_connections_do_not_stop_the_broker() {
     if env::var_os(IS_BROKER).is_some() {

@@ -1,7 +1,7 @@
 //! Each alert about brokers is silent on healthy nodes, and fires when they are in its trouble.
 //!
-//! The expressions are read from the shipped rules. The suite `health` tests those about other parts.
-//! The tests do not wait for the `for` of a rule.
+//! The expressions are read from the shipped rules. The suite `health` tests those about other
+//! parts. The tests do not wait for the `for` of a rule.
 mod promql;
 
 use crate::monitored::{Node, cluster};
@@ -169,7 +169,8 @@ fn a_group_stops_reading() {
     alert.expect(nodes.values());
 }
 
-/// The coordinator leads one topic, and reads the other from its leader. Each batch is larger than a first read.
+/// The coordinator leads one topic, and reads the other from its leader. Each batch is larger than
+/// a first read.
 #[test]
 fn a_group_works_on_old_records() {
     const HOUR_MS: i64 = 3_600_000;
@@ -362,7 +363,8 @@ fn the_cleaner_fails() {
     node.disk.stop_interrupting();
 }
 
-/// Each connection begins a request, and keeps a buffer of 64 KiB. They come one by one: beyond three quarters, some would be closed.
+/// Each connection begins a request, and keeps a buffer of 64 KiB. They come one by one: beyond
+/// three quarters, some would be closed.
 #[test]
 fn clients_hold_most_of_their_memory() {
     let node = Node::single(&[("mainstem.client.memory.bytes", "2000000")]);

@@ -1,7 +1,8 @@
-//! From socket to log and back, a batch costs its place in the socket's buffer and nothing else that grows with it.
+//! From socket to log and back, a batch costs its place in the socket's buffer and nothing else
+//! that grows with it.
 //!
-//! A test binary of its own, because it has its own allocator. The client's side of the connection uses buffers
-//! made beforehand, so what is counted is the broker's.
+//! A test binary of its own, because it has its own allocator. The client's side of the connection
+//! uses buffers made beforehand, so what is counted is the broker's.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 #![allow(unsafe_code)]
 
@@ -48,9 +49,11 @@ fn frame<R: Request>(request: &R, version: i16) -> Vec<u8> {
         .concat()
 }
 
-/// The least that was allocated while a frame was sent and answered, over a few attempts, and the answer's length.
+/// The least that was allocated while a frame was sent and answered, over a few attempts, and the
+/// answer's length.
 ///
-/// The least, because other connections and chores of the broker allocate meanwhile; a copy would be in every attempt.
+/// The least, because other connections and chores of the broker allocate meanwhile; a copy would
+/// be in every attempt.
 fn cost(socket: &mut TcpStream, frame: &[u8], room: &mut [u8]) -> (usize, usize) {
     let attempt = |_| {
         let before = ALLOCATED.load(Relaxed);
@@ -83,7 +86,8 @@ fn a_batch_is_not_copied_between_socket_and_log() {
         };
         let batch = batch_of(BatchBuilder::new(Compression::None), &[record]);
         let produce = frame(&produce_request("t", 0, batch), 9);
-        // The frame's own buffer, and one of the same size for the frame that is expected next: a copy would be a third.
+        // The frame's own buffer, and one of the same size for the frame that is expected next: a
+        // copy would be a third.
         let (produced, _) = cost(&mut producer, &produce, &mut room);
         let allowed = 2 * produce.len() + 4 * READ_BUFFER + FIXED;
         assert!(

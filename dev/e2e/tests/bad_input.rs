@@ -1,5 +1,5 @@
-//! Bytes that no client should send. The answer is Kafka's where Kafka has one, else the connection is closed; the
-//! broker goes on either way.
+//! Bytes that no client should send. The answer is Kafka's where Kafka has one, else the connection
+//! is closed; the broker goes on either way.
 use protocol::{
     ApiKey, ErrorCode, FetchRequest, FindCoordinatorRequest, InitProducerIdRequest,
     MetadataRequest, ProduceRequest,
@@ -60,7 +60,8 @@ fn closes(broker: &TestBroker, what: &str, bytes: &[u8]) {
     broker.connect().expect_open();
 }
 
-/// Counts and lengths that exceed what remains close the connection, and nothing is reserved for them.
+/// Counts and lengths that exceed what remains close the connection, and nothing is reserved for
+/// them.
 #[test]
 fn counts_beyond_the_frame_close() {
     let _alone = measuring();
@@ -145,7 +146,8 @@ fn counts_beyond_the_frame_close() {
     assert!(grown < 200 << 20, "the process grew by {grown} bytes");
 }
 
-/// Text that is no UTF-8 is read as Java reads it, in the header and in the body: the client is answered.
+/// Text that is no UTF-8 is read as Java reads it, in the header and in the body: the client is
+/// answered.
 #[test]
 fn text_in_another_encoding_is_answered() {
     let broker = TestBroker::start();
@@ -258,7 +260,8 @@ fn a_client_that_never_finishes_is_closed() {
     wire.expect_closed();
 }
 
-/// A length that is announced is no memory that is taken: many connections may announce the largest frame.
+/// A length that is announced is no memory that is taken: many connections may announce the largest
+/// frame.
 #[test]
 fn announced_frames_take_no_memory() {
     let _alone = measuring();
@@ -274,7 +277,8 @@ fn announced_frames_take_no_memory() {
     assert!(grown < 1 << 30, "the process grew by {grown} bytes");
 }
 
-/// A client that asks for much at once and reads none of it holds no more than an answer or so in memory.
+/// A client that asks for much at once and reads none of it holds no more than an answer or so in
+/// memory.
 #[test]
 fn answers_that_nobody_reads_are_not_piled_up() {
     let _alone = measuring();
@@ -308,7 +312,8 @@ fn with_room(mut request: FetchRequest) -> FetchRequest {
     request
 }
 
-/// A client that does not read its answer, or waits longer than a connection may be idle, is closed.
+/// A client that does not read its answer, or waits longer than a connection may be idle, is
+/// closed.
 #[test]
 fn connections_that_are_stuck_are_closed() {
     let mut broker = TestBroker::start();
@@ -326,7 +331,8 @@ fn connections_that_are_stuck_are_closed() {
     let mut wire = broker.connect();
     wire.try_send_bytes(&at_once.concat());
 
-    // There is no place for a second connection before the first, which reads nothing, has been closed.
+    // There is no place for a second connection before the first, which reads nothing, has been
+    // closed.
     let mut second = broker.connect();
     second.send(
         12,
@@ -352,7 +358,8 @@ fn unknown_codecs_are_refused() {
     assert_eq!(wire.read("t", 0, 0), []);
 }
 
-/// Records that are not what their codec or their own lengths say are refused, and nothing is appended.
+/// Records that are not what their codec or their own lengths say are refused, and nothing is
+/// appended.
 #[test]
 fn unreadable_records_are_refused() {
     let broker = TestBroker::start();
@@ -398,7 +405,8 @@ fn unreadable_records_are_refused() {
     }
 }
 
-/// A small batch that inflates to very much is refused where the broker has to look inside, in bounded memory.
+/// A small batch that inflates to very much is refused where the broker has to look inside, in
+/// bounded memory.
 #[test]
 fn decompression_bombs_are_refused() {
     let _alone = measuring();

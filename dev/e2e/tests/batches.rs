@@ -1,7 +1,7 @@
 //! Batches of every kind, good and bad, judged as Apache Kafka 4.4.0 judges them.
 //!
-//! Kafka's verdicts are recorded in a file. The interop suite `batches` checks them against a running Kafka, and has both
-//! brokers judge batches that nobody has seen before.
+//! Kafka's verdicts are recorded in a file. The interop suite `batches` checks them against a
+//! running Kafka, and has both brokers judge batches that nobody has seen before.
 use mainstem_e2e::batches::{Case, compare, judge, recorded};
 use records::RecordBatch;
 use testkit::TestBroker;

@@ -176,7 +176,8 @@ fn coordinator(wire: &mut Wire, group: &str) -> Option<i32> {
     (found.error_code == 0).then_some(found.node_id)
 }
 
-/// The offset that a group has committed for the first partition of `t`. `None` if the node does not know.
+/// The offset that a group has committed for the first partition of `t`. `None` if the node does
+/// not know.
 fn committed(wire: &mut Wire, group: &str) -> Option<i64> {
     let topic = OffsetFetchRequestTopic {
         name: text("t"),
@@ -228,8 +229,8 @@ fn groups_move_to_another_coordinator() {
     );
 }
 
-/// A client may come from a broker that knows of the new offsets topic before the coordinator does. librdkafka gives its
-/// partitions up after NOT_COORDINATOR.
+/// A client may come from a broker that knows of the new offsets topic before the coordinator does.
+/// librdkafka gives its partitions up after NOT_COORDINATOR.
 #[test]
 fn a_coordinator_that_is_not_ready_has_the_client_ask_again() {
     let cluster = Cluster::of(2);
@@ -466,7 +467,8 @@ fn a_node_with_a_new_disk_comes_back_in_sync() {
     assert_eq!(found, values);
 }
 
-/// A replica that is damaged while it follows is repaired before it leads. This one is damaged afterwards.
+/// A replica that is damaged while it follows is repaired before it leads. This one is damaged
+/// afterwards.
 #[test]
 fn a_leader_with_damage_hands_over_and_is_repaired() {
     let mut cluster = Cluster::start();

@@ -87,7 +87,8 @@ pub(crate) fn set(wire: &mut Wire, resource_type: i8, name: &str, (key, value): 
     assert_eq!(wire.latest(&request).responses[0].error_code, 0);
 }
 
-/// Reads a partition to its end as Kafka's consumers do, which leave out the aborted transactions that each answer names.
+/// Reads a partition to its end as Kafka's consumers do, which leave out the aborted transactions
+/// that each answer names.
 #[track_caller]
 pub(crate) fn read(wire: &mut Wire, topic: &str, isolation_level: i8) -> Vec<Row> {
     let mut rows = Vec::new();
@@ -167,8 +168,8 @@ fn only_offset(wire: &mut Wire, topic: &str, key: &str) -> i64 {
     })
 }
 
-/// Every record that is read has the offset and the value that it was written with. In the end, the last one of each key is there
-/// and almost nothing else. A restart changes nothing.
+/// Every record that is read has the offset and the value that it was written with. In the end, the
+/// last one of each key is there and almost nothing else. A restart changes nothing.
 #[test]
 fn producers_and_consumers_go_on() {
     const RECORDS: i64 = 2000;
@@ -225,7 +226,8 @@ fn producers_and_consumers_go_on() {
     assert_eq!(put(&mut wire, "t", "key 0", Some("new")), RECORDS);
 }
 
-/// A tombstone takes the older records of its key with it, stays for `delete.retention.ms`, and then goes itself.
+/// A tombstone takes the older records of its key with it, stays for `delete.retention.ms`, and
+/// then goes itself.
 #[test]
 fn deleted_keys_vanish() {
     let broker = TestBroker::with(&SETTINGS);
@@ -254,7 +256,8 @@ fn deleted_keys_vanish() {
     }
 }
 
-/// Records without keys are of a time when the topic was not compacted, and go. After a switch back, nothing is compacted.
+/// Records without keys are of a time when the topic was not compacted, and go. After a switch
+/// back, nothing is compacted.
 #[test]
 fn the_policy_can_change() {
     let broker = TestBroker::with(&SETTINGS);
@@ -346,7 +349,8 @@ fn the_speed_can_change() {
     assert_eq!(only_offset(&mut wire, "t", "a"), 1);
 }
 
-/// A log with transactions of several producers, as another broker has left it: key `a` has values of committed and aborted ones.
+/// A log with transactions of several producers, as another broker has left it: key `a` has values
+/// of committed and aborted ones.
 fn log_with_transactions() -> Vec<u8> {
     let mut log = Vec::new();
     let mut at = 0;
@@ -384,7 +388,8 @@ fn log_with_transactions() -> Vec<u8> {
     log
 }
 
-/// A consumer of committed records never gets an aborted one, also while aborted records are being removed.
+/// A consumer of committed records never gets an aborted one, also while aborted records are being
+/// removed.
 #[test]
 fn aborted_records_stay_hidden() {
     let mut broker = TestBroker::with(&SETTINGS);

@@ -127,7 +127,8 @@ fn start() -> (TestBroker, Wire) {
     (broker, wire)
 }
 
-/// Every setting of a topic and of a broker has a name, a source, a type and a text that explains it.
+/// Every setting of a topic and of a broker has a name, a source, a type and a text that explains
+/// it.
 #[test]
 fn every_setting_is_described() {
     let (_broker, mut wire) = start();
@@ -162,7 +163,8 @@ fn every_setting_is_described() {
     }
 }
 
-/// Null and an empty list ask for all keys, another list for those it names; unknown ones among them are left out.
+/// Null and an empty list ask for all keys, another list for those it names; unknown ones among
+/// them are left out.
 #[test]
 fn keys_can_be_chosen() {
     let (_broker, mut wire) = start();
@@ -224,7 +226,8 @@ fn descriptions_grow_with_the_request() {
     }
 }
 
-/// A value names its source, and its synonyms are the values that would hold without it, nearest first.
+/// A value names its source, and its synonyms are the values that would hold without it, nearest
+/// first.
 #[test]
 fn values_name_their_sources() {
     let broker = TestBroker::with(&[
@@ -435,7 +438,8 @@ fn a_doubled_element_counts_once() {
     broker.connect().create("t", 1);
 }
 
-/// The topics that the broker keeps its own state in are made as Kafka makes them, whoever is the first to name them.
+/// The topics that the broker keeps its own state in are made as Kafka makes them, whoever is the
+/// first to name them.
 #[test]
 fn internal_topics_are_made_as_kafka_makes_them() {
     let broker = TestBroker::with(&[
@@ -801,7 +805,8 @@ fn a_record_may_not_decompress_beyond_the_limit() {
     );
 }
 
-/// Kafka's tools would report a throttle of zero or tiered storage as set. A setting that only tunes something is stored.
+/// Kafka's tools would report a throttle of zero or tiered storage as set. A setting that only
+/// tunes something is stored.
 #[test]
 fn a_setting_that_changes_results_is_obeyed_or_refused() {
     let (_broker, mut wire) = start();

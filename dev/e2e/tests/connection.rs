@@ -27,7 +27,8 @@ fn software(name: &str, version: &str) -> ApiVersionsRequest {
     }
 }
 
-/// A frame whose length is negative or above `socket.request.max.bytes` closes the connection unanswered.
+/// A frame whose length is negative or above `socket.request.max.bytes` closes the connection
+/// unanswered.
 #[test]
 fn a_frame_length_out_of_range_closes() {
     let broker = TestBroker::with(&[("socket.request.max.bytes", "1000")]);
@@ -51,7 +52,8 @@ fn a_frame_length_out_of_range_closes() {
     wire.receive::<ApiVersionsRequest>(3);
 }
 
-/// Requests sent without waiting are answered in their order, the quick ones after the slow one before them.
+/// Requests sent without waiting are answered in their order, the quick ones after the slow one
+/// before them.
 #[test]
 fn answers_leave_in_the_order_of_requests() {
     let broker = TestBroker::start();
@@ -90,7 +92,8 @@ fn answers_leave_in_the_order_of_requests() {
     );
 }
 
-/// Old versions have request header v1 and response header v0, flexible ones v2 and v1; the client id keeps its
+/// Old versions have request header v1 and response header v0, flexible ones v2 and v1; the client
+/// id keeps its
 ///    two-byte length; ApiVersions is always answered with header v0.
 #[test]
 fn headers_follow_the_version() {
@@ -98,7 +101,8 @@ fn headers_follow_the_version() {
     let client_id = [0, 2, b'm', b'e'];
     let null_client_id = [0xff, 0xff];
 
-    // ListGroups v2 is the last old version: its body is empty, and its answer is throttle, error, array.
+    // ListGroups v2 is the last old version: its body is empty, and its answer is throttle, error,
+    // array.
     for client in [&client_id[..], &null_client_id] {
         let mut wire = broker.connect();
         wire.send_bytes(&request(ApiKey::ListGroups, 2, client));
@@ -119,7 +123,8 @@ fn headers_follow_the_version() {
             [0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 1, 0]
         );
 
-        // ApiVersions v3: tags, then two names; the answer's error code follows the correlation id at once.
+        // ApiVersions v3: tags, then two names; the answer's error code follows the correlation id
+        // at once.
         wire.send_bytes(&request(
             ApiKey::ApiVersions,
             3,
@@ -129,7 +134,8 @@ fn headers_follow_the_version() {
     }
 }
 
-/// ApiVersions of an unknown version is answered in version 0 with UNSUPPORTED_VERSION and its own range.
+/// ApiVersions of an unknown version is answered in version 0 with UNSUPPORTED_VERSION and its own
+/// range.
 #[test]
 fn an_unknown_version_of_api_versions_is_answered() {
     let broker = TestBroker::start();
@@ -269,7 +275,8 @@ fn key_of<R: Request>(_: &R) -> i16 {
     R::KEY as i16
 }
 
-/// What is advertised is what is served: every API answers in every version of its range and closes above it.
+/// What is advertised is what is served: every API answers in every version of its range and closes
+/// above it.
 #[test]
 fn every_advertised_version_is_served() {
     use protocol::*;
@@ -326,7 +333,8 @@ fn every_advertised_version_is_served() {
     );
 }
 
-/// From version 3 on the answer names features, with an epoch that is never negative; versions before 4 leave
+/// From version 3 on the answer names features, with an epoch that is never negative; versions
+/// before 4 leave
 ///    out those whose lowest level is zero (KAFKA-17011).
 #[test]
 fn features_are_named() {
@@ -371,7 +379,8 @@ fn features_are_named() {
     );
 }
 
-/// Version 5 of ApiVersions that names another cluster or node is told to bootstrap again (KIP-1242).
+/// Version 5 of ApiVersions that names another cluster or node is told to bootstrap again
+/// (KIP-1242).
 #[test]
 fn a_client_of_another_cluster_is_told_to_bootstrap_again() {
     let broker = TestBroker::start();
@@ -434,7 +443,8 @@ fn idle_connections_are_closed() {
     wire.expect_closed();
 }
 
-/// A request that has begun must come in whole, however lively the client sends a byte now and then.
+/// A request that has begun must come in whole, however lively the client sends a byte now and
+/// then.
 #[test]
 fn unfinished_requests_are_closed() {
     let broker = TestBroker::with(&[("connections.max.idle.ms", "300")]);

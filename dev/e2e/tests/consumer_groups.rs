@@ -1,4 +1,5 @@
-//! Consumer groups of KIP-848: what only a whole broker shows. The rules of the protocol are tested in `mainstem-group`.
+//! Consumer groups of KIP-848: what only a whole broker shows. The rules of the protocol are tested
+//! in `mainstem-group`.
 use crate::metrics::scrape;
 use bytes::Bytes;
 use protocol::{
@@ -166,7 +167,8 @@ impl Member {
     }
 }
 
-/// Returns two members with two partitions each. The first has had its own since epoch 2, and both are in epoch 3.
+/// Returns two members with two partitions each. The first has had its own since epoch 2, and both
+/// are in epoch 3.
 fn two_members(wire: &mut Wire) -> [Member; 2] {
     let [mut first, mut second] = ["first", "second"].map(Member::new);
     first.wait_for(wire, 4);

@@ -498,7 +498,8 @@ fn each_node_knows_how_far_the_others_are() {
     }
 }
 
-/// With this session timeout, a node that waited for controllers that are gone would not stop today.
+/// With this session timeout, a node that waited for controllers that are gone would not stop
+/// today.
 #[test]
 fn nodes_that_stop_together_do_not_wait() {
     let settings = [

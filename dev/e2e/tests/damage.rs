@@ -92,7 +92,8 @@ fn a_damaged_batch_is_an_error_of_its_own() {
     assert_eq!(wire.read("t", 0, 4).len(), 5);
 }
 
-/// A file that is cut short while it is served costs what was cut off. Its readers are told, and nobody waits for them.
+/// A file that is cut short while it is served costs what was cut off. Its readers are told, and
+/// nobody waits for them.
 #[test]
 fn a_file_may_be_cut_at_any_time() {
     for length in [100, 100_000] {
@@ -111,7 +112,8 @@ fn a_file_may_be_cut_at_any_time() {
             .set_len(cut as u64)
             .unwrap();
 
-        // The answer with a long batch has begun when the damage is found, and can only be broken off.
+        // The answer with a long batch has begun when the damage is found, and can only be broken
+        // off.
         let first = broker.connect().try_ask(12, &fetch_request(&[("t", 0, 1)]));
         assert_eq!(first.is_ok(), length == 100, "{length}");
         for _ in 0..2 {
@@ -293,7 +295,8 @@ fn deleted_records_stay_deleted_after_a_kill() {
     }
 }
 
-/// A flipped bit in the topic id of a partition does not empty it. The log of another topic, one that had the same name, is not taken.
+/// A flipped bit in the topic id of a partition does not empty it. The log of another topic, one
+/// that had the same name, is not taken.
 #[test]
 fn a_flipped_bit_in_a_topic_id_is_corrected() {
     let mut broker = TestBroker::start();
@@ -395,7 +398,8 @@ fn an_empty_batch_covers_the_lost_end_of_a_log() {
     }
 }
 
-/// The power takes all that the segments have behind their first batch, which was synced with the names of their files.
+/// The power takes all that the segments have behind their first batch, which was synced with the
+/// names of their files.
 #[test]
 fn records_and_offsets_come_back_from_the_write_ahead_log() {
     for is_enabled in [true, false] {

@@ -1,4 +1,5 @@
-//! A server whose identity is damaged has all its topics or refuses to start, and never gets another identity.
+//! A server whose identity is damaged has all its topics or refuses to start, and never gets
+//! another identity.
 use protocol::MetadataRequest;
 use std::{
     collections::BTreeMap,
@@ -45,7 +46,8 @@ fn topics(broker: &TestBroker) -> usize {
     broker.connect().latest(&request).topics.len()
 }
 
-/// However `meta.properties` is damaged, the refusal has the lines to write, and with them the server starts.
+/// However `meta.properties` is damaged, the refusal has the lines to write, and with them the
+/// server starts.
 #[test]
 fn the_lines_of_a_damaged_meta_properties_are_given() {
     let mut broker = TestBroker::start();

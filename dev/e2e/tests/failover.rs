@@ -42,8 +42,8 @@ fn a_new_leading_controller_fences_the_broker_of_the_former_one() {
     nodes[&next].wait_until_writable("t");
 }
 
-/// The follower asks for these partitions while their new leader begins to lead them. None may be overlooked, or its writes would wait
-/// until the follower counts as lagging.
+/// The follower asks for these partitions while their new leader begins to lead them. None may be
+/// overlooked, or its writes would wait until the follower counts as lagging.
 #[test]
 fn all_of_many_partitions_take_writes_after_a_failover() {
     const PARTITIONS: usize = 300;
@@ -82,7 +82,8 @@ fn all_of_many_partitions_take_writes_after_a_failover() {
     write_all(&nodes[&3]);
 }
 
-/// The proof that a coordinator still leads comes from a heartbeat, because a follower is gone that could lead.
+/// The proof that a coordinator still leads comes from a heartbeat, because a follower is gone that
+/// could lead.
 #[test]
 fn a_coordinator_need_not_wait_for_the_next_heartbeat() {
     let mut nodes = cluster(

@@ -1,4 +1,5 @@
-//! The features of transactions and groups: their defaults, and raising them in a cluster that has brokers of an earlier release.
+//! The features of transactions and groups: their defaults, and raising them in a cluster that has
+//! brokers of an earlier release.
 use crate::monitored::{Node, voters};
 use protocol::{
     ApiVersionsRequest, BrokerRegistrationRequest, ErrorCode, IncrementalAlterConfigsRequest,

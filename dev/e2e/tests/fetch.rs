@@ -107,7 +107,8 @@ fn a_fetch_gives_what_there_is_in_the_end() {
     );
 }
 
-/// Where one segment ends and another follows, there is more to read, so nobody waits for `min_bytes`.
+/// Where one segment ends and another follows, there is more to read, so nobody waits for
+/// `min_bytes`.
 #[test]
 fn a_fetch_does_not_wait_at_the_end_of_a_segment() {
     let broker = TestBroker::start();
@@ -181,7 +182,8 @@ fn a_deleted_topic_does_not_wait() {
     assert_eq!(ErrorCode(code), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-/// The first partition that has anything gives one batch, however small the limits are (KIP-74); the others
+/// The first partition that has anything gives one batch, however small the limits are (KIP-74);
+/// the others
 ///     give what still fits.
 #[test]
 fn one_batch_is_always_returned() {
@@ -287,7 +289,8 @@ fn offsets_out_of_range() {
     }
 }
 
-/// What is not committed is not seen: the high watermark bounds a consumer's fetch, and so does the last stable
+/// What is not committed is not seen: the high watermark bounds a consumer's fetch, and so does the
+/// last stable
 ///     offset where it asks for committed records only. Tools for debugging, replica -2, are consumers like others.
 #[test]
 fn consumers_read_up_to_the_high_watermark() {
@@ -343,7 +346,8 @@ fn aborted_transactions_are_listed_for_read_committed() {
     }
 }
 
-/// From version 13 topics are named by id, in the answer too; an id that is not known is UNKNOWN_TOPIC_ID.
+/// From version 13 topics are named by id, in the answer too; an id that is not known is
+/// UNKNOWN_TOPIC_ID.
 #[test]
 fn topics_by_id() {
     let broker = TestBroker::start();
@@ -368,7 +372,8 @@ fn topics_by_id() {
     }
 }
 
-/// A leader epoch that has passed is FENCED_LEADER_EPOCH, one that has not come is UNKNOWN_LEADER_EPOCH.
+/// A leader epoch that has passed is FENCED_LEADER_EPOCH, one that has not come is
+/// UNKNOWN_LEADER_EPOCH.
 #[test]
 fn leader_epochs_are_checked() {
     let mut broker = TestBroker::start();
@@ -404,7 +409,8 @@ fn next_epoch(broker: &mut TestBroker) -> i32 {
     epoch
 }
 
-/// A reader whose last records are of an epoch that ended before its offset is told where it ended (KIP-595).
+/// A reader whose last records are of an epoch that ended before its offset is told where it ended
+/// (KIP-595).
 #[test]
 fn diverging_epochs_are_told() {
     let mut broker = TestBroker::start();
@@ -528,7 +534,8 @@ fn batches_are_returned_as_they_are() {
     }
 }
 
-/// With `sendfile` and without, through a socket that takes little at a time, before a restart and twice after it.
+/// With `sendfile` and without, through a socket that takes little at a time, before a restart and
+/// twice after it.
 #[test]
 fn long_batches_leave_their_files_unchanged() {
     for verifies in ["false", "true"] {
@@ -573,7 +580,8 @@ fn long_batches_leave_their_files_unchanged() {
     }
 }
 
-/// A damaged batch is CORRUPT_MESSAGE, in every version; what lies before and behind it can be read.
+/// A damaged batch is CORRUPT_MESSAGE, in every version; what lies before and behind it can be
+/// read.
 #[test]
 fn a_damaged_batch_is_told_and_can_be_passed_over() {
     let broker = TestBroker::with(&[("mainstem.tail.cache.bytes", "0")]);

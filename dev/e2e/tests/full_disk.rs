@@ -83,7 +83,8 @@ fn a_full_disk_loses_nothing() {
     broker.stop();
 }
 
-/// The disk fills up while small records go through the write-ahead log. That gives its room to the records.
+/// The disk fills up while small records go through the write-ahead log. That gives its room to the
+/// records.
 #[test]
 #[ignore = "needs root to mount a file system; run by cargo xtask interop disks"]
 fn the_write_ahead_log_gives_way_on_a_full_disk() {
@@ -233,8 +234,8 @@ fn topics(wire: &mut Wire) -> BTreeSet<String> {
         .collect()
 }
 
-/// New topics are refused while there is no room, snapshots of metadata wait, and everything else goes on, also after a start on the
-/// full disk. Each topic that was acknowledged can be written.
+/// New topics are refused while there is no room, snapshots of metadata wait, and everything else
+/// goes on, also after a start on the full disk. Each topic that was acknowledged can be written.
 #[test]
 #[ignore = "needs root to mount a file system; run by cargo xtask interop disks"]
 fn a_full_disk_refuses_new_topics_only() {
@@ -291,7 +292,8 @@ fn a_full_disk_refuses_new_topics_only() {
     broker.stop();
 }
 
-/// Compaction needs room for what it writes. It waits for that, and everything else goes on meanwhile.
+/// Compaction needs room for what it writes. It waits for that, and everything else goes on
+/// meanwhile.
 #[test]
 #[ignore = "needs root to mount a file system; run by cargo xtask interop disks"]
 fn compaction_waits_for_room() {

@@ -179,7 +179,8 @@ fn who_may_commit() {
     );
 }
 
-/// Metadata comes back as it was; above `offset.metadata.max.bytes` it is OFFSET_METADATA_TOO_LARGE.
+/// Metadata comes back as it was; above `offset.metadata.max.bytes` it is
+/// OFFSET_METADATA_TOO_LARGE.
 #[test]
 fn metadata_comes_back() {
     let (_broker, mut wire) = start();
@@ -204,7 +205,8 @@ fn metadata_comes_back() {
     assert_eq!(committed(&mut wire, "g", 0).committed_offset, 5);
 }
 
-/// Each partition has its own answer; one that does not exist is UNKNOWN_TOPIC_OR_PARTITION, an id that is not
+/// Each partition has its own answer; one that does not exist is UNKNOWN_TOPIC_OR_PARTITION, an id
+/// that is not
 ///     known UNKNOWN_TOPIC_ID.
 #[test]
 fn commits_are_answered_one_by_one() {
@@ -413,7 +415,8 @@ fn ends_in_a_tombstone(wire: &mut Wire, group: &str) -> bool {
         .is_some_and(|(_, has_value)| !has_value)
 }
 
-/// Offsets expire after the retention that their commit asked for (version 2 to 4), and with a tombstone in
+/// Offsets expire after the retention that their commit asked for (version 2 to 4), and with a
+/// tombstone in
 ///     `__consumer_offsets`; those without one of their own stay for `offsets.retention.minutes`.
 #[test]
 fn offsets_expire() {
@@ -471,8 +474,8 @@ fn offsets_go_with_their_topic() {
     assert_eq!((all.topics.len(), &*all.topics[0].name), (1, "u"));
 }
 
-/// The internal topic takes room for what is committed now, however many commits there were. So it is also read in the same time
-/// at each start.
+/// The internal topic takes room for what is committed now, however many commits there were. So it
+/// is also read in the same time at each start.
 #[test]
 fn the_topic_of_offsets_stays_small() {
     const GROUPS: usize = 20;
@@ -547,7 +550,8 @@ fn the_topic_of_offsets_stays_small() {
     }
 }
 
-/// DeleteGroups removes groups without members; one with members is NON_EMPTY_GROUP, one that is not there
+/// DeleteGroups removes groups without members; one with members is NON_EMPTY_GROUP, one that is
+/// not there
 ///     GROUP_ID_NOT_FOUND.
 #[test]
 fn groups_are_deleted() {
@@ -624,7 +628,8 @@ fn offsets_are_deleted() {
     assert_eq!(committed(&mut wire, "g", 0).committed_offset, -1);
 }
 
-/// A group that is not there is dead without an error up to version 5, and GROUP_ID_NOT_FOUND from version 6.
+/// A group that is not there is dead without an error up to version 5, and GROUP_ID_NOT_FOUND from
+/// version 6.
 #[test]
 fn groups_are_described() {
     let (_broker, mut wire) = start();
@@ -736,7 +741,8 @@ fn groups_are_listed() {
     );
 }
 
-/// `__consumer_offsets` is replayed after a restart, whichever of its partitions a group belongs to.
+/// `__consumer_offsets` is replayed after a restart, whichever of its partitions a group belongs
+/// to.
 #[test]
 fn offsets_outlive_a_restart() {
     let (mut broker, mut wire) = start_with(&[("offsets.topic.num.partitions", "5")]);

@@ -203,7 +203,8 @@ fn describe(broker: &TestBroker) -> DescribedGroup {
     broker.connect().latest(&request).groups.remove(0)
 }
 
-/// From version 4 a member without an id is given one with MEMBER_ID_REQUIRED, and joins with that; an id that
+/// From version 4 a member without an id is given one with MEMBER_ID_REQUIRED, and joins with that;
+/// an id that
 ///     nobody has been given is UNKNOWN_MEMBER_ID.
 #[test]
 fn a_member_gets_its_id_first() {
@@ -285,7 +286,8 @@ fn a_group_has_a_name() {
     );
 }
 
-/// The first round of a group waits for `group.initial.rebalance.delay.ms`, so that others can join it.
+/// The first round of a group waits for `group.initial.rebalance.delay.ms`, so that others can join
+/// it.
 #[test]
 fn the_first_round_waits_for_others() {
     let broker = broker_with(&[("group.initial.rebalance.delay.ms", "300")]);
@@ -322,7 +324,8 @@ fn session_timeouts_have_bounds() {
     }
 }
 
-/// A member that shares no protocol with the others, or is of another type, is INCONSISTENT_GROUP_PROTOCOL.
+/// A member that shares no protocol with the others, or is of another type, is
+/// INCONSISTENT_GROUP_PROTOCOL.
 #[test]
 fn protocols_must_agree() {
     let broker = broker();
@@ -358,7 +361,8 @@ fn protocols_must_agree() {
     );
 }
 
-/// In a round heartbeats say REBALANCE_IN_PROGRESS; an old generation is ILLEGAL_GENERATION, and who is no
+/// In a round heartbeats say REBALANCE_IN_PROGRESS; an old generation is ILLEGAL_GENERATION, and
+/// who is no
 ///     member UNKNOWN_MEMBER_ID.
 #[test]
 fn heartbeats_say_where_the_group_is() {
@@ -461,7 +465,8 @@ fn members_vote_for_a_protocol() {
     }
 }
 
-/// Followers wait until the leader hands in the assignment, and each gets its own part; who has none gets empty
+/// Followers wait until the leader hands in the assignment, and each gets its own part; who has
+/// none gets empty
 ///     bytes.
 #[test]
 fn followers_wait_for_the_leader() {
@@ -549,7 +554,8 @@ fn a_sync_must_fit_the_round() {
     );
 }
 
-/// A static member that comes back keeps its assignment without a round, under a new member id; the old one is
+/// A static member that comes back keeps its assignment without a round, under a new member id; the
+/// old one is
 ///     FENCED_INSTANCE_ID.
 #[test]
 fn a_static_member_comes_back() {
@@ -725,7 +731,8 @@ fn a_group_outlives_a_restart() {
     }
 }
 
-/// State of groups that cannot be read is passed over: its members have to join again, and nothing is
+/// State of groups that cannot be read is passed over: its members have to join again, and nothing
+/// is
 ///     "loading" for ever.
 #[test]
 fn group_state_that_cannot_be_read_is_passed_over() {

@@ -1,7 +1,7 @@
 //! However clients misbehave, the broker's memory has a bound, and those that behave are served.
 //!
-//! A test binary of its own, because it has its own allocator: what is counted is all that this process has, the broker
-//! and the few buffers of the clients.
+//! A test binary of its own, because it has its own allocator: what is counted is all that this
+//! process has, the broker and the few buffers of the clients.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 #![allow(unsafe_code)]
 
@@ -136,8 +136,8 @@ fn used(broker: &TestBroker) -> usize {
     value("mainstem_client_memory_used_bytes ").unwrap()
 }
 
-/// Produces a record and fetches it. As every client does, it connects again if it must; on a busy machine it may look
-/// as silent as the others.
+/// Produces a record and fetches it. As every client does, it connects again if it must; on a busy
+/// machine it may look as silent as the others.
 #[track_caller]
 fn check(broker: &TestBroker, good: &mut Wire, others: &str) {
     for _ in 0..3 {

@@ -57,7 +57,8 @@ fn starts_at(wire: &mut Wire, offset: i64) {
     });
 }
 
-/// Records older than `retention.ms` go, by their own time, also those in the segment that is written to.
+/// Records older than `retention.ms` go, by their own time, also those in the segment that is
+/// written to.
 #[test]
 fn old_records_go() {
     let broker = broker();
@@ -102,7 +103,8 @@ fn large_logs_shrink() {
     for _ in 0..5 {
         append(&mut wire, 700_000, now_ms());
     }
-    // Three segments of 700,000 bytes are 2,100,000; without the first of them there would be too little.
+    // Three segments of 700,000 bytes are 2,100,000; without the first of them there would be too
+    // little.
     starts_at(&mut wire, 2);
 }
 
@@ -149,7 +151,8 @@ fn deleted_records_free_their_segments() {
     assert_eq!(wire.read("t", 0, 2).len(), 1);
 }
 
-/// A segment is closed after `segment.ms` by the time of its records, so that what it holds can go in time.
+/// A segment is closed after `segment.ms` by the time of its records, so that what it holds can go
+/// in time.
 #[test]
 fn segments_are_closed_by_age() {
     let broker = broker();

@@ -1,4 +1,5 @@
-//! Partitions that lose their newest records, and the committed offsets that point there. `share` and `transactions` have their own cases.
+//! Partitions that lose their newest records, and the committed offsets that point there. `share`
+//! and `transactions` have their own cases.
 use crate::monitored::{DATA, ENDLESS_SESSION, Node, cluster};
 use host::files::FileSystem;
 use protocol::OffsetFetchRequest;
@@ -79,7 +80,8 @@ impl Scene {
         self.nodes[&self.leader].wait_for_metric(series, expected);
     }
 
-    /// Loses what `write` appends to a topic. Only a power cut can lose that of another topic than `t`.
+    /// Loses what `write` appends to a topic. Only a power cut can lose that of another topic than
+    /// `t`.
     pub(crate) fn lose(&mut self, topic: &str, write: impl FnOnce(&Self)) {
         if self.loss == Loss::UncleanElection {
             self.nodes.get_mut(&3).unwrap().stop();
@@ -108,7 +110,8 @@ impl Scene {
             let node = self.nodes.get_mut(&1).unwrap();
             let disk = node.disk.kill();
 
-            // Checkpoints are written at intervals, so a power cut usually comes before they know of the tail.
+            // Checkpoints are written at intervals, so a power cut usually comes before they know
+            // of the tail.
             for (path, _) in disk.files() {
                 let proves_kill = path.ends_with(".mainstem-last-run");
                 if path.starts_with(&folder)

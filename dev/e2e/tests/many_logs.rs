@@ -119,7 +119,8 @@ fn delete(wire: &mut Wire, topic: &str) {
     assert_eq!(wire.latest(&deletion).responses[0].error_code, 0);
 }
 
-/// A log that is still there though its topic was deleted goes; one whose topic nobody knows is set aside and can be put back.
+/// A log that is still there though its topic was deleted goes; one whose topic nobody knows is set
+/// aside and can be put back.
 #[test]
 fn only_a_deletion_deletes_a_log() {
     let mut broker = TestBroker::start();

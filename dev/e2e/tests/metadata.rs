@@ -61,7 +61,8 @@ fn names(response: &MetadataResponse) -> Vec<String> {
         .collect()
 }
 
-/// Null asks for all topics and an empty list for none; version 0 has no null, and there empty is all.
+/// Null asks for all topics and an empty list for none; version 0 has no null, and there empty is
+/// all.
 #[test]
 fn all_topics_or_none() {
     let broker = TestBroker::start();
@@ -100,7 +101,8 @@ fn a_topic_is_described_once() {
     );
 }
 
-/// A topic that is missing is created if both the request and the broker want it, with `num.partitions`.
+/// A topic that is missing is created if both the request and the broker want it, with
+/// `num.partitions`.
 #[test]
 fn missing_topics_are_created() {
     let broker = TestBroker::with(&[("num.partitions", "4")]);
@@ -165,7 +167,8 @@ fn names_that_no_topic_can_have() {
     }
 }
 
-/// Letters, digits, `.`, `_` and `-` make a name, up to 249 of them; `.` and `_` are the same to its neighbours.
+/// Letters, digits, `.`, `_` and `-` make a name, up to 249 of them; `.` and `_` are the same to
+/// its neighbours.
 #[test]
 fn names_that_a_topic_can_have() {
     let broker = TestBroker::start();
@@ -179,7 +182,8 @@ fn names_that_a_topic_can_have() {
     assert_eq!(answered[0].1, ErrorCode::INVALID_TOPIC_EXCEPTION);
 }
 
-/// From version 10 an answer has topic ids, from 12 a request can; before that one with ids is refused.
+/// From version 10 an answer has topic ids, from 12 a request can; before that one with ids is
+/// refused.
 #[test]
 fn topics_by_id() {
     let broker = TestBroker::start();
@@ -254,7 +258,8 @@ fn authorized_operations_are_told_when_asked() {
     assert!(wire.latest(&asked(true)).cluster_authorized_operations > 0);
 }
 
-/// The controller is a live broker; the cluster id is a UUID in base64; topics say whether they are internal.
+/// The controller is a live broker; the cluster id is a UUID in base64; topics say whether they are
+/// internal.
 #[test]
 fn who_is_in_the_cluster() {
     let broker = TestBroker::with(&[("node.id", "5"), ("broker.rack", "r1")]);
@@ -335,7 +340,8 @@ fn entry(topic: &str, partitions: &[i32]) -> (String, Vec<i32>) {
     (topic.to_owned(), partitions.to_vec())
 }
 
-/// DescribeTopicPartitions goes through topics in order of name, page by page, and a cursor says where to go on.
+/// DescribeTopicPartitions goes through topics in order of name, page by page, and a cursor says
+/// where to go on.
 #[test]
 fn partitions_page_by_page() {
     let broker = TestBroker::start();
@@ -373,7 +379,8 @@ fn partitions_page_by_page() {
     );
 }
 
-/// DescribeCluster knows brokers; controllers are asked elsewhere, and a type that does not exist is refused.
+/// DescribeCluster knows brokers; controllers are asked elsewhere, and a type that does not exist
+/// is refused.
 #[test]
 fn endpoint_types_of_describe_cluster() {
     let broker = TestBroker::start();
@@ -446,7 +453,8 @@ fn several_coordinators_at_once() {
     );
 }
 
-/// A share key names a group, a topic id and a partition. Types that the version does not know are INVALID_REQUEST.
+/// A share key names a group, a topic id and a partition. Types that the version does not know are
+/// INVALID_REQUEST.
 #[test]
 fn coordinator_key_types() {
     let broker = TestBroker::start();
@@ -493,7 +501,8 @@ fn coordinator_key_types() {
     );
 }
 
-/// Asking for a group's coordinator creates `__consumer_offsets`, compacted, with as many partitions as set.
+/// Asking for a group's coordinator creates `__consumer_offsets`, compacted, with as many
+/// partitions as set.
 #[test]
 fn the_offsets_topic_is_created_when_needed() {
     let broker = TestBroker::with(&[("offsets.topic.num.partitions", "3")]);

@@ -1,4 +1,5 @@
-//! What `/metrics` says: the names that boards made for Kafka ask for, and that they tell the truth.
+//! What `/metrics` says: the names that boards made for Kafka ask for, and that they tell the
+//! truth.
 use protocol::{
     DeleteTopicsRequest, FetchRequest, MetadataRequest, delete_topics::request::DeleteTopicState,
 };
@@ -62,7 +63,8 @@ pub(crate) fn scrape(broker: &TestBroker) -> BTreeMap<String, f64> {
     samples.map(sample).collect()
 }
 
-/// Scrapes until all of these are so: what the writing of an answer took is counted after the client has it.
+/// Scrapes until all of these are so: what the writing of an answer took is counted after the
+/// client has it.
 #[track_caller]
 fn check(broker: &TestBroker, expected: &[(&str, Value)]) {
     let deadline = Instant::now() + TIMEOUT;
@@ -83,7 +85,8 @@ fn check(broker: &TestBroker, expected: &[(&str, Value)]) {
     }
 }
 
-/// After three records were produced to `t` and fetched, a fetch beyond the end failed, and group `g` committed 2.
+/// After three records were produced to `t` and fetched, a fetch beyond the end failed, and group
+/// `g` committed 2.
 const SERIES: &[(&str, Value)] = &[
     // Requests.
     (

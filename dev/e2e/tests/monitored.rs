@@ -1,4 +1,5 @@
-//! Nodes with real sockets and an admin port. Their disks are in memory, so that a test can hold, fill and break them.
+//! Nodes with real sockets and an admin port. Their disks are in memory, so that a test can hold,
+//! fill and break them.
 use broker::Broker;
 use config::ServerConfig;
 use host::{Host, files::MemoryFileSystem};
@@ -125,7 +126,8 @@ impl Node {
         self.running = Some((stop, thread::spawn(move || runtime.block_on(run))));
     }
 
-    /// Closes its sockets without a word to the controller. To other nodes that is the same as a kill.
+    /// Closes its sockets without a word to the controller. To other nodes that is the same as a
+    /// kill.
     pub(crate) fn stop(&mut self) {
         if let Some((stop, thread)) = self.running.take() {
             drop(stop);
@@ -254,9 +256,11 @@ pub(crate) fn voters(count: i32) -> BTreeMap<i32, SocketAddr> {
     (1..=count).map(|id| (id, free_address())).collect()
 }
 
-/// Starts nodes, of which the first are controllers, too. Returns when all are ready and each controller watches the others.
+/// Starts nodes, of which the first are controllers, too. Returns when all are ready and each
+/// controller watches the others.
 ///
-/// A single controller never lets a session time out, whatever the brokers expect. So a busy machine moves no leaders.
+/// A single controller never lets a session time out, whatever the brokers expect. So a busy
+/// machine moves no leaders.
 pub(crate) fn cluster(
     count: i32,
     controllers: i32,

@@ -71,7 +71,8 @@ fn start() -> (TestBroker, Wire) {
     (broker, wire)
 }
 
-/// Each marker has its meaning from the version on that brought it, and is UNSUPPORTED_VERSION before.
+/// Each marker has its meaning from the version on that brought it, and is UNSUPPORTED_VERSION
+/// before.
 #[test]
 fn markers_mean_what_their_version_says() {
     let (_broker, mut wire) = start();
@@ -129,7 +130,8 @@ fn an_empty_partition() {
     }
 }
 
-/// A time finds the first record at or after it, inside its batch, with its leader epoch; after the last record
+/// A time finds the first record at or after it, inside its batch, with its leader epoch; after the
+/// last record
 ///     it finds nothing, without an error.
 #[test]
 fn a_time_finds_the_first_record_at_or_after_it() {

@@ -1,4 +1,5 @@
-//! Data folders that earlier versions wrote. They open whole: every record, committed offset and setting.
+//! Data folders that earlier versions wrote. They open whole: every record, committed offset and
+//! setting.
 use protocol::{
     DescribeConfigsRequest, MetadataRequest, OffsetFetchRequest,
     describe_configs::request::DescribeConfigsResource,
@@ -9,13 +10,15 @@ use serde_json::{Map, Value, json};
 use std::{fmt::Write as _, fs, io::Read, path::Path, sync::Arc};
 use testkit::{TestBroker, Wire, text};
 
-/// As old as they may be, offsets of groups stay; and compaction leaves the records that are compared.
+/// As old as they may be, offsets of groups stay; and compaction leaves the records that are
+/// compared.
 const SETTINGS: [(&str, &str); 2] = [
     ("offsets.retention.minutes", "2147483647"),
     ("log.cleaner.enable", "false"),
 ];
 
-/// Unpacks an archive and starts a broker on one of the folders in it. Also returns what must be found.
+/// Unpacks an archive and starts a broker on one of the folders in it. Also returns what must be
+/// found.
 fn open(archive: &str, folder: &str) -> (TestBroker, Value) {
     let unpacked = tempfile::tempdir().unwrap();
     let archive = Path::new(env!("CARGO_MANIFEST_DIR"))

@@ -60,7 +60,8 @@ fn probes_respond_while_nodes_wait_for_each_other() {
     }
 }
 
-/// The disk stands still at one operation after the other, from the first of a start until the logs are being opened.
+/// The disk stands still at one operation after the other, from the first of a start until the logs
+/// are being opened.
 #[test]
 fn probes_respond_while_a_start_waits_for_the_disk() {
     let mut node = Node::single(&[]);

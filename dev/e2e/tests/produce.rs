@@ -116,7 +116,8 @@ fn without_acks_an_error_closes() {
     }
 }
 
-/// There are no replicas to wait for, so a timeout of nothing is no reason to fail, though the disk takes its time.
+/// There are no replicas to wait for, so a timeout of nothing is no reason to fail, though the disk
+/// takes its time.
 #[test]
 fn a_timeout_of_nothing_is_enough_for_ones_own_disk() {
     let broker = TestBroker::start();
@@ -133,7 +134,8 @@ fn a_timeout_of_nothing_is_enough_for_ones_own_disk() {
     }
 }
 
-/// More requests in one piece than may wait for the disk together: those behind them are not left lying.
+/// More requests in one piece than may wait for the disk together: those behind them are not left
+/// lying.
 #[test]
 fn any_number_of_requests_may_arrive_together() {
     for durability in ["os", "flush"] {
@@ -228,7 +230,8 @@ fn requests_that_arrive_together_are_answered_apart() {
     assert_eq!(values(wire.read("t", 1, 0)), ["other", "silent"]);
 }
 
-/// `min.insync.replicas` asks for no more replicas than there are (KAFKA-4859), so one replica is enough.
+/// `min.insync.replicas` asks for no more replicas than there are (KAFKA-4859), so one replica is
+/// enough.
 #[test]
 fn min_insync_replicas_is_bounded_by_the_replicas() {
     let broker = TestBroker::start();
@@ -262,7 +265,8 @@ fn with_magic(batch: &Bytes, magic: u8) -> Bytes {
     bytes.into()
 }
 
-/// Exactly one batch per partition, of magic 2, else INVALID_RECORD. A magic that never was is damage.
+/// Exactly one batch per partition, of magic 2, else INVALID_RECORD. A magic that never was is
+/// damage.
 #[test]
 fn exactly_one_batch_of_the_current_format() {
     let broker = TestBroker::start();
@@ -292,7 +296,8 @@ fn exactly_one_batch_of_the_current_format() {
     assert_eq!(wire.read("t", 0, 0).len(), 1);
 }
 
-/// A CRC that does not match is CORRUPT_MESSAGE, wherever between attributes and end the bit is: producers then send
+/// A CRC that does not match is CORRUPT_MESSAGE, wherever between attributes and end the bit is:
+/// producers then send
 ///     again, whereas any other code loses the records.
 #[test]
 fn a_wrong_crc_is_corrupt() {
@@ -311,7 +316,8 @@ fn a_wrong_crc_is_corrupt() {
     assert_eq!(wire.read("t", 0, 0), []);
 }
 
-/// Base offset and leader epoch lie outside the CRC: they are what the log says, and the CRC stays the producer's.
+/// Base offset and leader epoch lie outside the CRC: they are what the log says, and the CRC stays
+/// the producer's.
 #[test]
 fn offset_and_epoch_are_patched_in_place() {
     let broker = TestBroker::start();
@@ -419,7 +425,8 @@ fn counts_and_deltas_must_agree() {
     );
 }
 
-/// What a header says of compressed records is not believed. Clients that leave the greatest timestamp out would else
+/// What a header says of compressed records is not believed. Clients that leave the greatest
+/// timestamp out would else
 ///     lose their records to retention, and find none by time.
 #[test]
 fn the_greatest_timestamp_is_that_of_the_records() {
@@ -450,7 +457,8 @@ fn the_greatest_timestamp_is_that_of_the_records() {
     }
 }
 
-/// A compressed batch that no consumer could read is refused, as Kafka does: consumers would stop at it for good.
+/// A compressed batch that no consumer could read is refused, as Kafka does: consumers would stop
+/// at it for good.
 #[test]
 fn compressed_records_are_looked_at() {
     let broker = TestBroker::start();
@@ -505,7 +513,8 @@ fn tampered_body_with_crc(batch: &Bytes, change: impl FnOnce(&mut [u8])) -> Byte
     tampered(&bytes.into(), |_| {})
 }
 
-/// A batch that takes long to inflate is judged elsewhere, and what lies behind it on the connection comes after it.
+/// A batch that takes long to inflate is judged elsewhere, and what lies behind it on the
+/// connection comes after it.
 #[test]
 fn long_batches_keep_their_place() {
     let broker = TestBroker::start();
@@ -550,7 +559,8 @@ fn long_batches_keep_their_place() {
     assert_eq!(answers, expected);
 }
 
-/// Java's producer sends what is too large again in smaller batches, as long as there is more than one record.
+/// Java's producer sends what is too large again in smaller batches, as long as there is more than
+/// one record.
 #[test]
 fn records_that_take_too_much_room_come_back_to_be_divided() {
     let broker = TestBroker::start();
@@ -606,7 +616,8 @@ fn max_message_bytes_bounds_a_batch() {
     );
 }
 
-/// A batch that is too large only once it is stored is MESSAGE_TOO_LARGE as well, even if it has a single record.
+/// A batch that is too large only once it is stored is MESSAGE_TOO_LARGE as well, even if it has a
+/// single record.
 #[test]
 fn max_message_bytes_bounds_what_is_stored() {
     let broker = TestBroker::start();
@@ -678,7 +689,8 @@ fn a_producers_compression_is_kept() {
     }
 }
 
-/// Another `compression.type` compresses anew, with a CRC of its own; the same codec is kept as it is.
+/// Another `compression.type` compresses anew, with a CRC of its own; the same codec is kept as it
+/// is.
 #[test]
 fn another_codec_compresses_anew() {
     let broker = TestBroker::start();
@@ -759,7 +771,8 @@ fn old_producers_cannot_send_zstd() {
     }
 }
 
-/// With LogAppendTime the batch says so, with the broker's time and a new CRC, and the producer is told when.
+/// With LogAppendTime the batch says so, with the broker's time and a new CRC, and the producer is
+/// told when.
 #[test]
 fn log_append_time_is_the_brokers() {
     let broker = TestBroker::start();
@@ -794,7 +807,8 @@ fn log_append_time_is_the_brokers() {
     }
 }
 
-/// With CreateTime the producer's times stay and the answer has -1. The mark of the broker's time, which a forwarded batch
+/// With CreateTime the producer's times stay and the answer has -1. The mark of the broker's time,
+/// which a forwarded batch
 ///     may have, goes.
 #[test]
 fn create_time_is_the_producers() {
@@ -824,7 +838,8 @@ fn create_time_is_the_producers() {
     );
 }
 
-/// A timestamp too far from the broker's clock is INVALID_TIMESTAMP and names the records (KIP-937).
+/// A timestamp too far from the broker's clock is INVALID_TIMESTAMP and names the records
+/// (KIP-937).
 #[test]
 fn timestamps_out_of_bounds_are_refused() {
     const HOUR: i64 = 3_600_000;
@@ -879,7 +894,8 @@ fn timestamps_out_of_bounds_are_refused() {
     }
 }
 
-/// A record without a key on a compacted topic is INVALID_RECORD, and the answer names each one (KIP-467).
+/// A record without a key on a compacted topic is INVALID_RECORD, and the answer names each one
+/// (KIP-467).
 #[test]
 fn a_compacted_topic_wants_keys() {
     let broker = TestBroker::start();
@@ -999,7 +1015,8 @@ fn refused(code: ErrorCode) -> (ErrorCode, i64) {
     (code, -1)
 }
 
-/// Each of the last five batches of a producer, sent again, is answered with where it was first appended.
+/// Each of the last five batches of a producer, sent again, is answered with where it was first
+/// appended.
 #[test]
 fn the_last_five_batches_are_recognized() {
     let broker = TestBroker::start();
@@ -1059,7 +1076,8 @@ fn sequences_follow_each_other() {
     assert_eq!(across.send(0, 2, 1), ok(11));
 }
 
-/// An epoch below the last one is INVALID_PRODUCER_EPOCH; a producer that is not known may begin anywhere.
+/// An epoch below the last one is INVALID_PRODUCER_EPOCH; a producer that is not known may begin
+/// anywhere.
 #[test]
 fn old_epochs_are_fenced() {
     let broker = TestBroker::start();
@@ -1248,7 +1266,8 @@ fn one_bad_partition_does_not_fail_the_rest() {
     assert_eq!(wire.read("t", 1, 0), [(0, "y".to_owned())]);
 }
 
-/// Where this broker does not serve a partition the answer is NOT_LEADER_OR_FOLLOWER, and from version 10 on it
+/// Where this broker does not serve a partition the answer is NOT_LEADER_OR_FOLLOWER, and from
+/// version 10 on it
 ///     names the leader and where it is (KIP-951).
 #[test]
 fn the_leader_is_named_where_it_is_not_here() {

@@ -1,4 +1,5 @@
-//! The quorum of controllers as an operator meets it: addresses that change, slow links, new disks, features, and Kafka's tools.
+//! The quorum of controllers as an operator meets it: addresses that change, slow links, new disks,
+//! features, and Kafka's tools.
 use crate::controllers::{
     CLUSTER_ID, NewNode, create, endpoint, formatted, formatted_as, free_ports, key, listeners,
     quorum, start, start_all, start_at,
@@ -27,7 +28,8 @@ use tempfile::TempDir;
 use testkit::{TestBroker, Wire, eventually, text};
 use uuid::Uuid;
 
-/// A port that stands for the name of a node. When it is pointed elsewhere, open connections stay where they are.
+/// A port that stands for the name of a node. When it is pointed elsewhere, open connections stay
+/// where they are.
 struct Name {
     port: u16,
     target: Arc<AtomicU16>,

@@ -1,4 +1,5 @@
-//! Quotas of clients. The limits are so low and the windows so long that no result depends on the speed of the machine.
+//! Quotas of clients. The limits are so low and the windows so long that no result depends on the
+//! speed of the machine.
 use crate::metrics::scrape;
 use protocol::{
     AlterClientQuotasRequest, ApiVersionsRequest, CreatePartitionsRequest, CreateTopicsRequest,

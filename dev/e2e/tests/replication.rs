@@ -1,4 +1,5 @@
-//! Replicas on new disks, behind wrong addresses, or away for long, and producers that meet a change of leaders.
+//! Replicas on new disks, behind wrong addresses, or away for long, and producers that meet a
+//! change of leaders.
 use crate::{
     cluster::Cluster,
     compaction::{COMPACTED, fill, offsets_of, put, read},
@@ -177,7 +178,8 @@ fn with_address_of_second(nodes: usize, address: SocketAddr, session_timeout_ms:
     })
 }
 
-/// Followers that are behind for `replica.lag.time.max.ms` would leave, and nothing could be written any more.
+/// Followers that are behind for `replica.lag.time.max.ms` would leave, and nothing could be
+/// written any more.
 #[test]
 fn a_leader_that_no_follower_reaches_hands_over() {
     let never_responds = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -281,8 +283,8 @@ fn send(wire: &mut Wire, producer: i64, sequence: i32) -> ErrorCode {
     )
 }
 
-/// After OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka takes a new epoch and repeats records of other partitions. The log knows
-/// producer 1, and would store any first batch of producer 2.
+/// After OUT_OF_ORDER_SEQUENCE_NUMBER, librdkafka takes a new epoch and repeats records of other
+/// partitions. The log knows producer 1, and would store any first batch of producer 2.
 #[test]
 fn batches_behind_one_that_came_before_the_election_get_the_same_error() {
     let cluster = Cluster::with(2, |_| {
@@ -322,7 +324,8 @@ fn batches_behind_one_that_came_before_the_election_get_the_same_error() {
         }
     }
 
-    // The batches in this gap may have gone to the former leader. They have not, if it is still there at the next attempt.
+    // The batches in this gap may have gone to the former leader. They have not, if it is still
+    // there at the next attempt.
     for expected in [
         ErrorCode::NOT_LEADER_OR_FOLLOWER,
         ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,

@@ -10,7 +10,8 @@ use uuid::Uuid;
 
 const CLEAN: &str = ".kafka_cleanshutdown";
 
-/// Stopped in order, every folder has Kafka's mark of that and its checkpoints; running, the mark is gone.
+/// Stopped in order, every folder has Kafka's mark of that and its checkpoints; running, the mark
+/// is gone.
 #[test]
 fn an_orderly_stop_leaves_its_mark() {
     let mut broker = TestBroker::start();
@@ -42,7 +43,8 @@ fn an_orderly_stop_leaves_its_mark() {
     assert!(!broker.data().join(CLEAN).exists());
 }
 
-/// Topics, their ids and settings, records and offsets are there after a restart, and it can be written on.
+/// Topics, their ids and settings, records and offsets are there after a restart, and it can be
+/// written on.
 #[test]
 fn everything_is_there_after_a_restart() {
     let mut broker = TestBroker::start();
@@ -179,7 +181,8 @@ fn a_folder_is_locked() {
     broker.connect().expect_open();
 }
 
-/// A folder of another cluster, or of another node, is refused in one line that names both, and left alone.
+/// A folder of another cluster, or of another node, is refused in one line that names both, and
+/// left alone.
 #[test]
 fn a_folder_of_another_cluster_is_refused() {
     let mut broker = TestBroker::start();
@@ -233,8 +236,9 @@ fn files(folder: &Path) -> usize {
     fs::read_dir(folder).map_or(0, Iterator::count)
 }
 
-/// A disk that is not mounted leaves an empty folder, or none. The server does not take it for a new one. It does take a new folder
-/// that is added, and goes on without the old data when it is told to.
+/// A disk that is not mounted leaves an empty folder, or none. The server does not take it for a
+/// new one. It does take a new folder that is added, and goes on without the old data when it is
+/// told to.
 #[test]
 fn a_folder_that_is_not_mounted_is_missed() {
     let folder = Arc::new(tempfile::tempdir().unwrap());
@@ -248,7 +252,8 @@ fn a_folder_that_is_not_mounted_is_missed() {
     };
     let start =
         |names: &[&str]| TestBroker::in_folder(folder.clone(), &[("log.dirs", &log_dirs(names))]);
-    // If the controller knew in which folder a lost partition was, that has a leader only after the broker has reported its new one.
+    // If the controller knew in which folder a lost partition was, that has a leader only after the
+    // broker has reported its new one.
     let ends = |broker: &TestBroker| {
         let mut wire = broker.connect();
         ["a", "b", "c", "d"].map(|topic| {
@@ -308,7 +313,8 @@ fn a_folder_that_is_not_mounted_is_missed() {
     broker.stop();
 }
 
-/// A folder that cannot be read may have the logs that are nowhere else. No new ones take their place.
+/// A folder that cannot be read may have the logs that are nowhere else. No new ones take their
+/// place.
 #[test]
 fn logs_in_an_unreadable_folder_are_not_replaced() {
     let folder = Arc::new(tempfile::tempdir().unwrap());
@@ -374,8 +380,8 @@ fn empty_folders_can_be_refused() {
     broker.connect().append("t", 0, &["x"]);
 }
 
-/// The voter of the metadata log is the folder that the log is in, so a server goes on without the others; also
-/// where that folder is none for partitions.
+/// The voter of the metadata log is the folder that the log is in, so a server goes on without the
+/// others; also where that folder is none for partitions.
 #[test]
 fn the_metadata_outlives_the_other_folders() {
     for log_dirs in [&["a", "b"][..], &["a"]] {

@@ -1,4 +1,5 @@
-//! The scrubber finds damage that no client has met. A cluster repairs it, and a single node reports it.
+//! The scrubber finds damage that no client has met. A cluster repairs it, and a single node
+//! reports it.
 use crate::{cluster::Cluster, log_directories::set, metrics::scrape};
 use std::{fs, os::unix::fs::FileExt as _, path::PathBuf};
 use testkit::{TestBroker, eventually};

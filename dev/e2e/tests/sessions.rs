@@ -108,7 +108,8 @@ fn a_first_epoch_replaces() {
     );
 }
 
-/// An epoch out of turn is INVALID_FETCH_SESSION_EPOCH, a session nobody has FETCH_SESSION_ID_NOT_FOUND, and
+/// An epoch out of turn is INVALID_FETCH_SESSION_EPOCH, a session nobody has
+/// FETCH_SESSION_ID_NOT_FOUND, and
 ///     changing between names and ids FETCH_SESSION_TOPIC_ID_ERROR. None of them ends the session.
 #[test]
 fn sessions_refuse_what_is_not_theirs() {
@@ -158,7 +159,8 @@ fn partitions_come_and_go() {
     );
 }
 
-/// A partition that had records goes to the end of the line, so that a limit cannot starve the others.
+/// A partition that had records goes to the end of the line, so that a limit cannot starve the
+/// others.
 #[test]
 fn partitions_take_turns() {
     let (_broker, mut wire) = start();

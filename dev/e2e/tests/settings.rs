@@ -64,10 +64,12 @@ fn is_answered_soon(wire: &mut Wire) -> bool {
     wire.has_bytes_within(Duration::from_millis(30))
 }
 
-/// New connections come no faster than `max.connection.creation.rate` allows; what is too fast waits.
+/// New connections come no faster than `max.connection.creation.rate` allows; what is too fast
+/// waits.
 #[test]
 fn connections_come_no_faster_than_allowed() {
-    // One window of a second is judged, so ten come at once; each further one waits for about a tenth of a second.
+    // One window of a second is judged, so ten come at once; each further one waits for about a
+    // tenth of a second.
     let windows = [
         ("quota.window.num", "2"),
         ("quota.window.size.seconds", "1"),
@@ -94,7 +96,8 @@ fn connections_come_no_faster_than_allowed() {
     }
 }
 
-/// At `max.connections` the listener between brokers goes first: it is served, and the client that has been silent
+/// At `max.connections` the listener between brokers goes first: it is served, and the client that
+/// has been silent
 ///     longest is closed.
 #[test]
 fn the_listener_between_brokers_goes_first() {
@@ -169,7 +172,8 @@ fn requests_have_a_bound_in_memory() {
     waiting.expect_open();
 }
 
-/// Limits on connections change while the broker runs, for all brokers or one, and go back when removed.
+/// Limits on connections change while the broker runs, for all brokers or one, and go back when
+/// removed.
 #[test]
 fn limits_change_while_the_broker_runs() {
     let broker = TestBroker::start();
@@ -376,7 +380,8 @@ fn files(folder: &Path, suffix: &str) -> usize {
         .count()
 }
 
-/// The metadata log lies where `metadata.log.dir` says, and its segments and snapshots are made as told.
+/// The metadata log lies where `metadata.log.dir` says, and its segments and snapshots are made as
+/// told.
 #[test]
 fn the_metadata_log_is_kept_as_told() {
     for (settings, suffix, least) in [

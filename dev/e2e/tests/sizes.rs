@@ -1,6 +1,6 @@
-//! Requests with very long lists. A request that names twenty times as much may take twenty times as long, and somewhat more;
-//! one that looks through the whole list for each of its items takes four hundred times as long, and stops everybody
-//! else meanwhile.
+//! Requests with very long lists. A request that names twenty times as much may take twenty times
+//! as long, and somewhat more; one that looks through the whole list for each of its items takes
+//! four hundred times as long, and stops everybody else meanwhile.
 use protocol::{
     AlterConfigsRequest, AlterPartitionReassignmentsRequest, CreatePartitionsRequest,
     CreateTopicsRequest, DeleteGroupsRequest, DeleteTopicsRequest, DescribeConfigsRequest,

@@ -1,4 +1,5 @@
-//! Requests for features that are switched off get Kafka's empty response or a final error, in every version.
+//! Requests for features that are switched off get Kafka's empty response or a final error, in
+//! every version.
 use protocol::*;
 use testkit::{TestBroker, Wire};
 

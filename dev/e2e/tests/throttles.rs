@@ -11,7 +11,8 @@ const BATCHES: usize = 100;
 const VALUE_BYTES: usize = 3000;
 const RATE: usize = 1_000_000;
 
-/// Moves `t` from broker 1 to broker 2. `side` is `leader` or `follower`, and `broker` is on that side.
+/// Moves `t` from broker 1 to broker 2. `side` is `leader` or `follower`, and `broker` is on that
+/// side.
 #[track_caller]
 fn check(side: &str, broker: i32) {
     let cluster = Cluster::with(2, |_| {

@@ -10,8 +10,8 @@ use records::{
 const LIMIT: usize = 1 << 16;
 const NOW: i64 = 1_700_000_000_000;
 
-/// Any bytes as a piece of a log or the answer to a fetch: batches come out whole and in order, their headers are
-/// written as they were read, and records lie in the offsets of their batch.
+/// Any bytes as a piece of a log or the answer to a fetch: batches come out whole and in order,
+/// their headers are written as they were read, and records lie in the offsets of their batch.
 pub fn record_batch(data: &[u8]) {
     let mut batches = Batches::new(Bytes::copy_from_slice(data));
     let mut read = 0;
@@ -30,7 +30,8 @@ pub fn record_batch(data: &[u8]) {
     inspect(&around(&mut Choices(data)));
 }
 
-/// Any bytes as the records of a batch whose header and codec are good, so that they are looked into.
+/// Any bytes as the records of a batch whose header and codec are good, so that they are looked
+/// into.
 fn around(choices: &mut Choices<'_>) -> RecordBatch {
     let compression = Compression::ALL[choices.below(5)];
     let record_count = choices.below(8) as i32;
@@ -162,8 +163,8 @@ fn with_right_length(bytes: &[u8]) -> Bytes {
     bytes.into()
 }
 
-/// Any bytes as what a client produces: what is accepted in depth is accepted at a glance, is what a consumer can
-/// read, and keeps every rule.
+/// Any bytes as what a client produces: what is accepted in depth is accepted at a glance, is what
+/// a consumer can read, and keeps every rule.
 pub fn produce(data: &[u8]) {
     let mut choices = Choices(data);
     let own_codec = choices.below(6);
@@ -222,7 +223,8 @@ pub fn produce(data: &[u8]) {
         .map(|record| record.timestamp)
         .fold(NO_TIMESTAMP, i64::max);
 
-    // Where a mark of log append time was taken off, the greatest timestamp stays what it was with the mark, as in Kafka.
+    // Where a mark of log append time was taken off, the greatest timestamp stays what it was with
+    // the mark, as in Kafka.
     assert!(
         latest == accepted.header.max_timestamp
             || batch.timestamp_type() == TimestampType::LogAppendTime
@@ -272,7 +274,8 @@ pub fn builder(data: &[u8]) {
     assert!(read.eq(written));
 }
 
-/// Any bytes as the records of a batch, read in pieces and held whole: both see the same records, or both an error.
+/// Any bytes as the records of a batch, read in pieces and held whole: both see the same records,
+/// or both an error.
 pub fn record_reader(data: &[u8]) {
     let mut choices = Choices(data);
     let batch = if choices.flag() {

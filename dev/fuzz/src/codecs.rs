@@ -1,4 +1,5 @@
-//! Any bytes as compressed data inflate to no more than the limit, and any bytes compress to what inflates to them.
+//! Any bytes as compressed data inflate to no more than the limit, and any bytes compress to what
+//! inflates to them.
 use records::{Codec, Compression, Error};
 
 const LIMIT: usize = 1 << 16;

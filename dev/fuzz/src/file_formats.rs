@@ -1,4 +1,5 @@
-//! The readers of the connectors for files. Each value must fit its schema, and a reader that goes on must return the same records.
+//! The readers of the connectors for files. Each value must fit its schema, and a reader that goes
+//! on must return the same records.
 
 pub use files::fuzz::{avro as file_avro, csv as file_csv, json as file_json, orc as file_orc};
 

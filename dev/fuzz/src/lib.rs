@@ -1,11 +1,11 @@
 //! What must hold for bytes that nobody vouches for, as one function per decoder.
 //!
-//! Each takes any bytes and panics if a promise of the decoder is broken. `cargo fuzz run NAME` (a nightly compiler)
-//! looks for such bytes with coverage; the test `smoke` feeds the same functions with seeds and mutations of them on a
-//! stable compiler.
+//! Each takes any bytes and panics if a promise of the decoder is broken. `cargo fuzz run NAME` (a
+//! nightly compiler) looks for such bytes with coverage; the test `smoke` feeds the same functions
+//! with seeds and mutations of them on a stable compiler.
 //!
-//! A target does more than not crash: what is read is written back and read again, limits are kept, what one check
-//! accepts another does.
+//! A target does more than not crash: what is read is written back and read again, limits are kept,
+//! what one check accepts another does.
 #![forbid(unsafe_code)]
 
 mod batches;

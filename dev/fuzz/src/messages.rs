@@ -1,5 +1,5 @@
-//! Any bytes as every message in every version: what is read is written with the length that was foretold, and reads
-//! the same again.
+//! Any bytes as every message in every version: what is read is written with the length that was
+//! foretold, and reads the same again.
 use crate::input::Choices;
 use bytes::Bytes;
 use protocol::{
@@ -47,7 +47,8 @@ fn check<M: Message>(bytes: Bytes, version: i16) {
         return;
     };
 
-    // A kind has forms that are read and that nobody may write, such as a null in place of a default.
+    // A kind has forms that are read and that nobody may write, such as a null in place of a
+    // default.
     let Ok(written) = message.to_bytes(version) else {
         return;
     };
@@ -86,7 +87,8 @@ pub fn every_response(data: &[u8]) {
     check_one_of(RESPONSES, data);
 }
 
-/// What is stored and sent inside messages: records of the metadata, group, transaction and share logs, and others.
+/// What is stored and sent inside messages: records of the metadata, group, transaction and share
+/// logs, and others.
 pub fn every_record(data: &[u8]) {
     check_one_of(RECORDS, data);
 }
@@ -113,7 +115,8 @@ pub fn header(data: &[u8]) {
     }
 }
 
-/// Any bytes as what a log stores around a message: the frame of a metadata record, the version of a value.
+/// Any bytes as what a log stores around a message: the frame of a metadata record, the version of
+/// a value.
 pub fn frame(data: &[u8]) {
     let bytes = Bytes::copy_from_slice(data);
     let _ = protocol::from_record_value::<OffsetCommitValue>(bytes.clone());
@@ -138,7 +141,8 @@ pub fn frame(data: &[u8]) {
     );
 }
 
-/// Any sequence of reads from any bytes: no read takes more than there is, and one that fails leaves the reader usable.
+/// Any sequence of reads from any bytes: no read takes more than there is, and one that fails
+/// leaves the reader usable.
 pub fn primitives(data: &[u8]) {
     let (choices, bytes) = data.split_at(data.len().min(32));
     let mut choices = Choices(choices);

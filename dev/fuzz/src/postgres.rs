@@ -1,4 +1,5 @@
-//! Any bytes on a PostgreSQL connection get whole messages in an order that clients can follow, however they are cut into reads.
+//! Any bytes on a PostgreSQL connection get whole messages in an order that clients can follow,
+//! however they are cut into reads.
 use postgres_wire::{
     Backend, CancelKey, Connection, Database, Description, Event, Login, Next, Relation, Rows,
     Subscription,

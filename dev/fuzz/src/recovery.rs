@@ -1,5 +1,5 @@
-//! Any bytes in any file of a log directory: it opens with what is valid, or the log is set aside. Nothing panics, what
-//! is served has its CRC, and what was recovered stays.
+//! Any bytes in any file of a log directory: it opens with what is valid, or the log is set aside.
+//! Nothing panics, what is served has its CRC, and what was recovered stays.
 use crate::input::Choices;
 use base::{BrokerEpoch, ByteCount, LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId};
 use bytes::Bytes;
@@ -110,8 +110,9 @@ pub fn log_recovery(data: &[u8]) {
     );
 }
 
-/// Reads everything from start to end, which is in order unless a checkpoint said that there is no need to look. Returns the
-/// offset from which on nothing is left: files may prove that offsets were given out whose records are lost.
+/// Reads everything from start to end, which is in order unless a checkpoint said that there is no
+/// need to look. Returns the offset from which on nothing is left: files may prove that offsets
+/// were given out whose records are lost.
 fn read_all(log: &Log, trusted: bool) -> Result<Offset, Error> {
     let mut at = log.log_start_offset();
     let end = log.log_end_offset();
@@ -226,7 +227,8 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     drop(log);
     manager.shutdown(BrokerEpoch(1)).expect("a healthy disk");
 
-    // In the third, a whole batch lies within a damaged one, so only a scan that checks CRCs meets it.
+    // In the third, a whole batch lies within a damaged one, so only a scan that checks CRCs meets
+    // it.
     vec![
         archive(&killed),
         archive(&disk),

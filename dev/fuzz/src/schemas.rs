@@ -1,4 +1,5 @@
-//! Avro, JSON Schema and Protobuf: the texts of schemas, and records of a few schemas that have every kind of type.
+//! Avro, JSON Schema and Protobuf: the texts of schemas, and records of a few schemas that have
+//! every kind of type.
 
 use bytes::Bytes;
 use schema::{
@@ -127,7 +128,8 @@ fn check_schema<'a>(known: &Known, format: Format, data: &'a [u8]) -> Option<&'a
     Some(text)
 }
 
-/// A byte that chooses an Avro schema, and a record of it. JSON that is written from JSON of a record shows the same.
+/// A byte that chooses an Avro schema, and a record of it. JSON that is written from JSON of a
+/// record shows the same.
 pub fn avro_record(data: &[u8]) {
     check_record(&KNOWN_AVRO, data);
 }
@@ -181,7 +183,8 @@ pub(crate) fn json_schemas() -> Vec<Vec<u8>> {
 }
 
 pub(crate) fn protobuf_schemas() -> Vec<Vec<u8>> {
-    // Protobuf's JSON has bytes in Base64, so a wrapper decodes a descriptor. Index, tag and length come first.
+    // Protobuf's JSON has bytes in Base64, so a wrapper decodes a descriptor. Index, tag and length
+    // come first.
     let wrapper =
         r#"syntax = "proto3"; package google.protobuf; message BytesValue { bytes value = 1; }"#;
     let wrapper = ParsedSchema::parse(Format::Protobuf, wrapper, &[]).expect("a seed is a schema");

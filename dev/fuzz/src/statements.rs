@@ -1,4 +1,5 @@
-//! Any text as a statement is refused or printed so that it reads the same, and any bytes as a record are an error or a row.
+//! Any text as a statement is refused or printed so that it reads the same, and any bytes as a
+//! record are an error or a row.
 use sql::{
     catalogue::{Feature, Format, FormatInfo},
     format::Codec,
@@ -12,14 +13,20 @@ const SOURCES: &str = "
     CREATE TABLE t (k INT PRIMARY KEY, n INT) WITH (kafka_topic='t', value_format='JSON');";
 
 const STATEMENTS: &[&str] = &[
-    "WITH w AS (SELECT k, n FROM a WHERE s LIKE 'x%') SELECT * FROM w UNION ALL SELECT k, l[1] FROM a EMIT CHANGES;",
-    "CREATE TABLE c AS SELECT k, COUNT(DISTINCT s) c FROM a WINDOW HOPPING (SIZE 2 DAYS, ADVANCE BY 1 DAY) GROUP BY k HAVING c > 1;",
-    "CREATE STREAM j AS SELECT a.k, CASE WHEN t.n IN (1, 2) THEN 1.5 END x FROM a LEFT JOIN t ON a.k = t.k;",
-    "CREATE STREAM s (`b c` STRUCT<m MAP<STRING, DECIMAL(4, 2)>>, h BYTES HEADER('h')) WITH (kafka_topic='s', format='JSON');",
+    "WITH w AS (SELECT k, n FROM a WHERE s LIKE 'x%') SELECT * FROM w UNION ALL SELECT k, l[1] \
+     FROM a EMIT CHANGES;",
+    "CREATE TABLE c AS SELECT k, COUNT(DISTINCT s) c FROM a WINDOW HOPPING (SIZE 2 DAYS, ADVANCE \
+     BY 1 DAY) GROUP BY k HAVING c > 1;",
+    "CREATE STREAM j AS SELECT a.k, CASE WHEN t.n IN (1, 2) THEN 1.5 END x FROM a LEFT JOIN t ON \
+     a.k = t.k;",
+    "CREATE STREAM s (`b c` STRUCT<m MAP<STRING, DECIMAL(4, 2)>>, h BYTES HEADER('h')) WITH \
+     (kafka_topic='s', format='JSON');",
     "INSERT INTO a (k, l) VALUES (1, ARRAY[1]), (-2, TRANSFORM(ARRAY[2], x => x / 2)); -- two rows",
-    "SELECT CAST(n AS STRING) || 'it''s', STRUCT(x := 1e3)->x FROM t WHERE NOT k BETWEEN 1 AND 2 ORDER BY 1 DESC LIMIT 3;",
+    "SELECT CAST(n AS STRING) || 'it''s', STRUCT(x := 1e3)->x FROM t WHERE NOT k BETWEEN 1 AND 2 \
+     ORDER BY 1 DESC LIMIT 3;",
     "DELETE FROM t WHERE k = 1 OR k IN (2, 3); /* and */ DROP TABLE IF EXISTS t DELETE TOPIC;",
-    "DEFINE v = 'a'; SET 'auto.offset.reset'='earliest'; PRINT '${v}' FROM BEGINNING; DESCRIBE a EXTENDED; SHOW QUERIES;",
+    "DEFINE v = 'a'; SET 'auto.offset.reset'='earliest'; PRINT '${v}' FROM BEGINNING; DESCRIBE a \
+     EXTENDED; SHOW QUERIES;",
 ];
 
 pub(crate) fn statement_seeds() -> Vec<Vec<u8>> {
@@ -64,7 +71,8 @@ fn with_sources() -> Bench {
     bench
 }
 
-const SCALARS: &str = "b BOOLEAN, i INT, l BIGINT, f DOUBLE, m DECIMAL(6, 2), s STRING, y BYTES, d DATE, t TIME, z TIMESTAMP";
+const SCALARS: &str = "b BOOLEAN, i INT, l BIGINT, f DOUBLE, m DECIMAL(6, 2), s STRING, y BYTES, d DATE, t TIME, z \
+     TIMESTAMP";
 
 /// The format, the columns, and a good record. One column stands without a record around it.
 const RECORDS: &[(Format, &str, &[u8])] = &[

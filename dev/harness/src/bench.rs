@@ -89,7 +89,8 @@ fn client_of(tools: &Tools, brokers: &str) -> Command {
     command
 }
 
-/// What the kernel booked for a process, in user and system mode: fields 14 and 15 of its `stat`, in hundredths.
+/// What the kernel booked for a process, in user and system mode: fields 14 and 15 of its `stat`,
+/// in hundredths.
 fn processor_seconds(pid: u32) -> Result<f64> {
     processor_seconds_in(&fs::read_to_string(format!("/proc/{pid}/stat"))?)
 }

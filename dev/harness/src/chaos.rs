@@ -1,13 +1,16 @@
 //! Nodes, disks and networks that really fail while clients write: `cargo xtask chaos`.
 //!
-//! Three brokers and one to five controllers run on hosts of their own, which are network namespaces, with disks of their own,
-//! which are files with ext4. The seed chooses the layout, and probes, metrics and `doctor` are checked in each episode. A row
-//! is one kind of fault. It is made again and again while three producers write, one of them in transactions, and two consumers read; after each episode the cluster
-//! must become whole again. At the end `load judge` (`dev/history/examples/load`) compares what the clients were told with
-//! what each node has on its disk.
+//! Three brokers and one to five controllers run on hosts of their own, which are network
+//! namespaces, with disks of their own, which are files with ext4. The seed chooses the layout, and
+//! probes, metrics and `doctor` are checked in each episode. A row is one kind of fault. It is made
+//! again and again while three producers write, one of them in transactions, and two consumers
+//! read; after each episode the cluster must become whole again. At the end `load judge`
+//! (`dev/history/examples/load`) compares what the clients were told with what each node has on its
+//! disk.
 //!
-//! Each round of at most ten episodes begins with a new cluster, in a process that the kernel cleans up after
-//! (`isolation.rs`). Its seed repeats the choices, though not the time that the nodes need for anything.
+//! Each round of at most ten episodes begins with a new cluster, in a process that the kernel
+//! cleans up after (`isolation.rs`). Its seed repeats the choices, though not the time that the
+//! nodes need for anything.
 
 mod cluster;
 mod damage;
@@ -57,7 +60,8 @@ const FOUND: &str = "found ";
 const ROUND_TIMEOUT: Duration = Duration::from_secs(3600);
 const DISKS: &str = "size=6G";
 const SESSION_TIMEOUT: Duration = Duration::from_secs(3);
-/// After a longer time without an answer, the logs of a round are kept: the session timeout of a broker and 3 seconds.
+/// After a longer time without an answer, the logs of a round are kept: the session timeout of a
+/// broker and 3 seconds.
 const LONG_PAUSE_MS: u64 = 6000;
 
 #[derive(Clone, Debug)]
@@ -301,7 +305,8 @@ fn compile(folder: &Path, name: &str, source: &str, options: &[&str]) -> Result<
     Ok(fs::rename(new, folder.join(name))?)
 }
 
-/// Runs a round in a place of its own, and returns what it found. A round that cannot end is a fault, too.
+/// Runs a round in a place of its own, and returns what it found. A round that cannot end is a
+/// fault, too.
 fn round(programs: &Programs, row: &str, episodes: u64, seed: u64) -> Result<Run> {
     println!("--- {row}: {episodes} episodes, seed {seed}");
     let ended = process::capture(
@@ -408,7 +413,8 @@ pub fn run_round(words: &[String]) -> Result<()> {
 fn run_episode(row: &Row, cluster: &mut Cluster, random: &mut Random) -> Result<Duration> {
     let started = Instant::now();
     (row.fault)(cluster, random)?;
-    // A shorter fault must end before the others notice it, and a node whose disk fails may end at any time.
+    // A shorter fault must end before the others notice it, and a node whose disk fails may end at
+    // any time.
     if started.elapsed() > SESSION_TIMEOUT && !row.may_end {
         health::check_fault(cluster)?;
     }
@@ -466,7 +472,8 @@ fn episodes_of(
     sleep(Duration::from_secs(1));
     let verdict = load.judge(&cluster)?;
     println!(
-        "{}: {} records acknowledged, {} transactions committed, {} faults, longest pause {:.1} s, whole again after at most {}",
+        "{}: {} records acknowledged, {} transactions committed, {} faults, longest pause {:.1} \
+         s, whole again after at most {}",
         row.name,
         verdict.acknowledged,
         verdict.committed,

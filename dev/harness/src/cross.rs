@@ -1,7 +1,8 @@
 //! Compiles `mainstem` for other systems, on Linux for x86-64.
 //!
-//! Rust comes from conda-forge, with the source of its standard library for the targets that have no compiled one there. MinGW
-//! compiles the C code and links for Windows, and Zig for all others. The tools land in `target/tools`, their output in `target/cross`.
+//! Rust comes from conda-forge, with the source of its standard library for the targets that have
+//! no compiled one there. MinGW compiles the C code and links for Windows, and Zig for all others.
+//! The tools land in `target/tools`, their output in `target/cross`.
 
 mod frameworks;
 
@@ -115,7 +116,8 @@ pub fn build(target: Target, profile: &str) -> Result<PathBuf> {
         .join(target.binary_name()))
 }
 
-/// Type-checks the product for macOS, and for Windows with Microsoft's tool chain, which most users there have.
+/// Type-checks the product for macOS, and for Windows with Microsoft's tool chain, which most users
+/// there have.
 pub fn check() -> Result<()> {
     provision_rust()?;
     let mut cargo = cargo("check", &["--package", "mainstem"])?;
@@ -137,7 +139,8 @@ pub(crate) fn windows_tests(selection: &[&str]) -> Result<Command> {
     Ok(cargo)
 }
 
-/// Returns the text of `bin\windows\TOOL.bat`, which runs `bin\mainstem.exe` as one of Kafka's tools.
+/// Returns the text of `bin\windows\TOOL.bat`, which runs `bin\mainstem.exe` as one of Kafka's
+/// tools.
 pub fn batch_file(tool: &str) -> String {
     let template = include_str!("../../../crates/support/host/src/alias.bat").trim_end();
     template

@@ -1,6 +1,8 @@
-//! What people download: archives, wheels, Debian packages and the image, made from binaries and the files in `packaging/`.
+//! What people download: archives, wheels, Debian packages and the image, made from binaries and
+//! the files in `packaging/`.
 //!
-//! Packing runs on Linux for every target, so a binary that was compiled on macOS or Windows is brought here.
+//! Packing runs on Linux for every target, so a binary that was compiled on macOS or Windows is
+//! brought here.
 
 mod archive;
 mod debian;
@@ -77,7 +79,8 @@ fn provision(target: cross::Target) -> Result<()> {
     cross::provision(target)
 }
 
-/// Packs each target that can be linked here. This machine always gets its packages, if need be from its own compiler.
+/// Packs each target that can be linked here. This machine always gets its packages, if need be
+/// from its own compiler.
 fn pack_all_targets(output: &Path) -> Result<()> {
     let mut has_host = false;
     let mut result = Ok(());
@@ -99,7 +102,8 @@ fn pack_all_targets(output: &Path) -> Result<()> {
 
     if !has_host {
         println!(
-            "dist: the binary for this machine is not static, so it needs a C library as new as this one"
+            "dist: the binary for this machine is not static, so it needs a C library as new as \
+             this one"
         );
         pack_all_formats(
             &workspace::build_binary(PROFILE)?,
@@ -127,7 +131,8 @@ fn pack_all_formats(binary: &Path, platform: Platform, output: &Path) -> Result<
     Ok(())
 }
 
-/// Writes `SHA256SUMS` for the packages of this version in a folder, also for those of earlier runs.
+/// Writes `SHA256SUMS` for the packages of this version in a folder, also for those of earlier
+/// runs.
 pub(crate) fn write_checksums(output: &Path) -> Result<PathBuf> {
     let release = VERSION.split('-').next().unwrap_or(VERSION);
     let mut names = Vec::new();
@@ -225,7 +230,8 @@ impl<'a> Contents<'a> {
         Ok(file)
     }
 
-    /// Writes what an archive and a Debian package share into `folder`, which becomes `prefix` on the user's machine.
+    /// Writes what an archive and a Debian package share into `folder`, which becomes `prefix` on
+    /// the user's machine.
     fn install(&self, folder: &Path, prefix: &str) -> Result<()> {
         write(
             &folder.join("bin").join(self.platform.binary_name()),

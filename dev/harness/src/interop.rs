@@ -1,8 +1,8 @@
 //! Real clients, unmodified, against a running broker: ours, or Apache Kafka as the reference.
 //!
-//! A suite is a function that makes named checks. It never assumes a port, a clock's speed or an empty
-//! machine; it starts the broker it needs and leaves nothing running. Every check must hold on Apache Kafka
-//! first (`--broker kafka`): one that fails there says nothing about us.
+//! A suite is a function that makes named checks. It never assumes a port, a clock's speed or an
+//! empty machine; it starts the broker it needs and leaves nothing running. Every check must hold
+//! on Apache Kafka first (`--broker kafka`): one that fails there says nothing about us.
 //!
 //! Two suites run at a time: one that mostly waits beside one that keeps the processor busy.
 
@@ -224,7 +224,8 @@ pub fn run(arguments: &[String]) -> Result<()> {
     report(&ran, &tools)
 }
 
-/// Runs `cargo xtask shared-tests`: the tests that read the folder `shared`. Without that folder they are skipped.
+/// Runs `cargo xtask shared-tests`: the tests that read the folder `shared`. Without that folder
+/// they are skipped.
 pub fn shared_tests() -> Result<()> {
     const MINUTES: u32 = 3;
     let tools = Tools::new();
@@ -280,7 +281,8 @@ fn report(results: &[SuiteResult<'_>], tools: &Tools) -> Result<()> {
             ""
         };
         println!(
-            "{suite:<12} {passed:>6} {failed:>6} {skipped:>7} {second_tries:>12} {minutes:>8.1} {allowed_minutes:>8}{note}"
+            "{suite:<12} {passed:>6} {failed:>6} {skipped:>7} {second_tries:>12} {minutes:>8.1} \
+             {allowed_minutes:>8}{note}"
         );
     }
 

@@ -1,4 +1,5 @@
-//! Runs the binary `mainstem` as its users do: with real clients and servers, under faults, and under load.
+//! Runs the binary `mainstem` as its users do: with real clients and servers, under faults, and
+//! under load.
 //!
 //! - [`interop`]: suites of checks with real clients, and with Apache Kafka as the reference.
 //! - [`chaos`]: three nodes whose processes, disks and networks fail.
@@ -6,7 +7,8 @@
 //! - [`mod@bench`]: benchmarks beside Apache Kafka.
 //! - [`dist`]: archives, wheels, Debian packages and the image, which suites install.
 //!
-//! `cargo xtask` is the command line of all of them. Everything that they download or build lands under `target/`.
+//! `cargo xtask` is the command line of all of them. Everything that they download or build lands
+//! under `target/`.
 #![forbid(unsafe_code)]
 
 pub mod bench;

@@ -1,4 +1,5 @@
-//! Running other programs so that a reader of the output sees what ran, how long it took and why it failed.
+//! Running other programs so that a reader of the output sees what ran, how long it took and why it
+//! failed.
 
 use anyhow::{Context, Result, bail};
 use std::{
@@ -11,7 +12,8 @@ pub fn seconds(elapsed: Duration) -> String {
     format!("{:.1} s", elapsed.as_secs_f64())
 }
 
-/// Runs one named step and prints its name, result and time. The error comes back for the caller to count.
+/// Runs one named step and prints its name, result and time. The error comes back for the caller to
+/// count.
 pub fn step(name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
     println!("--- {name}");
     let started = Instant::now();

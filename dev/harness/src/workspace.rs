@@ -16,8 +16,8 @@ pub fn root() -> &'static Path {
         .expect("a crate lives two folders below the root")
 }
 
-/// Returns cargo as whoever runs us would start it. `cargo xtask` names the one that it is; otherwise it is on the path, where
-/// it may be a proxy that chooses the toolchain.
+/// Returns cargo as whoever runs us would start it. `cargo xtask` names the one that it is;
+/// otherwise it is on the path, where it may be a proxy that chooses the toolchain.
 pub fn cargo() -> Command {
     Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
@@ -27,7 +27,8 @@ pub fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
-/// Returns the folder with test data that is not part of the project: `$MAINSTEM_SHARED`, or `shared` beside the checkout.
+/// Returns the folder with test data that is not part of the project: `$MAINSTEM_SHARED`, or
+/// `shared` beside the checkout.
 pub(crate) fn shared() -> PathBuf {
     std::env::var_os("MAINSTEM_SHARED")
         .map_or_else(|| root().join("../shared"), |named| root().join(named))

@@ -3,7 +3,8 @@
 use crate::{Event, History, Outcome, Record, ReplicaLog, Violation};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-/// Returns every broken promise. What is wrong on several replicas in the same way is returned once.
+/// Returns every broken promise. What is wrong on several replicas in the same way is returned
+/// once.
 ///
 /// # Panics
 /// If a record was sent twice: two records of a producer must not have one number.
@@ -129,7 +130,8 @@ impl EventIndex {
     }
 }
 
-/// Returns the first offset at which two logs differ. Records that may have been deleted do not count.
+/// Returns the first offset at which two logs differ. Records that may have been deleted do not
+/// count.
 fn first_difference(one: &ReplicaLog, other: &ReplicaLog, deleted_before: i64) -> Option<i64> {
     let [mut one, mut other] =
         [one, other].map(|log| log.entries.iter().filter(|(at, _)| *at >= deleted_before));

@@ -1,14 +1,17 @@
-//! Pure: finds out from a history of what clients saw whether a cluster lost, changed or repeated anything.
+//! Pure: finds out from a history of what clients saw whether a cluster lost, changed or repeated
+//! anything.
 //!
-//! A partition is a list of records that only grows. Each record gets the next number in it, its *offset*, from 0 on. Several
-//! nodes keep a copy of the partition, a *replica*. When a program sends a record, the cluster acknowledges it and says at which
-//! offset it is. From then on the record must stay there, once, on every replica, whatever happens to the nodes.
+//! A partition is a list of records that only grows. Each record gets the next number in it, its
+//! *offset*, from 0 on. Several nodes keep a copy of the partition, a *replica*. When a program
+//! sends a record, the cluster acknowledges it and says at which offset it is. From then on the
+//! record must stay there, once, on every replica, whatever happens to the nodes.
 //!
 //! A test that harms a cluster uses this crate in three steps:
 //!
-//! 1. While nodes fail, add an [`Event`] to the [`History`] for each thing that a client did, with the answer that it got.
-//! 2. When all nodes work again and nothing is sent any more, read every replica from its beginning to its end, and add what it
-//!    has as a [`ReplicaLog`].
+//! 1. While nodes fail, add an [`Event`] to the [`History`] for each thing that a client did, with
+//!    the answer that it got.
+//! 2. When all nodes work again and nothing is sent any more, read every replica from its beginning
+//!    to its end, and add what it has as a [`ReplicaLog`].
 //! 3. Call [`check()`]. It returns an empty list if all promises were kept.
 //!
 //! ```
@@ -22,8 +25,9 @@
 //! assert_eq!(check(&history), [Violation::Lost { record: second, partition: 0, offset: Some(1) }]);
 //! ```
 //!
-//! The check takes time in proportion to the length of the history. Other questions have modules of their own: [`transactions`],
-//! [`compaction`], [`share`] groups, a [`lost_tail`], and a [`restore`].
+//! The check takes time in proportion to the length of the history. Other questions have modules of
+//! their own: [`transactions`], [`compaction`], [`share`] groups, a [`lost_tail`], and a
+//! [`restore`].
 #![forbid(unsafe_code)]
 
 mod check;
@@ -48,17 +52,19 @@ pub struct History {
     pub logs: Vec<ReplicaLog>,
 }
 
-/// Names a record. The test writes this into the record, so that it knows the record when it reads it.
+/// Names a record. The test writes this into the record, so that it knows the record when it reads
+/// it.
 ///
-/// A producer numbers its records upwards in the order in which it sends them, over all partitions, and uses no number twice.
-/// What its client library repeats on its own is still one record.
+/// A producer numbers its records upwards in the order in which it sends them, over all partitions,
+/// and uses no number twice. What its client library repeats on its own is still one record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Record {
     pub producer: u32,
     pub number: u64,
 }
 
-/// One thing that a client did, with its result. The test chooses the numbers of partitions and groups.
+/// One thing that a client did, with its result. The test chooses the numbers of partitions and
+/// groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     /// A producer sent a record, and will hear no more about it than `outcome`.
@@ -73,7 +79,8 @@ pub enum Event {
         offset: i64,
         record: Record,
     },
-    /// A group of consumers saved how far it has read. `acknowledged` is `false` if it does not know whether that worked.
+    /// A group of consumers saved how far it has read. `acknowledged` is `false` if it does not
+    /// know whether that worked.
     ///
     /// Commits and fetches of one group and partition come from one client, one after the other.
     OffsetCommitted {
@@ -82,7 +89,8 @@ pub enum Event {
         offset: i64,
         acknowledged: bool,
     },
-    /// A group of consumers asked how far it has read. `None` means that the cluster knows nothing about the group.
+    /// A group of consumers asked how far it has read. `None` means that the cluster knows nothing
+    /// about the group.
     OffsetFetched {
         group: u32,
         partition: u32,
@@ -95,10 +103,11 @@ pub enum Event {
 /// What a producer knows about a record that it sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The cluster has the record, at this offset. `None` means that the client was not told the offset: some answers to a
-    /// repeated request do not have it.
+    /// The cluster has the record, at this offset. `None` means that the client was not told the
+    /// offset: some answers to a repeated request do not have it.
     Acknowledged { offset: Option<i64> },
-    /// The cluster does not have the record and never will. Only an error that says so is a refusal.
+    /// The cluster does not have the record and never will. Only an error that says so is a
+    /// refusal.
     Refused,
     /// Nobody can tell, for example because the answer did not come in time.
     Unknown,
@@ -110,6 +119,7 @@ pub struct ReplicaLog {
     /// The node that has it.
     pub replica: u32,
     pub partition: u32,
-    /// Offsets with their records. `None` is for an offset that the cluster used for itself, such as the end of a transaction.
+    /// Offsets with their records. `None` is for an offset that the cluster used for itself, such
+    /// as the end of a transaction.
     pub entries: Vec<(i64, Option<Record>)>,
 }

@@ -1,5 +1,5 @@
-//! What an unclean election excuses: records from before it may be gone. Aborted records stay invisible, and later records keep all
-//! their promises.
+//! What an unclean election excuses: records from before it may be gone. Aborted records stay
+//! invisible, and later records keep all their promises.
 use crate::{
     Event, History, Outcome, Record,
     transactions::{End, TransactionHistory},
@@ -31,7 +31,8 @@ impl LostTail {
         Self(records)
     }
 
-    /// Allows readers to get any part of the transactions with such records, unless those were aborted.
+    /// Allows readers to get any part of the transactions with such records, unless those were
+    /// aborted.
     pub fn excuse(&self, history: &mut TransactionHistory) {
         for transaction in history
             .transactions

@@ -1,5 +1,5 @@
-//! What a restore excuses: whatever was acknowledged after the restore point may be gone. A transaction is still whole or absent, and no
-//! log has a gap.
+//! What a restore excuses: whatever was acknowledged after the restore point may be gone. A
+//! transaction is still whole or absent, and no log has a gap.
 use crate::{
     Event, History, Outcome,
     compaction::Write,

@@ -1,4 +1,5 @@
-//! Finds out whether a share group got every acknowledged record, and none again after it had accepted it.
+//! Finds out whether a share group got every acknowledged record, and none again after it had
+//! accepted it.
 use crate::{Event, History, Outcome, Record};
 use std::collections::BTreeSet;
 

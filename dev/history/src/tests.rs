@@ -1,4 +1,5 @@
-//! Each kind of violation has a history that shows it, and one beside it that looks alike and is right.
+//! Each kind of violation has a history that shows it, and one beside it that looks alike and is
+//! right.
 
 use crate::{
     Event::{self, Deleted, OffsetCommitted, OffsetFetched, Read, Sent},
@@ -35,7 +36,8 @@ fn read(offset: i64, number: u64) -> Event {
     }
 }
 
-/// Checks a history of partition 0. `logs` has the numbers of the records that each replica has, from offset 0 on.
+/// Checks a history of partition 0. `logs` has the numbers of the records that each replica has,
+/// from offset 0 on.
 #[track_caller]
 fn finds(events: &[Event], logs: &[&[u64]], expected: &[Violation]) {
     let entries = |log: &[u64]| {

@@ -1,7 +1,9 @@
-//! Finds out whether consumers with `read_committed` got exactly the committed transactions, each whole and once.
+//! Finds out whether consumers with `read_committed` got exactly the committed transactions, each
+//! whole and once.
 //!
-//! A test notes every [`Transaction`] with what its producer knows about its end, and everything that each such consumer got. When all
-//! nodes work again and no transaction is open, each consumer reads on to the end of all partitions. Then [`check()`] compares.
+//! A test notes every [`Transaction`] with what its producer knows about its end, and everything
+//! that each such consumer got. When all nodes work again and no transaction is open, each consumer
+//! reads on to the end of all partitions. Then [`check()`] compares.
 //!
 //! ```
 //! use mainstem_history::{Record, transactions::{Anomaly, End, Transaction, TransactionHistory, check}};
@@ -13,8 +15,8 @@
 //! assert_eq!(check(&history), [Anomaly::Torn { reader: 1, read: debit, missing: credit }]);
 //! ```
 //!
-//! Records of no transaction are ignored, and so are partitions and offsets: [`crate::check()`] judges those.
-//! The names of the anomalies are those of Jepsen's reports on Kafka's protocol.
+//! Records of no transaction are ignored, and so are partitions and offsets: [`crate::check()`]
+//! judges those. The names of the anomalies are those of Jepsen's reports on Kafka's protocol.
 
 mod anomaly;
 #[cfg(test)]
@@ -45,7 +47,8 @@ pub struct TransactionHistory {
 pub struct Transaction {
     /// All that the producer tried to send. It asks for a commit only after all were acknowledged.
     pub records: Vec<Record>,
-    /// A group and the offset that the transaction commits for it. No two transactions have the same, and each has a record, too.
+    /// A group and the offset that the transaction commits for it. No two transactions have the
+    /// same, and each has a record, too.
     pub offset: Option<(u32, i64)>,
     /// How it ended.
     pub end: End,

@@ -65,7 +65,8 @@ pub enum Violation {
         committed: i64,
         fetched: Option<i64>,
     },
-    /// Clients used the partition, but the history has no replica of it, so nothing could be checked.
+    /// Clients used the partition, but the history has no replica of it, so nothing could be
+    /// checked.
     NotScanned { partition: u32 },
 }
 
@@ -114,7 +115,8 @@ impl fmt::Display for Violation {
             } => {
                 write!(
                     f,
-                    "partition {partition} has {record} at offset {offset}, which was refused or never sent there"
+                    "partition {partition} has {record} at offset {offset}, which was refused or \
+                     never sent there"
                 )
             }
             Self::Repeated {
@@ -135,7 +137,8 @@ impl fmt::Display for Violation {
                 found,
             } => write!(
                 f,
-                "partition {partition} has {record} at offset {found}, but acknowledged it at {acknowledged}"
+                "partition {partition} has {record} at offset {found}, but acknowledged it at \
+                 {acknowledged}"
             ),
             Self::Reordered {
                 partition,
@@ -145,7 +148,8 @@ impl fmt::Display for Violation {
             } => {
                 write!(
                     f,
-                    "partition {partition} has {record} at offset {offset}, behind the later record {behind}"
+                    "partition {partition} has {record} at offset {offset}, behind the later \
+                     record {behind}"
                 )
             }
             Self::Gap {
@@ -166,7 +170,8 @@ impl fmt::Display for Violation {
             } => {
                 write!(
                     f,
-                    "a consumer got {read} at offset {offset} of partition {partition}; now there is "
+                    "a consumer got {read} at offset {offset} of partition {partition}; now \
+                     there is "
                 )?;
                 match now {
                     Some(now) => write!(f, "{now}"),
@@ -180,7 +185,8 @@ impl fmt::Display for Violation {
             } => {
                 write!(
                     f,
-                    "partition {partition} differs on nodes {one} and {other} from offset {offset} on"
+                    "partition {partition} differs on nodes {one} and {other} from offset \
+                     {offset} on"
                 )
             }
             Self::WentBack {
@@ -191,7 +197,8 @@ impl fmt::Display for Violation {
             } => {
                 write!(
                     f,
-                    "group {group} committed offset {committed} of partition {partition}, and was told "
+                    "group {group} committed offset {committed} of partition {partition}, and \
+                     was told "
                 )?;
                 match fetched {
                     Some(fetched) => write!(f, "{fetched}"),

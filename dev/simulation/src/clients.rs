@@ -1,4 +1,5 @@
-//! Programs that use the cluster while it is harmed. Everything that they see goes into [`Observations`].
+//! Programs that use the cluster while it is harmed. Everything that they see goes into
+//! [`Observations`].
 mod committed;
 mod coordinators;
 mod failover;

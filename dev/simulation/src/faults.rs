@@ -1,9 +1,10 @@
 //! What goes wrong, and when. All of it follows from the seed.
 //!
-//! Faults overlap. What may never happen is that acknowledged records are lost, so a seed decides who may lose what was not synced:
-//! one machine, because others have every record, or all of them, if topics are synced before they acknowledge. Any process can be killed at
-//! any time, because its machine still has what it wrote. The one machine can also get a new disk, if it is no controller: a voter must
-//! not forget its votes while other faults happen.
+//! Faults overlap. What may never happen is that acknowledged records are lost, so a seed decides
+//! who may lose what was not synced: one machine, because others have every record, or all of them,
+//! if topics are synced before they acknowledge. Any process can be killed at any time, because its
+//! machine still has what it wrote. The one machine can also get a new disk, if it is no
+//! controller: a voter must not forget its votes while other faults happen.
 mod commits;
 mod disks;
 mod files;
@@ -25,7 +26,8 @@ const MS: Duration = Duration::from_millis(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PowerCuts {
     Never,
-    /// Only this broker, by its place, and machines that are no brokers. Records are acknowledged before they are on a disk.
+    /// Only this broker, by its place, and machines that are no brokers. Records are acknowledged
+    /// before they are on a disk.
     One(usize),
     /// All of them, also at the same time. Records are synced before they are acknowledged.
     Any,
@@ -89,7 +91,8 @@ impl Faults {
         }
     }
 
-    /// Kills the coordinator of a transaction between its decision and its markers, once. `committing` is the node that is being asked.
+    /// Kills the coordinator of a transaction between its decision and its markers, once.
+    /// `committing` is the node that is being asked.
     pub(crate) fn interrupt_commit(&mut self, world: &mut World, committing: Option<i32>) {
         let Some(watch) = &mut self.commit_watch else {
             return;

@@ -31,7 +31,8 @@ use tokio::{
     time::{Instant, advance, sleep_until},
 };
 
-/// The log directory of each node. No real machine can have such a folder, so a node that reaches for the real disk fails.
+/// The log directory of each node. No real machine can have such a folder, so a node that reaches
+/// for the real disk fails.
 pub(crate) const DATA: &str = "/dev/null/data";
 const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
 
@@ -72,7 +73,8 @@ pub(crate) fn name(id: i32) -> String {
 }
 
 impl Machine {
-    /// A machine with a formatted disk. If it `syncs`, records are on the disk before they are acknowledged.
+    /// A machine with a formatted disk. If it `syncs`, records are on the disk before they are
+    /// acknowledged.
     pub(crate) fn new(
         id: i32,
         layout: &Layout,
@@ -234,7 +236,8 @@ impl Machine {
         true
     }
 
-    /// Turns the machine off. What was not synced may be lost. [`SimulatedNetwork::is_back`] is for the caller to call.
+    /// Turns the machine off. What was not synced may be lost. [`SimulatedNetwork::is_back`] is for
+    /// the caller to call.
     pub(crate) fn turn_off(&mut self, network: &SimulatedNetwork, back_at: Duration) {
         network.turn_off(&self.member);
         self.disk = self.disk.crash(self.random.number());

@@ -5,8 +5,8 @@
 //! cargo run -p mainstem-simulation -- --seed 17          one of them, with all that happened
 //! ```
 //!
-//! Everything is real but the machines: their number and roles, clocks, disks, network and randomness follow from the seed. So a seed that fails does so
-//! again, and can be looked at.
+//! Everything is real but the machines: their number and roles, clocks, disks, network and
+//! randomness follow from the seed. So a seed that fails does so again, and can be looked at.
 #![forbid(unsafe_code)]
 
 mod bucket;

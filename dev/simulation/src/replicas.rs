@@ -27,8 +27,9 @@ fn read(machine: &Machine) -> Result<Logs, String> {
             continue;
         };
 
-        // Topics that were deleted go after a while. What was set aside belongs to no partition: after a loss of power, a folder may not say
-        // any more whose it was, and the partition got a new one.
+        // Topics that were deleted go after a while. What was set aside belongs to no partition:
+        // after a loss of power, a folder may not say any more whose it was, and the partition got
+        // a new one.
         let is_replica = !["-delete", "-stray"]
             .iter()
             .any(|end| folder.ends_with(end));
@@ -109,8 +110,8 @@ pub(crate) fn table(machine: &Machine) -> Result<Vec<(u8, Option<u64>)>, String>
     Ok(found)
 }
 
-/// Returns every log that is not byte for byte the same on all brokers, or on all controllers. Of the metadata, they can have more or less of the
-/// beginning, because snapshots replace it.
+/// Returns every log that is not byte for byte the same on all brokers, or on all controllers. Of
+/// the metadata, they can have more or less of the beginning, because snapshots replace it.
 pub(crate) fn differences(machines: &[Machine], scenario: Scenario) -> Result<Vec<String>, String> {
     let is_compacted = |folder: &str| {
         scenario.runs_everything() && COMPACTED.iter().any(|topic| folder.starts_with(topic))

@@ -121,7 +121,8 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
         shared.seen().is_settled = true;
         world.run_for(QUIET);
 
-        // Right after the last fault, the nodes may not know yet that one of them was away, and a slow disk may still write.
+        // Right after the last fault, the nodes may not know yet that one of them was away, and a
+        // slow disk may still write.
         let is_equal = replicas::differences(&world.machines, scenario)
             .is_ok_and(|differences| differences.is_empty());
         let is_late = healed + RECOVERY <= world.now;
@@ -158,7 +159,8 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
         );
     } else {
         violations.push(format!(
-            "the clients have not ended; the last stable offsets of these partitions do not move: {:?}",
+            "the clients have not ended; the last stable offsets of these partitions do not \
+             move: {:?}",
             seen.unstable
         ));
     }
@@ -244,7 +246,8 @@ fn threads() -> usize {
     fs::read_dir("/proc/self/task").map_or(0, Iterator::count)
 }
 
-/// Whether all nodes agree on the topics, and every partition has a leader and a replica in sync on each broker.
+/// Whether all nodes agree on the topics, and every partition has a leader and a replica in sync on
+/// each broker.
 pub(crate) fn is_whole(seen: &Observations) -> bool {
     missing(seen).is_empty()
 }

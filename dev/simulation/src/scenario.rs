@@ -6,13 +6,16 @@ pub(crate) enum Scenario {
     /// Processes, machines, disks, clocks and the network fail, also at the same time.
     #[default]
     Machines,
-    /// One broker's files are removed, changed or replaced by older copies, and then it leads. Nothing may be lost.
+    /// One broker's files are removed, changed or replaced by older copies, and then it leads.
+    /// Nothing may be lost.
     Files,
     /// A broker that is behind is elected. Only records from before may be lost.
     Tail,
-    /// Machines and the bucket fail, then every disk is lost, and the cluster is restored. Only what followed the restore point may be lost.
+    /// Machines and the bucket fail, then every disk is lost, and the cluster is restored. Only
+    /// what followed the restore point may be lost.
     Disks,
-    /// With the default timeouts, each node stalls, which must move no leader. Then each falls silent, which may cost three seconds.
+    /// With the default timeouts, each node stalls, which must move no leader. Then each falls
+    /// silent, which may cost three seconds.
     Silence,
 }
 

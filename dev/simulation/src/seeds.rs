@@ -1,4 +1,5 @@
-//! Runs many simulations, each in a process of its own, because some libraries count things for the whole process.
+//! Runs many simulations, each in a process of its own, because some libraries count things for the
+//! whole process.
 use crate::Variant;
 use std::{
     env,
@@ -21,7 +22,8 @@ pub(crate) fn range(text: &str) -> Option<Range<u64>> {
     Some(first.parse().ok()?..end.parse().ok()?)
 }
 
-/// Runs a simulation for each seed, `jobs` at a time; zero is one for each core. Prints those that fail. Returns whether none did.
+/// Runs a simulation for each seed, `jobs` at a time; zero is one for each core. Prints those that
+/// fail. Returns whether none did.
 pub(crate) fn run(seeds: Range<u64>, jobs: usize, variant: Variant) -> bool {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let jobs = if jobs == 0 { cores } else { jobs };

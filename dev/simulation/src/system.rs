@@ -1,15 +1,18 @@
 //! Replaces the functions of the C library that read clocks and give random bytes.
 //!
-//! A program that uses this module has its own `clock_gettime` and `getrandom`. On a thread that called [`simulate`], they answer
-//! with simulated time and with bytes that follow from the seed. On all other threads they ask the system.
+//! A program that uses this module has its own `clock_gettime` and `getrandom`. On a thread that
+//! called [`simulate`], they answer with simulated time and with bytes that follow from the seed.
+//! On all other threads they ask the system.
 //!
-//! Inside of a tokio runtime with paused time, the simulated clock shows the time of that runtime, because programs compare both
-//! clocks. Elsewhere it shows the time that [`set_time`] has set.
+//! Inside of a tokio runtime with paused time, the simulated clock shows the time of that runtime,
+//! because programs compare both clocks. Elsewhere it shows the time that [`set_time`] has set.
 //!
-//! `std` and `rand` ask for random bytes once for each thread and calculate the others from them. Each simulation therefore needs a
-//! new thread. tokio also counts the runtimes of the process, so a simulation that must repeat exactly needs a process of its own.
+//! `std` and `rand` ask for random bytes once for each thread and calculate the others from them.
+//! Each simulation therefore needs a new thread. tokio also counts the runtimes of the process, so
+//! a simulation that must repeat exactly needs a process of its own.
 //!
-//! Not replaced: direct system calls. Of the libraries here only `ring` makes them, for keys and nonces.
+//! Not replaced: direct system calls. Of the libraries here only `ring` makes them, for keys and
+//! nonces.
 use crate::Random;
 use std::{
     cell::Cell,
@@ -47,7 +50,8 @@ impl WallClockError {
     };
 }
 
-/// From now on, this thread has simulated time, which begins at zero, and random bytes that follow from the seed.
+/// From now on, this thread has simulated time, which begins at zero, and random bytes that follow
+/// from the seed.
 pub fn simulate(seed: u64) {
     RANDOM.set(Random::new(seed));
     TIME.set(Duration::ZERO);
@@ -71,7 +75,8 @@ pub fn set_wall_clock_error(error: WallClockError) {
 }
 
 fn monotonic() -> Duration {
-    // tokio reads the clock itself when a runtime is made and outside of runtimes. That question comes back to here.
+    // tokio reads the clock itself when a runtime is made and outside of runtimes. That question
+    // comes back to here.
     if IS_ASKING_TOKIO.replace(true) {
         return TIME.get();
     }
@@ -119,7 +124,8 @@ pub unsafe extern "C" fn clock_gettime(
             };
             0
         }
-        // SAFETY: the arguments are the caller's, and the system call has the contract of this function.
+        // SAFETY: the arguments are the caller's, and the system call has the contract of this
+        // function.
         None => unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) as libc::c_int },
     }
 }
@@ -135,7 +141,8 @@ pub unsafe extern "C" fn getrandom(
     flags: libc::c_uint,
 ) -> libc::ssize_t {
     if !IS_SIMULATED.get() {
-        // SAFETY: the arguments are the caller's, and the system call has the contract of this function.
+        // SAFETY: the arguments are the caller's, and the system call has the contract of this
+        // function.
         return unsafe {
             libc::syscall(libc::SYS_getrandom, buffer, length, flags) as libc::ssize_t
         };

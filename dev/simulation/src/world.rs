@@ -1,7 +1,8 @@
 //! Gives every machine its time, in small steps.
 //!
-//! Each machine works until the end of the step, one after the other. Then the network moves on. What a machine sends in a step
-//! arrives in a later one, as if all of them had worked at the same time.
+//! Each machine works until the end of the step, one after the other. Then the network moves on.
+//! What a machine sends in a step arrives in a later one, as if all of them had worked at the same
+//! time.
 use crate::{Variant, bucket::Bucket, layout::Layout, machine::Machine};
 use host::network::{Member, SimulatedNetwork};
 use mainstem_simulation::{Random, system};

@@ -30,7 +30,8 @@ fn a_silent_node_is_replaced_within_three_seconds_and_one_that_stalls_is_not() {
     assert!(is_kept, "{output}");
 }
 
-/// Each of these takes several seconds. After a change of storage or replication, run the program with more seeds.
+/// Each of these takes several seconds. After a change of storage or replication, run the program
+/// with more seeds.
 #[test]
 fn lost_files_and_tails_give_no_wrong_result() {
     for (scenario, seeds) in [("files", "0..3"), ("tail", "0..2")] {
@@ -69,7 +70,8 @@ fn planted_faults_of_storage_are_found() {
     }
 }
 
-/// A simulation that finds no faults proves nothing. Each of these is found by one of the first few seeds.
+/// A simulation that finds no faults proves nothing. Each of these is found by one of the first few
+/// seeds.
 #[cfg(debug_assertions)]
 #[test]
 fn planted_faults_of_transactions_are_found() {

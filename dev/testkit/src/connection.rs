@@ -153,7 +153,8 @@ impl Wire {
         matches!(self.stream.read(&mut [0; 1]), Ok(1))
     }
 
-    /// Whether anything comes within this time. To show that something does *not* happen yet, so keep it short.
+    /// Whether anything comes within this time. To show that something does *not* happen yet, so
+    /// keep it short.
     pub fn has_bytes_within(&mut self, time: Duration) -> bool {
         self.stream.set_read_timeout(Some(time)).unwrap();
         let seen = matches!(self.stream.peek(&mut [0; 1]), Ok(1..));

@@ -1,12 +1,14 @@
-//! What tests of a whole broker need: a broker in this process, and a connection that says exactly what it is told.
+//! What tests of a whole broker need: a broker in this process, and a connection that says exactly
+//! what it is told.
 //!
-//! A test starts a [`TestBroker`] on a folder and ports of its own, [connects](TestBroker::connect), and talks
-//! through a [`Wire`] in any version, in order or not, in frames or in bytes that are none. Nothing here knows what
-//! is right: that is for the tests. No test sleeps; [`eventually`] looks again until a deadline. A [`Proxy`] puts a bad
-//! network between a broker and its clients.
+//! A test starts a [`TestBroker`] on a folder and ports of its own,
+//! [connects](TestBroker::connect), and talks through a [`Wire`] in any version, in order or not,
+//! in frames or in bytes that are none. Nothing here knows what is right: that is for the tests. No
+//! test sleeps; [`eventually`] looks again until a deadline. A [`Proxy`] puts a bad network between
+//! a broker and its clients.
 //!
-//! Deliberately absent: a client (crate `client`), clusters of several nodes, processes that are killed (the tests
-//! of the command line do that with the binary).
+//! Deliberately absent: a client (crate `client`), clusters of several nodes, processes that are
+//! killed (the tests of the command line do that with the binary).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 // Whatever goes wrong here is the failure of a test, and a panic says where.

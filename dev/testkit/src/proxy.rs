@@ -1,11 +1,13 @@
 //! A TCP proxy in front of brokers of this machine, which delays, cuts and drops on purpose.
 //!
-//! A client that bootstraps from [`Proxy::address`] stays behind the proxy: every answer that names a broker names a port
-//! of the proxy instead (see `addresses`). A rule decides the [`Fate`] of each request and its answer; a [`FaultPlan`] is a
-//! rule that follows from a seed. Besides that, a test can [cut](Proxy::cut) all connections at once, or
-//! [freeze](Proxy::freeze) everything for a while.
+//! A client that bootstraps from [`Proxy::address`] stays behind the proxy: every answer that names
+//! a broker names a port of the proxy instead (see `addresses`). A rule decides the [`Fate`] of
+//! each request and its answer; a [`FaultPlan`] is a rule that follows from a seed. Besides that, a
+//! test can [cut](Proxy::cut) all connections at once, or [freeze](Proxy::freeze) everything for a
+//! while.
 //!
-//! Requests and answers of one connection keep their order, so whatever is behind a delayed one waits too.
+//! Requests and answers of one connection keep their order, so whatever is behind a delayed one
+//! waits too.
 //!
 //! Deliberately absent: TLS, and anything but whole frames.
 mod addresses;
@@ -35,7 +37,8 @@ use tokio::{
     sync::{oneshot, watch},
 };
 
-/// A proxy that runs on a thread of its own until it is dropped. It does no harm until it is told to.
+/// A proxy that runs on a thread of its own until it is dropped. It does no harm until it is told
+/// to.
 #[derive(Debug)]
 pub struct Proxy {
     address: SocketAddr,
@@ -129,7 +132,8 @@ impl Proxy {
         self.shared.cuts.send_modify(|cuts| *cuts += 1);
     }
 
-    /// Passes nothing on, in either direction, until [`Proxy::thaw`]. Connections stay open and new ones are taken.
+    /// Passes nothing on, in either direction, until [`Proxy::thaw`]. Connections stay open and new
+    /// ones are taken.
     pub fn freeze(&self) {
         self.shared.frozen.send_replace(true);
     }
@@ -209,7 +213,8 @@ async fn listen(shared: Arc<Shared>, listener: TcpListener, broker: (String, u16
     }
 }
 
-/// Carries frames between a client and its broker until one of them, or a fault, ends the connection.
+/// Carries frames between a client and its broker until one of them, or a fault, ends the
+/// connection.
 async fn carry(shared: &Arc<Shared>, client: TcpStream, broker: (String, u16)) -> io::Result<()> {
     let mut cuts = shared.cuts.subscribe();
     let broker = TcpStream::connect(broker).await?;

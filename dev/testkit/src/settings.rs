@@ -2,10 +2,12 @@
 
 use std::{fs, path::Path};
 
-/// Fails unless the code under `folder` names each key as a string at least twice: where it is declared, and where it is
-/// read. Tests and comments do not count. A pattern that ends in `*` is looked for without the star.
+/// Fails unless the code under `folder` names each key as a string at least twice: where it is
+/// declared, and where it is read. Tests and comments do not count. A pattern that ends in `*` is
+/// looked for without the star.
 ///
-/// A part whose declaration also parses the value, so that one mention is enough, needs no such test.
+/// A part whose declaration also parses the value, so that one mention is enough, needs no such
+/// test.
 #[track_caller]
 pub fn check_settings_are_read<'a>(
     keys: impl IntoIterator<Item = &'a str>,

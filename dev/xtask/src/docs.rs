@@ -14,7 +14,8 @@ fn pages() -> Result<BTreeMap<String, String>> {
         config::reference_markdown(),
     );
 
-    // The commands know the broker, which this program must build without: it also writes the broker's code.
+    // The commands know the broker, which this program must build without: it also writes the
+    // broker's code.
     let program = [
         "run",
         "--quiet",

@@ -1,7 +1,7 @@
 //! The project's own chores: `cargo xtask help` lists them.
 //!
-//! Each command prints what it does as it goes, ends with one line that says how it went, and exits with 0
-//! only if everything passed. Everything it downloads or builds lands under `target/`.
+//! Each command prints what it does as it goes, ends with one line that says how it went, and exits
+//! with 0 only if everything passed. Everything it downloads or builds lands under `target/`.
 #![forbid(unsafe_code)]
 
 mod docs;

@@ -1,7 +1,7 @@
 //! The rules of this workspace that neither the compiler nor the linter knows.
 //!
-//! Each rule is a function from what it reads to the list of problems it sees, one line each, with the file
-//! and what to do. Nothing here changes a file.
+//! Each rule is a function from what it reads to the list of problems it sees, one line each, with
+//! the file and what to do. Nothing here changes a file.
 //!
 //! Not here: style (rustfmt), correctness (clippy, tests), licences (cargo-deny).
 

@@ -1,8 +1,10 @@
-//! Writes the manifest of the crate `unify`, which gives each dependency the same features in every test build.
+//! Writes the manifest of the crate `unify`, which gives each dependency the same features in every
+//! test build.
 //!
-//! Cargo compiles a dependency with the features that the selected packages ask for. So `cargo test -p NAME` would compile
-//! `syn`, `tokio` and all that uses them again after `cargo test --workspace`. `unify` asks for the features that the whole
-//! workspace has, and every crate has it as a development dependency. The release build does not see it.
+//! Cargo compiles a dependency with the features that the selected packages ask for. So
+//! `cargo test -p NAME` would compile `syn`, `tokio` and all that uses them again after
+//! `cargo test --workspace`. `unify` asks for the features that the whole workspace has, and every
+//! crate has it as a development dependency. The release build does not see it.
 //!
 //! Cargo's own `resolver.feature-unification` does the same, but is not stable.
 
@@ -24,14 +26,16 @@ const MARK: &str = "# Written by `cargo xtask unify` from here on.\n";
 /// A dependency as it is compiled.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Unit {
-    /// Whether it is compiled for build scripts and procedural macros, whose features cargo keeps apart.
+    /// Whether it is compiled for build scripts and procedural macros, whose features cargo keeps
+    /// apart.
     for_host: bool,
     name: String,
     version: String,
     features: String,
 }
 
-/// Writes the manifest, or with `check` fails if some crate's tests would compile a dependency again.
+/// Writes the manifest, or with `check` fails if some crate's tests would compile a dependency
+/// again.
 pub(crate) fn run(check: bool) -> Result<()> {
     let packages: Vec<String> = Workspace::load()?
         .members
@@ -47,8 +51,8 @@ pub(crate) fn run(check: bool) -> Result<()> {
                 .collect();
             ensure!(
                 names.is_empty(),
-                "the tests of {package} would compile {} again: give it the development dependency `{NAME}`, and run \
-                 `cargo xtask unify`",
+                "the tests of {package} would compile {} again: give it the development \
+                 dependency `{NAME}`, and run `cargo xtask unify`",
                 names.join(", ")
             );
         }
@@ -123,7 +127,8 @@ fn units(selection: &str) -> Result<BTreeSet<Unit>> {
     Ok(parse(&steps::quiet(workspace::cargo().args(arguments))?))
 }
 
-/// Reads the output of `cargo tree`, which indents by four characters and prints the dependencies of a unit only once.
+/// Reads the output of `cargo tree`, which indents by four characters and prints the dependencies
+/// of a unit only once.
 fn parse(tree: &str) -> BTreeSet<Unit> {
     let mut units = BTreeSet::new();
     // For each depth, whether the dependencies that follow there are for the host.

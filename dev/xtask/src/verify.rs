@@ -15,7 +15,8 @@ pub(crate) fn run() -> Result<()> {
         ("lints of scripts", lint_scripts::run),
         ("dependencies", deny),
         ("unified features", || unify::run(true)),
-        // `unify` gives the dependencies the same features in these four steps, so they are checked once.
+        // `unify` gives the dependencies the same features in these four steps, so they are checked
+        // once.
         ("lints", || {
             clippy(&["--workspace", "--all-targets", "--all-features"])
         }),
@@ -65,7 +66,8 @@ fn documentation() -> Result<()> {
     )
 }
 
-/// `fuzz/` is a workspace of its own. This checks its lock file and its targets; the lints cover their code in `dev/fuzz`.
+/// `fuzz/` is a workspace of its own. This checks its lock file and its targets; the lints cover
+/// their code in `dev/fuzz`.
 fn fuzz_targets() -> Result<()> {
     let mut cargo = workspace::cargo();
     cargo.args([
@@ -79,8 +81,8 @@ fn fuzz_targets() -> Result<()> {
     )
 }
 
-/// Checks licences, bans and sources, and advisories if their database has been fetched. The gate itself reaches only package
-/// registries.
+/// Checks licences, bans and sources, and advisories if their database has been fetched. The gate
+/// itself reaches only package registries.
 fn deny() -> Result<()> {
     let tool = provision_deny()?;
     let check = [

@@ -1,4 +1,5 @@
-//! What cargo knows about the workspace: its packages, what they declare, and what that resolves to.
+//! What cargo knows about the workspace: its packages, what they declare, and what that resolves
+//! to.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;

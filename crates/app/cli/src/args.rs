@@ -95,12 +95,13 @@ pub(crate) enum Command {
     Version,
 }
 
-/// Order of every help text: description, examples, usage, options. `-h` and `--help` print the same.
+/// Order of every help text: description, examples, usage, options. `-h` and `--help` print the
+/// same.
 const HELP: &str =
     "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}";
 
-/// Names of our commands in other tools, which work as aliases. An alias is left out where a command has a subcommand of
-/// that name.
+/// Names of our commands in other tools, which work as aliases. An alias is left out where a
+/// command has a subcommand of that name.
 const OTHER_NAMES: &[(&str, &[&str])] = &[
     ("topic", &["topics"]),
     ("group", &["groups", "consumer-group", "consumer-groups"]),
@@ -178,7 +179,8 @@ fn with_details(command: clap::Command) -> clap::Command {
     }
 }
 
-/// Parses the arguments of this process. A usage error is printed, and ends the process with exit code 2.
+/// Parses the arguments of this process. A usage error is printed, and ends the process with exit
+/// code 2.
 pub(crate) fn parse(words: Vec<OsString>) -> Arguments {
     // clap alone would print colours to a dumb terminal if the environment says that this is a CI.
     let colour = if output::is_colour_unwanted() {
@@ -338,7 +340,8 @@ fn with_cluster_options_last(words: Vec<OsString>) -> Vec<OsString> {
     .concat()
 }
 
-/// Returns how many words the option takes that begins with `word`: one if its value is attached to it, else two.
+/// Returns how many words the option takes that begins with `word`: one if its value is attached to
+/// it, else two.
 fn words_of_option(options: &clap::Command, word: &str) -> Option<usize> {
     let (name, is_attached) = match word.strip_prefix("--") {
         Some(long) => long

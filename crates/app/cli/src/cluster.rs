@@ -1,7 +1,7 @@
 //! Chooses the cluster that a command works with, and connects to it.
 //!
-//! Client properties come from the profile, the environment, `-X` and `--bootstrap-server`. A later source wins over an
-//! earlier one.
+//! Client properties come from the profile, the environment, `-X` and `--bootstrap-server`. A later
+//! source wins over an earlier one.
 pub(crate) mod http_login;
 
 use crate::{
@@ -26,15 +26,16 @@ const BOOTSTRAP: &str = "bootstrap.servers";
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct ClusterArguments {
-    /// Comma-separated bootstrap servers. Default: `$MAINSTEM_BOOTSTRAP_SERVER`, then the profile, then `localhost:9092`.
+    /// Comma-separated bootstrap servers. Default: `$MAINSTEM_BOOTSTRAP_SERVER`, then the profile,
+    /// then `localhost:9092`.
     #[arg(short, long, aliases = ["bootstrap-servers", "brokers"], value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
-    /// Profile with the bootstrap servers and the authentication settings of a cluster. Default: `$MAINSTEM_PROFILE`, then the profile that
-    /// `mainstem profile use` chose.
+    /// Profile with the bootstrap servers and the authentication settings of a cluster. Default:
+    /// `$MAINSTEM_PROFILE`, then the profile that `mainstem profile use` chose.
     #[arg(long, value_name = "NAME", add = ArgValueCompleter::new(crate::candidates::profiles))]
     pub(crate) profile: Option<String>,
-    /// Client property, by its name in Kafka's Java clients or in librdkafka. Repeatable. Other users of this machine can
-    /// see it, so put passwords into a profile.
+    /// Client property, by its name in Kafka's Java clients or in librdkafka. Repeatable. Other
+    /// users of this machine can see it, so put passwords into a profile.
     #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = key_value, add = ArgValueCompleter::new(crate::candidates::client_properties))]
     properties: Vec<(String, String)>,
 }
@@ -94,7 +95,8 @@ impl ClusterArguments {
         Ok(self.sources()?.merged())
     }
 
-    /// Like [`Self::merged`], with the properties of a file. They replace the default profile, and add to a named one.
+    /// Like [`Self::merged`], with the properties of a file. They replace the default profile, and
+    /// add to a named one.
     pub(crate) fn merged_with(&self, file: Properties) -> Result<Properties, Failure> {
         let mut sources = self.sources()?;
         if self.profile.is_none() {
@@ -106,7 +108,8 @@ impl ClusterArguments {
 
     /// Returns the properties for the schema registry.
     ///
-    /// Those of the default profile do not count for another cluster, whose schema ids mean other schemas.
+    /// Those of the default profile do not count for another cluster, whose schema ids mean other
+    /// schemas.
     pub(crate) fn registry_properties(&self) -> Result<Properties, Failure> {
         let mut sources = self.sources()?;
         if self.profile.is_none() && sources.profile.get(BOOTSTRAP) != self.merged()?.get(BOOTSTRAP)
@@ -192,8 +195,8 @@ impl ClusterArguments {
         self.open(config, warnings).await
     }
 
-    /// Connects to change something. A request then waits for its response for as long as the command waits: a busy broker
-    /// that got it twice would refuse the second one.
+    /// Connects to change something. A request then waits for its response for as long as the
+    /// command waits: a busy broker that got it twice would refuse the second one.
     pub(crate) async fn connect_to_change(&self) -> Result<Admin, Failure> {
         const TIMEOUT: Duration = Duration::from_secs(30);
         let mut config = Config {
@@ -240,7 +243,8 @@ impl ClusterArguments {
         config: Config,
         warnings: Result<Vec<Warning>, properties::Error>,
     ) -> Result<Cluster, Failure> {
-        // A profile is for all commands, so some of its properties do not fit this one. Only `-X` deserves a warning.
+        // A profile is for all commands, so some of its properties do not fit this one. Only `-X`
+        // deserves a warning.
         let is_typed =
             |warning: &&Warning| self.properties.iter().any(|(key, _)| *key == warning.key);
         for warning in warnings
@@ -297,8 +301,8 @@ fn unusable(error: &properties::Error) -> Failure {
     Failure::new(Exit::Usage, error.to_string())
 }
 
-/// Fails with the address if no broker can be reached where the cluster says that it is. Without this check, a command
-/// would wait until its timeout.
+/// Fails with the address if no broker can be reached where the cluster says that it is. Without
+/// this check, a command would wait until its timeout.
 pub(crate) async fn reach_brokers(cluster: &Cluster) -> Result<(), Failure> {
     const MAX_PROBED_BROKERS: usize = 3;
     let brokers: Vec<_> = cluster

@@ -1,7 +1,7 @@
 //! Completes names of topics, groups and settings while a command is typed.
 //!
-//! The shell waits for the result. So the search for names ends after a short time, and prints no errors. [`shells`] quotes
-//! the names for each shell.
+//! The shell waits for the result. So the search for names ends after a short time, and prints no
+//! errors. [`shells`] quotes the names for each shell.
 mod bash;
 mod engine;
 mod shells;
@@ -101,7 +101,8 @@ pub(crate) fn topic_setting_keys(typed: &OsStr) -> Vec<CompletionCandidate> {
     candidates(keys(Scope::Topic).map(str::to_owned).collect(), typed)
 }
 
-/// Completes the words of `config`: names of the kind that was typed, and for a change also settings.
+/// Completes the words of `config`: names of the kind that was typed, and for a change also
+/// settings.
 pub(crate) fn with_settings(typed: &OsStr) -> Vec<CompletionCandidate> {
     let words = typed_words();
     let Some(kind) = kind_in(&words) else {
@@ -168,7 +169,8 @@ fn typed_words() -> Vec<String> {
 /// A request for names. It is boxed, so that the code around it is compiled once.
 type Lookup = fn(Cluster) -> Pin<Box<dyn Future<Output = Result<Vec<String>, Error>>>>;
 
-/// Requests names from the cluster that the typed words name. Returns none after an error or the timeout.
+/// Requests names from the cluster that the typed words name. Returns none after an error or the
+/// timeout.
 fn fetch_names(lookup: Lookup) -> Vec<String> {
     let words = typed_words();
     let Ok(runtime) = crate::runtime::current_thread() else {

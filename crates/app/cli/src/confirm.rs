@@ -7,8 +7,9 @@ pub(crate) fn can_ask() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// Whether a person typed this very command and can be asked. An interactive shell gives each command a process group
-/// of its own; what a script runs stays in the script's group, and must not stop at a question.
+/// Whether a person typed this very command and can be asked. An interactive shell gives each
+/// command a process group of its own; what a script runs stays in the script's group, and must not
+/// stop at a question.
 pub(crate) fn is_typed() -> bool {
     can_ask() && host::process::leads_group()
 }

@@ -11,7 +11,8 @@ use std::{io, process::ExitCode};
 pub(crate) use terminal::Exit;
 use terminal::{Interrupt, ListenError, visible, with_causes, without_numbers};
 
-/// Why a command failed. It is printed as one line: what happened, with the value that caused it, then the next step.
+/// Why a command failed. It is printed as one line: what happened, with the value that caused it,
+/// then the next step.
 #[derive(Debug)]
 pub(crate) struct Failure {
     exit: Exit,
@@ -202,7 +203,8 @@ fn describe(error: &Error) -> String {
     }
 }
 
-/// Whether a broker's message already names its subject, so that the subject need not stand before it.
+/// Whether a broker's message already names its subject, so that the subject need not stand before
+/// it.
 fn is_named_in(message: &str, subject: &str) -> bool {
     let name = subject
         .split('`')
@@ -285,7 +287,8 @@ fn next_step(error: &Error, exit: Exit) -> Option<&'static str> {
             Some("`mainstem topic describe` shows it, `mainstem topic alter` changes it")
         }
         (_, Some(ErrorCode::SECURITY_DISABLED)) => Some(
-            "set authorizer.class.name on all nodes, or make a new cluster with `mainstem security init`",
+            "set authorizer.class.name on all nodes, or make a new cluster with `mainstem \
+             security init`",
         ),
         (_, Some(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)) => {
             Some("set delegation.token.secret.key on all nodes")
@@ -334,8 +337,8 @@ mod tests {
             (
                 connect,
                 Exit::Connection,
-                "error: cannot connect to localhost:1: Connection refused; start a broker with `mainstem dev`, or \
-                 give another address with --bootstrap-server HOST:PORT",
+                "error: cannot connect to localhost:1: Connection refused; start a broker with \
+                 `mainstem dev`, or give another address with --bootstrap-server HOST:PORT",
             ),
             (
                 Error::UnknownTopic("t".to_owned()),
@@ -380,8 +383,8 @@ mod tests {
                     Some("Topic 't' already exists."),
                 ),
                 Exit::Exists,
-                "error: Topic 't' already exists. (TOPIC_ALREADY_EXISTS); `mainstem topic describe` shows it, \
-                 `mainstem topic alter` changes it",
+                "error: Topic 't' already exists. (TOPIC_ALREADY_EXISTS); `mainstem topic \
+                 describe` shows it, `mainstem topic alter` changes it",
             ),
             (
                 refused(ErrorCode::INVALID_CONFIG, Some("topic `tt` has it")),
@@ -394,8 +397,8 @@ mod tests {
                     api: ApiKey::ConsumerGroupHeartbeat,
                 },
                 Exit::Other,
-                "error: h:1 does not support ConsumerGroupHeartbeat; use -X group.protocol=classic, which every broker \
-                 supports",
+                "error: h:1 does not support ConsumerGroupHeartbeat; use -X \
+                 group.protocol=classic, which every broker supports",
             ),
             (
                 Error::Refused {
@@ -412,8 +415,8 @@ mod tests {
                     last: Box::new(refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, Some("none"))),
                 },
                 Exit::Timeout,
-                "error: gave up after 10 s: topic `t`: none (COORDINATOR_NOT_AVAILABLE); try again, or look at the \
-                 broker's log",
+                "error: gave up after 10 s: topic `t`: none (COORDINATOR_NOT_AVAILABLE); try \
+                 again, or look at the broker's log",
             ),
         ] {
             let failure = Failure::of(&error, &BootstrapState::default());

@@ -1,7 +1,9 @@
-//! The command line: a broker to develop against, a server, and the commands to work with any Kafka cluster.
+//! The command line: a broker to develop against, a server, and the commands to work with any Kafka
+//! cluster.
 //!
-//! A command is a file in `commands`: its arguments, and a function that runs it. Commands know a cluster only
-//! through `client`. Those that start a role use `node`, and those that diagnose or plan use `inspect`.
+//! A command is a file in `commands`: its arguments, and a function that runs it. Commands know a
+//! cluster only through `client`. Those that start a role use `node`, and those that diagnose or
+//! plan use `inspect`.
 //!
 //! | layer | what it has |
 //! |---|---|
@@ -15,10 +17,10 @@
 //!
 //! A module uses only those named before it, which `cargo xtask tidy` checks.
 //!
-//! Standard output is for results, standard error for everything else. A list or a description is a typed value that
-//! `output` renders. A failure is one line with what went wrong, the value that caused it and what to do next, and
-//! an exit code that scripts can tell apart: see [`terminal::Exit`]. A closed pipe behind standard output ends a command
-//! quietly.
+//! Standard output is for results, standard error for everything else. A list or a description is a
+//! typed value that `output` renders. A failure is one line with what went wrong, the value that
+//! caused it and what to do next, and an exit code that scripts can tell apart: see
+//! [`terminal::Exit`]. A closed pipe behind standard output ends a command quietly.
 #![forbid(unsafe_code)]
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
@@ -59,7 +61,8 @@ pub fn main() -> ExitCode {
     host::process::run_main(dispatch).unwrap_or_else(Failure::report)
 }
 
-/// As [`main`], but a failed command of Mainstem ends the process, so that no log line follows its error.
+/// As [`main`], but a failed command of Mainstem ends the process, so that no log line follows its
+/// error.
 pub fn main_or_exit() -> ExitCode {
     host::process::run_main(dispatch).unwrap_or_else(|failure| failure.report_and_exit())
 }
@@ -75,7 +78,8 @@ fn dispatch() -> Result<ExitCode, Failure> {
         return Ok(tool.run(&arguments));
     }
 
-    // A shell that wants completions sets the variable `COMPLETE`. Then this call prints them and ends the process.
+    // A shell that wants completions sets the variable `COMPLETE`. Then this call prints them and
+    // ends the process.
     clap_complete::CompleteEnv::with_factory(args::command)
         .shells(completion::shells())
         .complete();

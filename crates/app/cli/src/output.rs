@@ -1,7 +1,8 @@
 //! Prints results on standard output: a table for people, and four formats for programs.
 //!
-//! A command makes [`Row`]s or a [`Document`], and this module prints them in every format. Tables have aligned
-//! columns, and no cell is cut. Headings are bold on a terminal, unless `NO_COLOR` is set.
+//! A command makes [`Row`]s or a [`Document`], and this module prints them in every format. Tables
+//! have aligned columns, and no cell is cut. Headings are bold on a terminal, unless `NO_COLOR` is
+//! set.
 mod yaml;
 
 use crate::failure::Failure;
@@ -44,10 +45,12 @@ pub(crate) struct OutputArguments {
     pub(crate) format: Format,
 }
 
-// The output of a command whose table has further columns for people. A script may count the columns of a piped table.
+// The output of a command whose table has further columns for people. A script may count the
+// columns of a piped table.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct WideArguments {
-    /// Also in a pipe, show the further columns that a terminal gets: sizes, counts, lags or owners. JSON and YAML always have them.
+    /// Also in a pipe, show the further columns that a terminal gets: sizes, counts, lags or
+    /// owners. JSON and YAML always have them.
     #[arg(long)]
     wide: bool,
 }
@@ -324,8 +327,9 @@ impl<T: Row> Stream<T> {
     }
 }
 
-/// Returns the name on one line. A terminal gets control characters as escapes. A pipe gets them as they are, so that other
-/// commands find the name; only a newline stays escaped, because it would make two names of one.
+/// Returns the name on one line. A terminal gets control characters as escapes. A pipe gets them as
+/// they are, so that other commands find the name; only a newline stays escaped, because it would
+/// make two names of one.
 fn name_line(name: &str) -> String {
     let name = if io::stdout().is_terminal() {
         visible(name).into_owned()
@@ -380,7 +384,8 @@ fn unprintable(error: serde_json::Error) -> Failure {
     Failure::from(io::Error::from(error))
 }
 
-/// Whether to print colours: only on a terminal that understands them, and unless the user does not want them.
+/// Whether to print colours: only on a terminal that understands them, and unless the user does not
+/// want them.
 pub(crate) fn is_colourful(stream: &impl IsTerminal) -> bool {
     stream.is_terminal() && !is_colour_unwanted()
 }
@@ -400,7 +405,8 @@ pub(crate) fn width() -> Option<usize> {
 
 const BUFFER: usize = 256 << 10;
 
-/// Returns standard output with a large buffer, instead of Rust's line buffering. The caller must flush it.
+/// Returns standard output with a large buffer, instead of Rust's line buffering. The caller must
+/// flush it.
 pub(crate) fn stdout() -> io::Result<BufWriter<File>> {
     Ok(BufWriter::with_capacity(BUFFER, console::stdout()?))
 }
@@ -417,7 +423,8 @@ impl Reader {
         Self(receiver)
     }
 
-    /// Waits until nobody reads any more. A command that has nothing to write would not notice otherwise.
+    /// Waits until nobody reads any more. A command that has nothing to write would not notice
+    /// otherwise.
     pub(crate) async fn gone(&mut self) {
         if self.0.wait_for(|gone| *gone).await.is_err() {
             // Standard output is a file or a terminal, which has no reader to wait for.

@@ -1,7 +1,8 @@
 //! Profiles: client properties of clusters, each saved under a name.
 //!
-//! A profile is the file `PROFILES/NAME.properties`, which Kafka's own tools can read too. `PROFILES/current` has the
-//! name of the default profile. Only their owner can read the files, because they may contain passwords.
+//! A profile is the file `PROFILES/NAME.properties`, which Kafka's own tools can read too.
+//! `PROFILES/current` has the name of the default profile. Only their owner can read the files,
+//! because they may contain passwords.
 use crate::failure::{Exit, Failure};
 use base::ColdSort;
 use config::Properties;
@@ -17,7 +18,8 @@ use std::{
 pub(crate) struct Profiles(PathBuf);
 
 impl Profiles {
-    /// Returns the profiles of this user, or `None` if there is neither a configuration directory nor a home.
+    /// Returns the profiles of this user, or `None` if there is neither a configuration directory
+    /// nor a home.
     pub(crate) fn of_user() -> Option<Self> {
         UserFolder::Config
             .path()

@@ -29,7 +29,8 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// `is_terminal_used` says that input or results are on the same terminal. Then no progress is shown.
+    /// `is_terminal_used` says that input or results are on the same terminal. Then no progress is
+    /// shown.
     pub(crate) fn new(total: Total, is_terminal_used: bool) -> Self {
         let now = Instant::now();
         let is_shown = io::stderr().is_terminal() && !is_terminal_used;
@@ -89,7 +90,8 @@ pub(crate) async fn note_if_slow<T>(
     operation.await
 }
 
-/// Returns a bar if the total is known, else only the amount so far. It has at most 79 characters up to a billion records.
+/// Returns a bar if the total is known, else only the amount so far. It has at most 79 characters
+/// up to a billion records.
 fn line(records: u64, bytes: u64, total: Total, elapsed: Duration) -> String {
     let mib = bytes as f64 / f64::from(1 << 20);
     let rate = mib / elapsed.as_secs_f64().max(0.001);

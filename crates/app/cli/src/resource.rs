@@ -48,8 +48,8 @@ impl ResourceType {
         }
     }
 
-    /// Rejects a key that is similar to a known one, because it is most likely a typo. Any other unknown key may belong
-    /// to another broker's software, so the broker decides about it.
+    /// Rejects a key that is similar to a known one, because it is most likely a typo. Any other
+    /// unknown key may belong to another broker's software, so the broker decides about it.
     pub(crate) fn check_keys(self, keys: &[&str]) -> Result<(), Failure> {
         for key in keys {
             if let Err(config::Error::UnknownKey {

@@ -1,4 +1,5 @@
-//! The rights that each command needs, so that a denial can name the missing one. A broker only names the type of the resource.
+//! The rights that each command needs, so that a denial can name the missing one. A broker only
+//! names the type of the resource.
 use client::{Error, ErrorCode};
 use std::sync::OnceLock;
 use terminal::word;
@@ -14,8 +15,8 @@ struct Invocation {
     topic: Option<String>,
 }
 
-/// A command, or the first words of several; then the operations on topics, groups, transactional ids and the cluster. The first
-/// line that fits counts.
+/// A command, or the first words of several; then the operations on topics, groups, transactional
+/// ids and the cluster. The first line that fits counts.
 const RIGHTS: &[(&str, [&str; 4])] = &[
     ("topic create", ["create", "", "", "create"]),
     ("topic alter", ["alter,alter-configs", "", "", ""]),
@@ -121,7 +122,8 @@ fn advice_for(command: &Invocation, error: &Error) -> String {
         (_, None) => format!("{option} NAME"),
     };
     format!(
-        "this needs `{operations}` on the {noun}; an administrator can run `mainstem acl allow USER {operations} {resource}`"
+        "this needs `{operations}` on the {noun}; an administrator can run `mainstem acl allow \
+         USER {operations} {resource}`"
     )
 }
 

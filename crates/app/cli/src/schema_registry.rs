@@ -1,7 +1,7 @@
 //! Chooses the schema registry that a command works with, and calls it.
 //!
-//! Its address comes from `--registry`, the environment, `-X` or the profile, in this order. Without any, the cluster is
-//! asked. The calls are blocking.
+//! Its address comes from `--registry`, the environment, `-X` or the profile, in this order.
+//! Without any, the cluster is asked. The calls are blocking.
 mod discovery;
 
 pub(crate) use discovery::{URL_FILE, announce, announced, discover, members};
@@ -87,7 +87,8 @@ impl Settings {
             return self.open(url);
         }
 
-        // Without any address, all is on this machine. Its registry may run without a broker beside it.
+        // Without any address, all is on this machine. Its registry may run without a broker beside
+        // it.
         let is_local = cluster.is_default()?;
         match cluster
             .config()
@@ -123,7 +124,8 @@ impl Settings {
                 .insert(format!("schema.registry.{key}"), value.clone());
         }
 
-        // Whoever may join the registry's group chooses a discovered address, so only a named one gets the password.
+        // Whoever may join the registry's group chooses a discovered address, so only a named one
+        // gets the password.
         if self.url().is_some()
             && !self.properties.keys().any(|key| is_login(key))
             && let Ok(Some(credentials)) = http_login::credentials_of(&self.of_cluster)
@@ -367,7 +369,8 @@ impl From<Error> for Failure {
                 401 => (
                     Exit::Authorisation,
                     Some(
-                        "put `basic.auth.user.info=NAME:PASSWORD` into a profile, or log in with --user",
+                        "put `basic.auth.user.info=NAME:PASSWORD` into a profile, or log in with \
+                         --user",
                     ),
                 ),
                 403 => (Exit::Authorisation, None),

@@ -1,7 +1,9 @@
-//! The names of Kafka's scripts that start and stop servers, and of those of ksqlDB and Confluent's schema registry.
+//! The names of Kafka's scripts that start and stop servers, and of those of ksqlDB and Confluent's
+//! schema registry.
 //!
-//! `kafka-server-start FILE` runs `mainstem server FILE`, `connect-standalone` and `connect-distributed` run
-//! `mainstem connect run`, and `ksql` runs `mainstem sql`. The other scripts do nothing but say what to do instead.
+//! `kafka-server-start FILE` runs `mainstem server FILE`, `connect-standalone` and
+//! `connect-distributed` run `mainstem connect run`, and `ksql` runs `mainstem sql`. The other
+//! scripts do nothing but say what to do instead.
 use crate::failure::{Exit, Failure};
 use std::{
     env,
@@ -51,7 +53,8 @@ pub(crate) enum Script {
     Instead(&'static str),
 }
 
-/// Reads a command line that begins with the name of such a script, or has it as its first argument.
+/// Reads a command line that begins with the name of such a script, or has it as its first
+/// argument.
 pub(crate) fn requested(words: &[OsString]) -> Option<Script> {
     let name_of = |word: &OsString| {
         let name = Path::new(word)
@@ -84,7 +87,8 @@ pub(crate) fn requested(words: &[OsString]) -> Option<Script> {
             "stop a server with Ctrl-C, with SIGTERM, or through its service manager",
         ),
         _ => Script::Instead(
-            "there is no ZooKeeper here, because `mainstem server FILE` stores the cluster's metadata itself",
+            "there is no ZooKeeper here, because `mainstem server FILE` stores the cluster's \
+             metadata itself",
         ),
     })
 }
@@ -120,7 +124,8 @@ fn start(arguments: &[OsString], command: &[&str], log: &'static str) -> Script 
     }
 }
 
-/// Starts the server in a process group of its own, with its output in the file that Kafka's script has for it.
+/// Starts the server in a process group of its own, with its output in the file that Kafka's script
+/// has for it.
 pub(crate) fn run_in_background(words: &[OsString], log: &str) -> Result<(), Failure> {
     let folder = env::var_os("LOG_DIR").map_or_else(|| PathBuf::from("."), PathBuf::from);
     let log = folder.join(log);

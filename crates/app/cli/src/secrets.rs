@@ -55,7 +55,8 @@ pub(crate) struct Login<'a> {
 }
 
 impl Login<'_> {
-    /// Returns a client's settings file with this login, and with the address of `connection` and the certificates that it trusts.
+    /// Returns a client's settings file with this login, and with the address of `connection` and
+    /// the certificates that it trusts.
     pub(crate) fn settings(self, mut connection: Properties) -> String {
         const SHARED: [&str; 4] = [
             "bootstrap.servers",
@@ -72,7 +73,8 @@ impl Login<'_> {
         let quoted =
             |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
         let jaas = format!(
-            "org.apache.kafka.common.security.scram.ScramLoginModule required username={} password={}{};",
+            "org.apache.kafka.common.security.scram.ScramLoginModule required username={} \
+             password={}{};",
             quoted(self.name),
             quoted(self.password),
             if self.is_token {

@@ -1,4 +1,5 @@
-//! Finds the existing topic or group whose name is most similar to a mistyped one, for "did you mean".
+//! Finds the existing topic or group whose name is most similar to a mistyped one, for "did you
+//! mean".
 use client::{Admin, Cluster, Error, ErrorCode, admin::GroupFilter};
 use std::time::Duration;
 
@@ -28,7 +29,8 @@ impl UnknownName {
         }
     }
 
-    /// Returns the most similar name. Returns `None` if no name is similar, or if the cluster does not respond in time.
+    /// Returns the most similar name. Returns `None` if no name is similar, or if the cluster does
+    /// not respond in time.
     pub(crate) async fn nearest(&self, cluster: &Cluster) -> Option<String> {
         tokio::time::timeout(TIMEOUT, self.search(cluster))
             .await

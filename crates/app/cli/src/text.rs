@@ -89,7 +89,8 @@ pub(crate) fn base64(out: &mut Vec<u8>, bytes: &[u8], padded: bool) {
     }
 }
 
-/// Reads base64 in the usual or the URL-safe alphabet, with or without padding. Returns `None` for anything else.
+/// Reads base64 in the usual or the URL-safe alphabet, with or without padding. Returns `None` for
+/// anything else.
 pub(crate) fn from_base64(text: &[u8]) -> Option<Vec<u8>> {
     let end = text
         .iter()
@@ -122,7 +123,8 @@ pub(crate) fn from_base64(text: &[u8]) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// Breaks the text between words into lines of at most `width` characters. A longer word has a line of its own.
+/// Breaks the text between words into lines of at most `width` characters. A longer word has a line
+/// of its own.
 pub(crate) fn wrapped(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {

@@ -19,7 +19,8 @@ pub(crate) fn length(span: Span) -> Result<Duration, String> {
     length.ok_or_else(|| "expected a span in weeks, days, hours or less".to_owned())
 }
 
-/// Returns the time that was this long before `now`, in milliseconds since 1970. A day ends at the same time of day.
+/// Returns the time that was this long before `now`, in milliseconds since 1970. A day ends at the
+/// same time of day.
 pub(crate) fn before(now: &Zoned, span: Span) -> Result<i64, String> {
     let then = now
         .checked_sub(span)
@@ -37,7 +38,8 @@ pub(crate) fn after(ms: i64, span: Span) -> Option<i64> {
     Some(then.timestamp().as_millisecond())
 }
 
-/// Reads a point in time, a local date and time, or a span such as `1h` for an hour ago. Returns milliseconds since 1970.
+/// Reads a point in time, a local date and time, or a span such as `1h` for an hour ago. Returns
+/// milliseconds since 1970.
 pub(crate) fn time(text: &str) -> Result<i64, String> {
     if let Ok(number) = text.parse::<i64>() {
         // As in rpk, 9 or 10 digits are seconds. As milliseconds they would be in 1970.
@@ -66,9 +68,11 @@ pub(crate) fn time(text: &str) -> Result<i64, String> {
         return Ok(then);
     }
 
-    Err("expected a time such as 2026-11-22T10:00:00Z or 2026-11-22, milliseconds since 1970, or how long ago, \
-         such as 30m, 24h, 7d or 2w"
-        .to_owned())
+    Err(
+        "expected a time such as 2026-11-22T10:00:00Z or 2026-11-22, milliseconds since 1970, or \
+         how long ago, such as 30m, 24h, 7d or 2w"
+            .to_owned(),
+    )
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
-//! Explains why a cluster allows or denies an operation, with the authorizer that Mainstem's brokers use.
+//! Explains why a cluster allows or denies an operation, with the authorizer that Mainstem's
+//! brokers use.
 //!
-//! That has the rules of Kafka's `StandardAuthorizer`, so the explanation also holds for Apache Kafka.
+//! That has the rules of Kafka's `StandardAuthorizer`, so the explanation also holds for Apache
+//! Kafka.
 use client::{
     Admin, Error, ErrorCode,
     admin::{
@@ -167,7 +169,8 @@ impl Rules {
         {
             Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
                 caveats.push(format!(
-                    "{SUPER_USERS} and {ALLOW_EVERYONE} are taken as unset; reading them needs `describe-configs` on the cluster"
+                    "{SUPER_USERS} and {ALLOW_EVERYONE} are taken as unset; reading them needs \
+                     `describe-configs` on the cluster"
                 ));
                 Vec::new()
             }
@@ -222,7 +225,8 @@ impl Rules {
         }
     }
 
-    /// Decides as a broker does. Returns `None` for an operation or a type of resource that only filters have.
+    /// Decides as a broker does. Returns `None` for an operation or a type of resource that only
+    /// filters have.
     pub fn explain(&self, action: Action<'_>) -> Option<Explanation> {
         self.explain_in_groups(action, &[])
     }

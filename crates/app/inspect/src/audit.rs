@@ -1,7 +1,7 @@
 //! Searches the audit topic, and finds the entries that it lacks.
 //!
-//! A search reads from the start of its period to the end of the topic, because an outage can delay an entry for any time. Gaps are
-//! found before filters apply: nobody knows what a lost entry said.
+//! A search reads from the start of its period to the end of the topic, because an outage can delay
+//! an entry for any time. Gaps are found before filters apply: nobody knows what a lost entry said.
 mod gaps;
 #[cfg(test)]
 mod tests;

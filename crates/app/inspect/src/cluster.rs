@@ -21,7 +21,8 @@ pub async fn all_brokers(admin: &Admin) -> Result<ClusterDescription, Error> {
     }
 }
 
-/// Whether Kafka itself uses the topic. Kafka does not mark all such topics as internal, but their names begin with `__`.
+/// Whether Kafka itself uses the topic. Kafka does not mark all such topics as internal, but their
+/// names begin with `__`.
 pub fn is_internal(topic: &Topic) -> bool {
     topic.internal || topic.name.starts_with("__")
 }

@@ -1,8 +1,9 @@
 //! Counts the records in ranges of offsets.
 //!
-//! Offsets are not records: markers, aborted records and the gaps of compaction have them, too. No request of Kafka returns a
-//! count, so the ranges are read, within limits of bytes and time. The rest of a range is estimated to have the same share of
-//! markers, and no gaps: compaction thins out only the older part of a log. Where nothing can be read, each offset counts as a record.
+//! Offsets are not records: markers, aborted records and the gaps of compaction have them, too. No
+//! request of Kafka returns a count, so the ranges are read, within limits of bytes and time. The
+//! rest of a range is estimated to have the same share of markers, and no gaps: compaction thins
+//! out only the older part of a log. Where nothing can be read, each offset counts as a record.
 use crate::groups::Position;
 use base::CollectOrdered;
 use client::{
@@ -23,10 +24,12 @@ const MAX_CALL_BYTES: usize = 16 << 20;
 const FETCH_BYTES: i32 = 256 << 10;
 /// Positions pass markers without a batch, so they are also looked at after this time.
 const POLL_TIMEOUT: Duration = Duration::from_millis(20);
-/// Compaction changes a range, so it is read again after this time, and a second later for each [`BYTES_PER_SECOND`].
+/// Compaction changes a range, so it is read again after this time, and a second later for each
+/// [`BYTES_PER_SECOND`].
 const MIN_LIFETIME: Duration = Duration::from_secs(30);
 const BYTES_PER_SECOND: usize = 4 << 10;
-/// A partition is dense if so many bytes of it had a record at every offset. Reading more of it would most likely teach nothing.
+/// A partition is dense if so many bytes of it had a record at every offset. Reading more of it
+/// would most likely teach nothing.
 const DENSE_BYTES: usize = 64 << 10;
 const DENSE_LIFETIME: Duration = Duration::from_secs(600);
 /// A range of so few offsets is read even in a dense partition.
@@ -68,12 +71,14 @@ impl fmt::Display for Count {
     }
 }
 
-/// Counts ranges again and again. Of a range that begins as in the previous call, only the new offsets are read.
+/// Counts ranges again and again. Of a range that begins as in the previous call, only the new
+/// offsets are read.
 #[derive(Debug, Default)]
 pub struct Counter {
     /// By partition, first offset and end.
     tallies: BTreeMap<(TopicPartition, i64, i64), Tally>,
-    /// When each partition was last found to be dense, and from which offset. Compaction may have thinned out what lies before.
+    /// When each partition was last found to be dense, and from which offset. Compaction may have
+    /// thinned out what lies before.
     dense: BTreeMap<TopicPartition, (Instant, i64)>,
 }
 
@@ -110,7 +115,8 @@ impl Counter {
         ranges.keys().cloned().zip(counts).collect_map()
     }
 
-    /// Returns the records that a group has not processed in each partition whose lag is known, within two seconds.
+    /// Returns the records that a group has not processed in each partition whose lag is known,
+    /// within two seconds.
     pub async fn lags(
         &mut self,
         cluster: &Cluster,
@@ -238,7 +244,8 @@ impl Counter {
                     stable: i64::MAX,
                     ..prefix.clone()
                 },
-                // The ranges of rates and lags move. Reading them all would copy the traffic of the cluster.
+                // The ranges of rates and lags move. Reading them all would copy the traffic of the
+                // cluster.
                 None if range.end - range.start > SHORT_RANGE && is_dense => Tally {
                     is_abandoned: true,
                     ..Tally::new(range.clone(), topic_id, now)
@@ -423,7 +430,8 @@ impl Tally {
     fn count(&self) -> Count {
         let read = self.records + self.markers;
         let unread = self.range.end - self.next;
-        // An open transaction has no marker yet. A range without a record so far says nothing about its rest.
+        // An open transaction has no marker yet. A range without a record so far says nothing about
+        // its rest.
         let rest = if self.next >= self.stable || self.records == 0 {
             unread
         } else {

@@ -1,11 +1,13 @@
 //! Replays a dead letter queue: sends its records back to the topics that they came from.
 //!
-//! Committed offsets of the group [`GROUP`] say how far each queue has been replayed. Before a batch is sent, the metadata of
-//! the offset records where the batch ends. So a later replay knows which records an interrupted one may have sent, and
-//! needs a decision about them: see [`InDoubt`].
+//! Committed offsets of the group [`GROUP`] say how far each queue has been replayed. Before a
+//! batch is sent, the metadata of the offset records where the batch ends. So a later replay knows
+//! which records an interrupted one may have sent, and needs a decision about them: see
+//! [`InDoubt`].
 //!
-//! A replay takes the whole queue, the records of one connector, or one record. Each leaves out what the others have sent.
-//! Nothing locks a queue, so two replays of it must not run at the same time.
+//! A replay takes the whole queue, the records of one connector, or one record. Each leaves out
+//! what the others have sent. Nothing locks a queue, so two replays of it must not run at the same
+//! time.
 mod progress;
 mod single;
 
@@ -29,7 +31,8 @@ const MAX_BATCH_RECORDS: usize = 500;
 
 /// Begins the headers with the error context.
 const CONTEXT_PREFIX: &str = "__connect.errors.";
-/// Begins the headers with the error context of source connectors, which Kafka Connect does not have.
+/// Begins the headers with the error context of source connectors, which Kafka Connect does not
+/// have.
 const SOURCE_CONTEXT_PREFIX: &str = "mainstem.errors.";
 /// Marks a record that was too large for the dead letter queue.
 const TRUNCATED_HEADER: &str = "mainstem.errors.left.out";
@@ -78,9 +81,11 @@ pub enum Error {
     /// The destination is this dead letter queue.
     #[error("{0} is the dead letter queue itself")]
     SameTopic(String),
-    /// An earlier replay was interrupted or has left unreadable metadata, and [`Options::in_doubt`] is not set.
+    /// An earlier replay was interrupted or has left unreadable metadata, and [`Options::in_doubt`]
+    /// is not set.
     #[error(
-        "an earlier replay was interrupted, or its progress cannot be read: the records {first} to {last} of {partition} may have been sent"
+        "an earlier replay was interrupted, or its progress cannot be read: the records {first} \
+         to {last} of {partition} may have been sent"
     )]
     Interrupted {
         /// The partition of the queue.
@@ -108,13 +113,15 @@ pub enum Error {
 /// Why a record cannot go back to its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
-    /// Its value was left out. No topic can take it, because a record without a value is a tombstone.
+    /// Its value was left out. No topic can take it, because a record without a value is a
+    /// tombstone.
     #[error("has lost its value, because the record was too large")]
     Truncated,
     /// It has no header with its topic. [`Options::destination`] can name one.
     #[error("does not say which topic it came from")]
     NoOrigin,
-    /// A source connector failed before the record was transformed and converted. [`Options::destination`] can take it.
+    /// A source connector failed before the record was transformed and converted.
+    /// [`Options::destination`] can take it.
     #[error("is a record of a source that was not finished")]
     UnfinishedSourceRecord,
 }
@@ -234,7 +241,8 @@ impl Replay {
         self
     }
 
-    /// Replays each partition up to its present end. The report also counts what was sent before an error.
+    /// Replays each partition up to its present end. The report also counts what was sent before an
+    /// error.
     pub async fn run(mut self) -> (Report, Result<(), Error>) {
         let result = self.replay_all().await;
         (self.report, result)

@@ -1,6 +1,7 @@
 //! Finds problems in a cluster, and says how to solve them.
 //!
-//! [`ClusterState::fetch`] sends the requests. [`diagnose`] applies the rules without I/O, and each rule has a test.
+//! [`ClusterState::fetch`] sends the requests. [`diagnose`] applies the rules without I/O, and each
+//! rule has a test.
 mod activity;
 mod broker_problems;
 mod check;

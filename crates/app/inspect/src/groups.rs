@@ -1,6 +1,7 @@
 //! One view of every kind of group: classic, consumer, share and streams.
 //!
-//! Each kind has requests of its own for its members and its offsets. This module finds the kind, and sends the right ones.
+//! Each kind has requests of its own for its members and its offsets. This module finds the kind,
+//! and sends the right ones.
 use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, Error, ErrorCode, TopicPartition,
@@ -16,7 +17,8 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Group {
-    /// What all kinds have. The partitions of a member of a streams group are those that its active tasks read.
+    /// What all kinds have. The partitions of a member of a streams group are those that its active
+    /// tasks read.
     pub description: GroupDescription,
     /// The topology and the tasks of a streams group.
     pub streams: Option<StreamsGroupDescription>,
@@ -132,7 +134,8 @@ fn partitions_of_tasks(
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Position {
-    /// The committed offset. For a share group, it is the start offset: the first record that is not finished.
+    /// The committed offset. For a share group, it is the start offset: the first record that is
+    /// not finished.
     pub offset: i64,
     /// The text that was committed with the offset. A share group has none.
     pub metadata: String,
@@ -141,15 +144,16 @@ pub struct Position {
 }
 
 impl Position {
-    /// Returns the number of records that the group still has to process, if that is known. It is negative if the offset
-    /// is beyond the end of the log.
+    /// Returns the number of records that the group still has to process, if that is known. It is
+    /// negative if the offset is beyond the end of the log.
     pub fn lag(&self, log_end_offset: Option<i64>) -> Option<i64> {
         self.unfinished
             .or_else(|| Some(log_end_offset? - self.offset))
     }
 }
 
-/// Adds two lags. A negative one does not hide records that wait elsewhere, and shows if there are none.
+/// Adds two lags. A negative one does not hide records that wait elsewhere, and shows if there are
+/// none.
 pub fn add_lags(left: i64, right: i64) -> i64 {
     if left > 0 || right > 0 {
         left.max(0).saturating_add(right.max(0))
@@ -158,7 +162,8 @@ pub fn add_lags(left: i64, right: i64) -> i64 {
     }
 }
 
-/// Returns the positions of a group of this type. `None` stands for a broker that is too old to know types.
+/// Returns the positions of a group of this type. `None` stands for a broker that is too old to
+/// know types.
 pub async fn positions(
     admin: &Admin,
     group_id: &str,
@@ -211,7 +216,8 @@ fn committed_positions(committed: BTreeMap<TopicPartition, CommittedOffset>) -> 
     positions.collect_map()
 }
 
-/// Returns the positions of many groups. Each coordinator gets one request for its share groups, and one for the others.
+/// Returns the positions of many groups. Each coordinator gets one request for its share groups,
+/// and one for the others.
 pub async fn positions_of_all(
     admin: &Admin,
     groups: Vec<GroupListing>,

@@ -38,7 +38,8 @@ impl Mark {
     }
 }
 
-/// Returns the marks of these brokers. A broker that does not respond, or denies the request, is left out.
+/// Returns the marks of these brokers. A broker that does not respond, or denies the request, is
+/// left out.
 pub async fn marks(admin: &Admin, brokers: &[NodeId]) -> BTreeMap<NodeId, Mark> {
     let names = Some([MAINTENANCE, DRAINING].map(str::to_owned).into());
     let options = &DescribeConfigsOptions {

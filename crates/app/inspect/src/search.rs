@@ -1,4 +1,5 @@
-//! Shows records as text and judges them by a SQL condition, in the same way for the console and for `consume`.
+//! Shows records as text and judges them by a SQL condition, in the same way for the console and
+//! for `consume`.
 mod condition;
 mod field;
 

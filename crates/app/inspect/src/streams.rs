@@ -1,8 +1,10 @@
-//! Describes and resets an application of Kafka Streams or `mainstem-streams`, with either group protocol.
+//! Describes and resets an application of Kafka Streams or `mainstem-streams`, with either group
+//! protocol.
 //!
-//! A cluster does not record who owns a topic, so internal topics are found by their names, and in the topology of a
-//! streams group. Where only the name tells, and it also fits another application, such as `shop-eu-counts-changelog` for
-//! `shop` and `shop-eu`, the topic is never deleted unless it is named.
+//! A cluster does not record who owns a topic, so internal topics are found by their names, and in
+//! the topology of a streams group. Where only the name tells, and it also fits another
+//! application, such as `shop-eu-counts-changelog` for `shop` and `shop-eu`, the topic is never
+//! deleted unless it is named.
 pub use crate::topic_role::Role;
 use crate::{
     PartitionSelection,
@@ -96,14 +98,16 @@ pub struct ApplicationTopic {
     pub role: Role,
     /// Number of partitions.
     pub partitions: usize,
-    /// Records that are not processed yet. `None` for a changelog, and while a partition has no leader.
+    /// Records that are not processed yet. `None` for a changelog, and while a partition has no
+    /// leader.
     pub lag: Option<i64>,
     /// Another group whose id also fits the name of this internal topic.
     pub other_owner: Option<String>,
 }
 
 impl Application {
-    /// Looks up the group and the topics of an application. It need not exist; see [`Application::exists`].
+    /// Looks up the group and the topics of an application. It need not exist; see
+    /// [`Application::exists`].
     pub async fn describe(admin: &Admin, id: &str) -> Result<Self, client::Error> {
         let groups = admin.list_groups(&GroupFilter::default()).await?.all()?;
         let mut application = Self {
@@ -317,12 +321,13 @@ async fn list_offsets(
 pub struct ResetOptions {
     /// Input topics whose offsets move, each with its target. They are never deleted.
     pub inputs: Vec<(Vec<String>, Target)>,
-    /// The internal topics to delete. If it is empty, these are all that no other application could own.
+    /// The internal topics to delete. If it is empty, these are all that no other application could
+    /// own.
     pub internal_topics: Vec<String>,
     /// Whether members that are still in the group are removed. Their instances must have stopped.
     pub force: bool,
-    /// Whether a streams group forgets its topology, so that the application can start with another one. For that the
-    /// group is deleted, and its offsets are committed again.
+    /// Whether a streams group forgets its topology, so that the application can start with another
+    /// one. For that the group is deleted, and its offsets are committed again.
     pub forget_topology: bool,
 }
 
@@ -440,7 +445,8 @@ impl Reset {
 
     /// Commits the offsets and deletes the topics. After an error, the same reset can be run again.
     ///
-    /// The offsets come first: the coordinator refuses them if an instance has started since the plan was made.
+    /// The offsets come first: the coordinator refuses them if an instance has started since the
+    /// plan was made.
     pub async fn execute(&self, admin: &Admin) -> Result<(), Error> {
         if !self.members.is_empty() {
             self.remove_members(admin).await?;

@@ -1,6 +1,7 @@
 //! Lag in time: the age of the oldest record that a group has not processed.
 //!
-//! It is measured, not estimated: the record at the group's offset is fetched. That needs the right to read the topic.
+//! It is measured, not estimated: the record at the group's offset is fetched. That needs the right
+//! to read the topic.
 use client::{
     Cluster, Consumer, TopicPartition,
     consumer::{self, End, OnOutOfRange, Start},
@@ -10,9 +11,11 @@ use std::{collections::BTreeMap, time::Duration};
 /// Enough for a usual batch. A broker returns a larger first batch all the same.
 const FETCH_BYTES: i32 = 16 << 10;
 
-/// Returns the age in milliseconds of the first record at or after each offset, and 0 if there is none.
+/// Returns the age in milliseconds of the first record at or after each offset, and 0 if there is
+/// none.
 ///
-/// A partition is left out if its record has no timestamp, may not be read, or does not arrive within `timeout`.
+/// A partition is left out if its record has no timestamp, may not be read, or does not arrive
+/// within `timeout`.
 pub async fn measure(
     cluster: &Cluster,
     offsets: &BTreeMap<TopicPartition, i64>,

@@ -1,6 +1,8 @@
-//! The metrics of a live view: throughput of topics and lag of groups, from two samples of a cluster.
+//! The metrics of a live view: throughput of topics and lag of groups, from two samples of a
+//! cluster.
 //!
-//! [`Sample::fetch`] sends the requests. [`Monitor`] computes rates without I/O and without a clock.
+//! [`Sample::fetch`] sends the requests. [`Monitor`] computes rates without I/O and without a
+//! clock.
 use crate::counts::Counter;
 use crate::groups;
 use base::{ColdSort, CollectOrdered};
@@ -69,7 +71,8 @@ impl Sample {
     }
 }
 
-/// The records that each topic has got since the previous sample. Markers and aborted records do not count.
+/// The records that each topic has got since the previous sample. Markers and aborted records do
+/// not count.
 pub type NewRecords = BTreeMap<String, i64>;
 
 /// Takes one sample after another, and counts the records between them.
@@ -204,7 +207,8 @@ impl Sampler {
     }
 }
 
-/// Returns the number of transactions that are open or ending. `None` if a broker does not list them.
+/// Returns the number of transactions that are open or ending. `None` if a broker does not list
+/// them.
 pub async fn open_transactions(cluster: &Cluster) -> Option<usize> {
     let states = vec![
         TransactionState::Ongoing,
@@ -268,7 +272,8 @@ impl Monitor {
         self.update_counted(sample, NewRecords::new());
     }
 
-    /// Adds a sample of a [`Sampler`]. The rates of its topics are then those of records, not of offsets.
+    /// Adds a sample of a [`Sampler`]. The rates of its topics are then those of records, not of
+    /// offsets.
     pub fn update_counted(&mut self, sample: Sample, new_records: NewRecords) {
         self.new_records = new_records;
         self.previous = self.latest.replace(sample);

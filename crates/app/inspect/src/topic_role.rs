@@ -25,7 +25,8 @@ impl Role {
     }
 }
 
-/// Returns what an application uses a topic for. It never reads a changelog of its own through its group.
+/// Returns what an application uses a topic for. It never reads a changelog of its own through its
+/// group.
 pub(crate) fn role_of(application: &str, topic: &str, is_read: bool) -> Option<Role> {
     let input = is_read.then_some(Role::Input);
     let Some(name) = topic

@@ -2,7 +2,8 @@
 use client::{Admin, Error, ErrorCode, TopicPartition};
 use std::collections::BTreeMap;
 
-/// Whether Kafka, SQL, Connect or a registry keeps its own state in the topic, as far as its name says so.
+/// Whether Kafka, SQL, Connect or a registry keeps its own state in the topic, as far as its name
+/// says so.
 pub fn is_platform_topic(name: &str) -> bool {
     ["__", "_confluent", "_mainstem"]
         .iter()
@@ -16,7 +17,8 @@ pub fn is_platform_topic(name: &str) -> bool {
         .contains(&name)
 }
 
-/// Returns the bytes that the replicas of each partition have on disk. A broker that fails or refuses adds nothing.
+/// Returns the bytes that the replicas of each partition have on disk. A broker that fails or
+/// refuses adds nothing.
 pub async fn sizes(admin: &Admin) -> BTreeMap<TopicPartition, u64> {
     let brokers: Vec<_> = admin.cluster().metadata().brokers.keys().copied().collect();
     let mut sizes = BTreeMap::new();
@@ -28,7 +30,8 @@ pub async fn sizes(admin: &Admin) -> BTreeMap<TopicPartition, u64> {
     sizes
 }
 
-/// Deletes the records of a topic before these offsets. The error for a compacted topic says what to change.
+/// Deletes the records of a topic before these offsets. The error for a compacted topic says what
+/// to change.
 pub async fn delete_records(
     admin: &Admin,
     topic: &str,
@@ -37,9 +40,14 @@ pub async fn delete_records(
     let deleted = admin.delete_records(before).await.all::<Vec<_>>();
     deleted.map(drop).map_err(|error| match error.code() {
         Some(code @ ErrorCode::POLICY_VIOLATION) => {
-            let message = "records cannot be deleted while it is only compacted; set cleanup.policy=compact,delete, which also \
-                           applies its retention, and set it back afterwards";
-            Error::Refused { subject: format!("topic `{topic}`"), code, message: Some(message.to_owned()) }
+            let message = "records cannot be deleted while it is only compacted; set \
+                 cleanup.policy=compact,delete, which also applies its retention, and set it back \
+                 afterwards";
+            Error::Refused {
+                subject: format!("topic `{topic}`"),
+                code,
+                message: Some(message.to_owned()),
+            }
         }
         _ => error,
     })

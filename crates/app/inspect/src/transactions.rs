@@ -1,7 +1,9 @@
-//! Finds transactions that hang: they are open in a partition, and no coordinator will end them (KIP-664).
+//! Finds transactions that hang: they are open in a partition, and no coordinator will end them
+//! (KIP-664).
 //!
-//! Partitions and coordinators are asked one after the other, so a transaction can end in between. Therefore the partitions are asked
-//! again at the end, and only a transaction that is still open at the same offset counts.
+//! Partitions and coordinators are asked one after the other, so a transaction can end in between.
+//! Therefore the partitions are asked again at the end, and only a transaction that is still open
+//! at the same offset counts.
 use base::CollectOrdered;
 use client::{
     Admin, Error, ErrorCode, TopicPartition,
@@ -25,7 +27,8 @@ pub struct OpenTransaction {
     pub producer_id: i64,
     /// The epoch of that producer.
     pub producer_epoch: i32,
-    /// The first offset of the transaction. Consumers with `isolation.level=read_committed` stop before it.
+    /// The first offset of the transaction. Consumers with `isolation.level=read_committed` stop
+    /// before it.
     pub start_offset: i64,
     /// The epoch of the coordinator that wrote this producer's last marker to the partition.
     pub coordinator_epoch: Option<i32>,
@@ -65,8 +68,9 @@ pub async fn open(
         .collect())
 }
 
-/// Returns the hanging transactions of these partitions whose last record is not newer than `before_ms`. Fails if a coordinator cannot be
-/// asked, because its transactions would seem to hang.
+/// Returns the hanging transactions of these partitions whose last record is not newer than
+/// `before_ms`. Fails if a coordinator cannot be asked, because its transactions would seem to
+/// hang.
 pub async fn hanging(
     admin: &Admin,
     partitions: &[TopicPartition],
@@ -91,7 +95,8 @@ pub async fn hanging(
     Ok(suspects)
 }
 
-/// Returns the transactional id whose coordinator will end this transaction. `None` if it hangs, or has just ended.
+/// Returns the transactional id whose coordinator will end this transaction. `None` if it hangs, or
+/// has just ended.
 pub async fn transactional_id(
     admin: &Admin,
     open: &OpenTransaction,
@@ -100,7 +105,8 @@ pub async fn transactional_id(
     Ok(owners.remove(&(open.producer_id, open.at())))
 }
 
-/// Returns the transactional ids of these transactions' producers, by producer id and each partition that their coordinators know.
+/// Returns the transactional ids of these transactions' producers, by producer id and each
+/// partition that their coordinators know.
 async fn transactional_ids(
     admin: &Admin,
     open: &[OpenTransaction],
@@ -140,7 +146,8 @@ async fn transactional_ids(
     Ok(owners)
 }
 
-/// Fails if a partition of the coordinators' topic has no leader. No broker would list its transactions, or say that they are missing.
+/// Fails if a partition of the coordinators' topic has no leader. No broker would list its
+/// transactions, or say that they are missing.
 async fn check_coordinators(admin: &Admin) -> Result<(), Error> {
     let topics = admin.list_topics().await?;
     let mut partitions = topics

@@ -1,7 +1,9 @@
-//! Pure: lets people write settings with units, such as `retention.ms=7d`. Brokers take only numbers.
+//! Pure: lets people write settings with units, such as `retention.ms=7d`. Brokers take only
+//! numbers.
 use jiff::{Span, SpanRelativeTo};
 
-/// Returns the number for a duration in a setting `*.ms`, or for a size in a setting of bytes. Other values stay as they are.
+/// Returns the number for a duration in a setting `*.ms`, or for a size in a setting of bytes.
+/// Other values stay as they are.
 pub fn expand(key: &str, value: &str) -> String {
     let has_word = |wanted| key.split('.').any(|word| word == wanted);
     let number = if key.ends_with(".ms") {
@@ -15,7 +17,8 @@ pub fn expand(key: &str, value: &str) -> String {
 }
 
 fn milliseconds(text: &str) -> Option<i64> {
-    // Whoever writes `3M` may mean months, and minutes would delete their records. So would `86,400s` as a fraction.
+    // Whoever writes `3M` may mean months, and minutes would delete their records. So would
+    // `86,400s` as a fraction.
     let has_thousands = text
         .split('.')
         .nth(1)

@@ -199,8 +199,8 @@ fn check(args: &Arguments) -> Outcome {
             && (!topic
                 || !args.has("group")
                 || (!producer && args.count(&["cluster", "transactional-id"]) > 0)),
-        "With --consumer you must specify a --topic and a --group and no --cluster or --transactional-id option should \
-         be specified.",
+        "With --consumer you must specify a --topic and a --group and no --cluster or \
+         --transactional-id option should be specified.",
     )
 }
 
@@ -283,8 +283,8 @@ fn acls(args: &Arguments) -> Result<AclsByResource, Stop> {
     let resources = resources(args)?;
     if resources.is_empty() {
         return Err(args.usage_error(
-            "You must provide at least one resource: --topic <topic> or --cluster or --group <group> or \
-             --delegation-token <Delegation Token ID>",
+            "You must provide at least one resource: --topic <topic> or --cluster or --group \
+             <group> or --delegation-token <Delegation Token ID>",
         ));
     }
 

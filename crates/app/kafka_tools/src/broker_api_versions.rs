@@ -1,4 +1,5 @@
-//! `kafka-broker-api-versions`: which APIs each broker offers, and the version that this client would use.
+//! `kafka-broker-api-versions`: which APIs each broker offers, and the version that this client
+//! would use.
 use super::{
     Outcome, client,
     options::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Options},

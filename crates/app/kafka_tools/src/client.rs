@@ -19,7 +19,8 @@ pub(super) fn read_properties(file: Option<&str>) -> Result<Pairs, Stop> {
     config::read_properties(&bytes).map_err(|error| Stop::Failed(format!("{file}: {error}")))
 }
 
-/// Applies client properties. Unknown ones are ignored, as in Kafka's tools, unless they would secure the connection.
+/// Applies client properties. Unknown ones are ignored, as in Kafka's tools, unless they would
+/// secure the connection.
 pub(super) fn apply(pairs: Pairs, mut apply: impl FnMut(&Properties) -> ApplyResult) -> Outcome {
     apply_known(pairs, &mut apply)
 }
@@ -39,8 +40,8 @@ fn apply_known(mut pairs: Pairs, apply: &mut dyn FnMut(&Properties) -> ApplyResu
     }
 }
 
-/// Whether a key that no client knows is meant to secure the connection. A server's file is a usual `--command-config`, so the
-/// settings of brokers do not count.
+/// Whether a key that no client knows is meant to secure the connection. A server's file is a usual
+/// `--command-config`, so the settings of brokers do not count.
 fn is_security_typo(key: &str) -> bool {
     ["sasl.", "security.", "ssl."]
         .iter()
@@ -48,7 +49,8 @@ fn is_security_typo(key: &str) -> bool {
         && config::lookup(config::Scope::Broker, key).is_err()
 }
 
-/// Returns the defaults with Kafka's bootstrap timeout, so that a tool waits for a cluster that is still starting.
+/// Returns the defaults with Kafka's bootstrap timeout, so that a tool waits for a cluster that is
+/// still starting.
 pub(super) fn default_config(client_id: &str) -> Config {
     Config {
         client_id: client_id.to_owned(),
@@ -73,7 +75,8 @@ pub(super) async fn connect(config: Config) -> Result<Cluster, Stop> {
     Ok(Cluster::connect(config).await?)
 }
 
-/// A client for `--bootstrap-server` or `--bootstrap-controller` with the properties of `--command-config`.
+/// A client for `--bootstrap-server` or `--bootstrap-controller` with the properties of
+/// `--command-config`.
 pub(super) async fn admin(args: &Arguments) -> Result<Admin, Stop> {
     let (key, address) = match (
         args.get("bootstrap-server")?,

@@ -157,7 +157,8 @@ async fn describe(out: &mut impl Write, admin: &Admin, wanted: Option<&str>) -> 
         if names.is_empty() {
             writeln!(
                 out,
-                "The client metric resource {wanted} doesn't exist and doesn't have dynamic config."
+                "The client metric resource {wanted} doesn't exist and doesn't have dynamic \
+                 config."
             )?;
         }
     }

@@ -86,8 +86,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
     for (name, _) in &mut args.found {
         if *name == "config" {
             tell!(
-                "Option --config has been deprecated and will be removed in a future version. Use --command-config \
-                 instead."
+                "Option --config has been deprecated and will be removed in a future version. \
+                 Use --command-config instead."
             );
             *name = "command-config";
         }

@@ -1,4 +1,5 @@
-//! `kafka-configs`: settings of topics, brokers, loggers, groups and client metrics; quotas and SCRAM credentials.
+//! `kafka-configs`: settings of topics, brokers, loggers, groups and client metrics; quotas and
+//! SCRAM credentials.
 use super::{
     Outcome, Stop, client,
     errors::{self, refused},
@@ -24,8 +25,8 @@ use std::{
 use terminal::ForPeople;
 
 pub(super) static OPTIONS: Options = Options {
-    about: "This tool helps to manipulate and describe entity config for a topic, client, user, broker, ip, \
-            client-metrics or group",
+    about: "This tool helps to manipulate and describe entity config for a topic, client, user, \
+         broker, ip, client-metrics or group",
     options: &[&[
         BOOTSTRAP_SERVER,
         BOOTSTRAP_CONTROLLER,
@@ -156,7 +157,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
     })
 }
 
-/// The command line as it may stand in a log: a word with a password or another secret ends where that begins.
+/// The command line as it may stand in a log: a word with a password or another secret ends where
+/// that begins.
 fn without_secrets(words: &[String]) -> Vec<String> {
     let shown = |word: &String| {
         let mut at = 0;
@@ -208,8 +210,8 @@ fn check(args: &Arguments) -> Result<Entities, Stop> {
         .find(|kind| !TYPES.contains(&kind.as_str()))
     {
         return fail(format!(
-            "Invalid entity type {unknown}, the entity type must be one of {} with a --bootstrap-server or \
-             --bootstrap-controller argument",
+            "Invalid entity type {unknown}, the entity type must be one of {} with a \
+             --bootstrap-server or --bootstrap-controller argument",
             TYPES.join(", ")
         ));
     }
@@ -231,7 +233,8 @@ fn check(args: &Arguments) -> Result<Entities, Stop> {
         .any(|(flag, _)| args.has(flag));
     if has_flags && args.count(&["entity-name", "entity-type", "entity-default"]) > 0 {
         return fail(
-            "--entity-{type,name,default} should not be used in conjunction with specific entity flags"
+            "--entity-{type,name,default} should not be used in conjunction with specific entity \
+             flags"
                 .to_owned(),
         );
     }
@@ -295,7 +298,8 @@ fn check_alter(args: &Arguments, entities: &Entities) -> Outcome {
     if entities.is_quota() || entities.has("brokers") {
         if entities.names.is_empty() {
             return Err(Stop::failed(
-                "An entity-name or default entity must be specified with --alter of users, clients, brokers or ips",
+                "An entity-name or default entity must be specified with --alter of users, \
+                 clients, brokers or ips",
             ));
         }
     } else if !has_name {
@@ -313,7 +317,8 @@ fn check_alter(args: &Arguments, entities: &Entities) -> Outcome {
 
     if args.count(&["add-config", "add-config-file", "delete-config"]) == 0 {
         return Err(Stop::failed(
-            "At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter",
+            "At least one of --add-config, --add-config-file, or --delete-config must be \
+             specified with --alter",
         ));
     }
 
@@ -347,8 +352,8 @@ fn parse_added(text: &str) -> Result<BTreeMap<String, String>, Stop> {
             .filter(|_| outside.matches('=').count() == 1)
         else {
             return Err(Stop::failed(
-                "Invalid entity config: all configs to be added must be in the format \"key=val\" or  \
-                 \"key=[val1,val2]\" to group values which contain commas.",
+                "Invalid entity config: all configs to be added must be in the format \
+                 \"key=val\" or  \"key=[val1,val2]\" to group values which contain commas.",
             ));
         };
         added.insert(
@@ -586,7 +591,8 @@ fn check_topic(name: &str) -> Outcome {
             .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) =>
         {
             format!(
-                "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
+                "'{name}' contains one or more characters other than ASCII alphanumerics, '.', \
+                 '_' and '-'"
             )
         }
         _ => return Ok(()),
@@ -711,7 +717,8 @@ async fn describe_scram(out: &mut impl Write, admin: &Admin, users: &[String]) -
             Err(error) if error.code().is_none() => return Err(refused(&error)),
             Err(error) => writeln!(
                 out,
-                "Error retrieving SCRAM credential configs for user-principal '{user}': ExecutionException: {}",
+                "Error retrieving SCRAM credential configs for user-principal '{user}': \
+                 ExecutionException: {}",
                 errors::exception(&error)
             )?,
         }
@@ -749,7 +756,8 @@ async fn alter_quotas(
         };
         let list = unknown.join(",");
         Stop::Failed(format!(
-            "Only {what} can be {verb} for '{kind}' using --bootstrap-server. Unexpected config names: {list}"
+            "Only {what} can be {verb} for '{kind}' using --bootstrap-server. Unexpected config \
+             names: {list}"
         ))
     };
 
@@ -774,14 +782,14 @@ async fn alter_quotas(
     if keys().any(|key| is_scram(key)) {
         if entities.names.iter().any(String::is_empty) {
             return Err(Stop::failed(
-                "The use of --entity-default or --user-defaults is not allowed with User SCRAM Credentials using \
-                 --bootstrap-server.",
+                "The use of --entity-default or --user-defaults is not allowed with User SCRAM \
+                 Credentials using --bootstrap-server.",
             ));
         }
         if keys().any(|key| !is_scram(key)) {
             return Err(Stop::failed(
-                "Cannot alter both quota and SCRAM credential configs simultaneously for 'users' using \
-                 --bootstrap-server.",
+                "Cannot alter both quota and SCRAM credential configs simultaneously for 'users' \
+                 using --bootstrap-server.",
             ));
         }
         return alter_scram(admin, &entities.names[0], added, deleted).await;
@@ -853,7 +861,8 @@ fn parse_password(mechanism: &str, text: &str) -> Result<(u32, String), Stop> {
     match u32::try_from(iterations) {
         Ok(enough) if iterations >= MIN_ITERATIONS => Ok((enough, password.to_owned())),
         _ => Err(Stop::Failed(format!(
-            "Iterations {iterations} is less than the minimum {MIN_ITERATIONS} required for {mechanism}"
+            "Iterations {iterations} is less than the minimum {MIN_ITERATIONS} required for \
+             {mechanism}"
         ))),
     }
 }
@@ -970,14 +979,16 @@ mod tests {
             ),
             (
                 "--alter --topic t --bootstrap-server b",
-                "At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter",
+                "At least one of --add-config, --add-config-file, or --delete-config must be \
+                 specified with --alter",
             ),
             (
                 "--describe --topic t --topic u --bootstrap-server b",
                 "Found multiple arguments for option topic, but you asked for only one",
             ),
             (
-                "--describe --entity-type brokers --entity-name 1 --entity-name 2 --bootstrap-server b",
+                "--describe --entity-type brokers --entity-name 1 --entity-name 2 \
+                 --bootstrap-server b",
                 "Found multiple arguments for option entity-name, but you asked for only one",
             ),
             (
@@ -1037,7 +1048,8 @@ mod tests {
             (
                 "a/b",
                 Some(
-                    "'a/b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'",
+                    "'a/b' contains one or more characters other than ASCII alphanumerics, '.', \
+                     '_' and '-'",
                 ),
             ),
         ] {

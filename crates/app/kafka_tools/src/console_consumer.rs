@@ -1,7 +1,8 @@
 //! `kafka-console-consumer`: records of topics to standard output.
 //!
-//! It is a member of a group, so that partitions and topics that come later are read too. Without `--group` that is one
-//! with a random id, for which nothing is committed. Only `--partition` does without.
+//! It is a member of a group, so that partitions and topics that come later are read too. Without
+//! `--group` that is one with a random id, for which nothing is committed. Only `--partition` does
+//! without.
 pub(crate) mod formatter;
 pub(crate) mod session;
 
@@ -46,9 +47,10 @@ pub(super) static OPTIONS: Options = Options {
             value(
                 "formatter-property",
                 "String: prop",
-                "What is shown, as KEY=VALUE: print.timestamp, print.key, print.offset, print.epoch, print.partition, \
-             print.headers, print.value, key.separator, line.separator, headers.separator, null.literal, \
-             key.deserializer, value.deserializer, headers.deserializer.",
+                "What is shown, as KEY=VALUE: print.timestamp, print.key, print.offset, \
+                 print.epoch, print.partition, print.headers, print.value, key.separator, \
+                 line.separator, headers.separator, null.literal, key.deserializer, \
+                 value.deserializer, headers.deserializer.",
             ),
             flag("from-beginning", "Begin with the oldest record."),
             value(
@@ -212,7 +214,8 @@ impl Plan {
         let mut next_offset = None;
         let mut failed = Ok(());
         for record in batch.records() {
-            // As in Kafka, a record that cannot be formatted counts as read, and those behind it do not.
+            // As in Kafka, a record that cannot be formatted counts as read, and those behind it do
+            // not.
             if failed.is_err() || *count >= self.max_messages {
                 unread = record.ok().map(|record| record.offset.0).or(next_offset);
                 break;
@@ -328,7 +331,8 @@ fn set_reset(args: &Arguments, properties: &mut Pairs) -> Outcome {
     match properties.get(KEY) {
         Some(reset) if args.has("from-beginning") && reset != "earliest" => {
             Err(Stop::Failed(format!(
-                "Can't simultaneously specify --from-beginning and '{KEY}={reset}', please remove one option"
+                "Can't simultaneously specify --from-beginning and '{KEY}={reset}', please \
+                 remove one option"
             )))
         }
         Some(_) => Ok(()),
@@ -359,8 +363,8 @@ fn start_of(args: &Arguments) -> Result<Start, Stop> {
         _ => match text.parse() {
             Ok(offset @ 0..) => Ok(Start::Offset(offset)),
             _ => Err(args.usage_error(format!(
-                "The provided offset value '{text}' is incorrect. Valid values are 'earliest', 'latest', or a \
-                 non-negative long."
+                "The provided offset value '{text}' is incorrect. Valid values are 'earliest', \
+                 'latest', or a non-negative long."
             ))),
         },
     }

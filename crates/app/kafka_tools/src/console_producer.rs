@@ -1,7 +1,7 @@
 //! `kafka-console-producer`: each line of standard input is a record.
 //!
-//! As with Kafka's tool, a record that cannot be delivered is reported on standard error and the exit code stays 0, unless
-//! `--sync` waits for each.
+//! As with Kafka's tool, a record that cannot be delivered is reported on standard error and the
+//! exit code stays 0, unless `--sync` waits for each.
 mod reader;
 
 use super::{
@@ -101,8 +101,9 @@ pub(super) static OPTIONS: Options = Options {
         value(
             "reader-property",
             "String: prop",
-            "How lines are read, as KEY=VALUE: parse.key, key.separator, parse.headers, headers.delimiter, \
-             headers.separator, headers.key.separator, null.marker, ignore.error; topic, in the place of --topic.",
+            "How lines are read, as KEY=VALUE: parse.key, key.separator, parse.headers, \
+             headers.delimiter, headers.separator, headers.key.separator, null.marker, \
+             ignore.error; topic, in the place of --topic.",
         ),
         value(
             "reader-config",
@@ -132,7 +133,8 @@ pub(super) static OPTIONS: Options = Options {
     ]],
 };
 
-/// An option, the setting that it gives, and what that is where neither the option nor a property says.
+/// An option, the setting that it gives, and what that is where neither the option nor a property
+/// says.
 const SETTINGS: &[(&str, &str, &str)] = &[
     ("timeout", "linger.ms", "1000"),
     ("request-required-acks", "acks", "-1"),
@@ -152,7 +154,8 @@ const READERS: &[&str] = &[
     "kafka.tools.ConsoleProducer$LineMessageReader",
 ];
 
-/// Maximum time after a signal in which lines that were already read are still given to the producer.
+/// Maximum time after a signal in which lines that were already read are still given to the
+/// producer.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn run(words: &[String]) -> Outcome {
@@ -166,8 +169,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
 
     if args.has("max-partition-memory-bytes") {
         tell!(
-            "Warning: --max-partition-memory-bytes is deprecated and will be removed in Apache Kafka 5.0. Use \
-             --batch-size instead."
+            "Warning: --max-partition-memory-bytes is deprecated and will be removed in Apache \
+             Kafka 5.0. Use --batch-size instead."
         );
     }
 
@@ -352,7 +355,8 @@ fn print_failure(topic: &str, key: Option<usize>, value: Option<usize>, error: &
     let key = size(key);
     let value = size(value);
     complain!(
-        "ERROR Error when sending message to topic {topic} with key: {key}, value: {value} with error: {}",
+        "ERROR Error when sending message to topic {topic} with key: {key}, value: {value} with \
+         error: {}",
         errors::exception(error)
     );
 }

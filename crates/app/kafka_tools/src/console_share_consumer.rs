@@ -1,6 +1,8 @@
-//! `kafka-console-share-consumer`: records of a topic to standard output, as a member of a share group (KIP-932).
+//! `kafka-console-share-consumer`: records of a topic to standard output, as a member of a share
+//! group (KIP-932).
 //!
-//! A record is acknowledged only after it was written. Closing the consumer releases those that it has acquired and not shown.
+//! A record is acknowledged only after it was written. Closing the consumer releases those that it
+//! has acquired and not shown.
 use super::{
     Outcome, Stop, client,
     console_consumer::{
@@ -19,7 +21,8 @@ use client::Pairs;
 use std::time::Duration;
 
 pub(super) static OPTIONS: Options = Options {
-    about: "This tool helps to read data from Kafka topics using share groups and outputs it to standard output.",
+    about: "This tool helps to read data from Kafka topics using share groups and outputs it to \
+         standard output.",
     options: &[
         session::COMMON_OPTIONS,
         &[
@@ -36,7 +39,8 @@ pub(super) static OPTIONS: Options = Options {
             value(
                 "formatter-property",
                 "String: prop",
-                "What is shown, as KEY=VALUE: print.delivery for the delivery count, and all that kafka-console-consumer has.",
+                "What is shown, as KEY=VALUE: print.delivery for the delivery count, and all \
+                 that kafka-console-consumer has.",
             ),
             value(
                 "timeout-ms",

@@ -1,6 +1,8 @@
-//! `kafka-consumer-groups`: list, describe and delete groups that consume, and move or delete their offsets.
+//! `kafka-consumer-groups`: list, describe and delete groups that consume, and move or delete their
+//! offsets.
 //!
-//! As with Kafka's tool, what the cluster refuses is printed on standard output, and the exit code stays 0.
+//! As with Kafka's tool, what the cluster refuses is printed on standard output, and the exit code
+//! stays 0.
 pub(crate) mod describe;
 mod plan;
 pub(crate) mod reset;
@@ -358,7 +360,8 @@ mod tests {
             (
                 "--describe --group g --members --state --bootstrap-server b",
                 Some(
-                    "Option [describe] takes at most one of these options: [members], [offsets], [state]",
+                    "Option [describe] takes at most one of these options: [members], [offsets], \
+                     [state]",
                 ),
             ),
             (
@@ -366,7 +369,8 @@ mod tests {
                 Some("Option(s) [members] are unavailable given other options on the command line"),
             ),
             (
-                "--reset-offsets --group g --to-latest --to-earliest --dry-run --bootstrap-server b",
+                "--reset-offsets --group g --to-latest --to-earliest --dry-run \
+                 --bootstrap-server b",
                 Some("Option \"[to-earliest]\" can't be used with option \"[to-latest]\""),
             ),
         ] {

@@ -21,7 +21,8 @@ pub(super) static OPTIONS: Options = Options {
         value(
             "offset-json-file",
             "String: Offset json file path",
-            "The file: {\"partitions\": [{\"topic\": \"foo\", \"partition\": 1, \"offset\": 1}], \"version\": 1}.",
+            "The file: {\"partitions\": [{\"topic\": \"foo\", \"partition\": 1, \"offset\": 1}], \
+             \"version\": 1}.",
         ),
     ]],
 };

@@ -26,8 +26,8 @@ use std::{
 use terminal::ForPeople;
 
 pub(super) static OPTIONS: Options = Options {
-    about: "This tool helps to parse a log file and dump its contents to the console, useful for debugging a \
-            seemingly corrupt log segment.",
+    about: "This tool helps to parse a log file and dump its contents to the console, useful for \
+         debugging a seemingly corrupt log segment.",
     options: &[&[
         flag(
             "print-data-log",
@@ -57,8 +57,8 @@ pub(super) static OPTIONS: Options = Options {
         maybe_value(
             "value-decoder-class",
             "String",
-            "The class that deserializes values: the StringDecoder, IntegerDecoder, LongDecoder or DefaultDecoder of \
-             org.apache.kafka.tools.api.",
+            "The class that deserializes values: the StringDecoder, IntegerDecoder, LongDecoder \
+             or DefaultDecoder of org.apache.kafka.tools.api.",
         ),
         maybe_value(
             "key-decoder-class",
@@ -614,8 +614,9 @@ fn sanity_check(out: &mut impl Write, file: &Path, bytes: &[u8], entry: usize) -
 fn batch_line(out: &mut impl Write, position: u64, batch: &RecordBatch) -> io::Result<()> {
     write!(
         out,
-        "baseOffset: {} lastOffset: {} count: {} baseSequence: {} lastSequence: {} producerId: {} producerEpoch: {} \
-         partitionLeaderEpoch: {} isTransactional: {} isControl: {} deleteHorizonMs: {}",
+        "baseOffset: {} lastOffset: {} count: {} baseSequence: {} lastSequence: {} producerId: \
+         {} producerEpoch: {} partitionLeaderEpoch: {} isTransactional: {} isControl: {} \
+         deleteHorizonMs: {}",
         batch.base_offset,
         batch.last_offset(),
         batch.record_count,
@@ -634,7 +635,8 @@ fn batch_line(out: &mut impl Write, position: u64, batch: &RecordBatch) -> io::R
     });
     writeln!(
         out,
-        " position: {position} {}: {} size: {} magic: {} compresscodec: {codec} crc: {} isvalid: {}",
+        " position: {position} {}: {} size: {} magic: {} compresscodec: {codec} crc: {} isvalid: \
+         {}",
         timestamp_type(batch),
         batch.max_timestamp,
         batch.bytes().len(),
@@ -737,7 +739,8 @@ fn producers(out: &mut impl Write, file: &Path) -> Outcome {
     for entry in entries {
         write!(
             out,
-            "producerId: {} producerEpoch: {} coordinatorEpoch: {} currentTxnFirstOffset: {} lastTimestamp: {}",
+            "producerId: {} producerEpoch: {} coordinatorEpoch: {} currentTxnFirstOffset: {} \
+             lastTimestamp: {}",
             entry.producer_id,
             entry.producer_epoch,
             entry.coordinator_epoch,
@@ -752,7 +755,8 @@ fn producers(out: &mut impl Write, file: &Path) -> Outcome {
                 (i64::from(entry.last_sequence) - i64::from(entry.offset_delta)).rem_euclid(wrap);
             write!(
                 out,
-                " firstSequence: {first} lastSequence: {} lastOffset: {} offsetDelta: {} timestamp: {}",
+                " firstSequence: {first} lastSequence: {} lastOffset: {} offsetDelta: {} \
+                 timestamp: {}",
                 entry.last_sequence, entry.last_offset, entry.offset_delta, entry.timestamp,
             )?;
         }

@@ -17,7 +17,8 @@ use std::{io::Write, time::Duration};
 use terminal::ForPeople;
 
 pub(super) static OPTIONS: Options = Options {
-    about: "This tool measures end-to-end latency in Kafka by sending messages and timing their reception.",
+    about: "This tool measures end-to-end latency in Kafka by sending messages and timing their \
+         reception.",
     options: &[&[
         BOOTSTRAP_SERVER,
         value(

@@ -22,7 +22,8 @@ fn message_of(code: ErrorCode) -> &'static str {
         ErrorCode::GROUP_ID_NOT_FOUND => "The group id does not exist.",
         ErrorCode::NON_EMPTY_GROUP => "The group is not empty.",
         ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC => {
-            "Deleting offsets of a topic is forbidden while the consumer group is actively subscribed to it."
+            "Deleting offsets of a topic is forbidden while the consumer group is actively \
+             subscribed to it."
         }
         ErrorCode::OFFSET_OUT_OF_RANGE => {
             "The requested offset is not within the range of offsets maintained by the server."
@@ -69,7 +70,8 @@ pub(super) fn class(error: &Error) -> String {
     }
 }
 
-/// `UNKNOWN_TOPIC_OR_PARTITION` is thrown as `UnknownTopicOrPartitionException`, with a few that are not so regular.
+/// `UNKNOWN_TOPIC_OR_PARTITION` is thrown as `UnknownTopicOrPartitionException`, with a few that
+/// are not so regular.
 fn class_of(name: &str) -> String {
     let renamed = match name {
         "TOPIC_ALREADY_EXISTS" => "TOPIC_EXISTS",

@@ -1,4 +1,5 @@
-//! `kafka-features`: describes and changes the finalized feature levels of a cluster (KIP-584, KIP-1022).
+//! `kafka-features`: describes and changes the finalized feature levels of a cluster (KIP-584,
+//! KIP-1022).
 use super::{
     Outcome, Stop, client, errors,
     options::{Arguments, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, flag, value},
@@ -198,7 +199,8 @@ const FEATURES: &[Feature] = &[
 ];
 
 impl Feature {
-    /// The level of `metadata.version` that this level of the feature needs. No such level is an error.
+    /// The level of `metadata.version` that this level of the feature needs. No such level is an
+    /// error.
     fn needs(&self, level: i16) -> Result<Option<i16>, Stop> {
         match usize::try_from(level)
             .ok()
@@ -278,8 +280,8 @@ pub(super) fn release_level(text: &str, is_unstable: bool) -> Result<i16, Stop> 
         })
 }
 
-/// The level of every feature in a cluster that begins with `release`, or the default; `requested` goes before what the release
-/// brings by itself. A dynamic quorum is one whose voters may change.
+/// The level of every feature in a cluster that begins with `release`, or the default; `requested`
+/// goes before what the release brings by itself. A dynamic quorum is one whose voters may change.
 pub(super) fn first_levels<'a>(
     release: Option<i16>,
     requested: &BTreeMap<&'a str, i16>,
@@ -294,7 +296,8 @@ pub(super) fn first_levels<'a>(
         }
         (None, Some(level)) if release_name(*level).is_none() => {
             return Err(Stop::Failed(format!(
-                "No MetadataVersion with feature level {level}. Valid feature levels are from 7 to {LATEST_TESTING}."
+                "No MetadataVersion with feature level {level}. Valid feature levels are from 7 \
+                 to {LATEST_TESTING}."
             )));
         }
         (None, Some(level)) => *level,
@@ -335,17 +338,18 @@ pub(super) fn first_levels<'a>(
     let level = levels[KRAFT_VERSION];
     if level == 0 && is_dynamic {
         return Err(Stop::failed(
-            "Cannot set kraft.version to 0 if controller.quorum.voters is empty and one of the flags --standalone, \
-             --initial-controllers, or --no-initial-controllers is used. For dynamic controllers support, try removing \
-             the --feature flag for kraft.version.",
+            "Cannot set kraft.version to 0 if controller.quorum.voters is empty and one of the \
+             flags --standalone, --initial-controllers, or --no-initial-controllers is used. For \
+             dynamic controllers support, try removing the --feature flag for kraft.version.",
         ));
     }
 
     if level != 0 && !is_dynamic {
         return Err(Stop::Failed(format!(
-            "Cannot set kraft.version to {level} unless controller.quorum.voters is empty and one of the flags \
-             --standalone, --initial-controllers, or --no-initial-controllers is used. For dynamic controllers support, \
-             try using one of --standalone, --initial-controllers, or --no-initial-controllers and removing \
+            "Cannot set kraft.version to {level} unless controller.quorum.voters is empty and \
+             one of the flags --standalone, --initial-controllers, or --no-initial-controllers is \
+             used. For dynamic controllers support, try using one of --standalone, \
+             --initial-controllers, or --no-initial-controllers and removing \
              controller.quorum.voters."
         )));
     }
@@ -355,7 +359,8 @@ pub(super) fn first_levels<'a>(
         let level = levels[feature.name];
         if let Some(needed) = feature.needs(level)?.filter(|needed| release < *needed) {
             return Err(Stop::Failed(format!(
-                "{name} could not be set to {level} because it depends on {METADATA_VERSION} level {needed}"
+                "{name} could not be set to {level} because it depends on {METADATA_VERSION} \
+                 level {needed}"
             )));
         }
     }
@@ -436,8 +441,8 @@ async fn describe(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outc
         let level = shown(level);
         writeln!(
             out,
-            "Feature: {name:40}  SupportedMinVersion: {min:15}  SupportedMaxVersion: {max:15}  FinalizedVersionLevel: \
-             {level:15}  Epoch: {epoch}"
+            "Feature: {name:40}  SupportedMinVersion: {min:15}  SupportedMaxVersion: {max:15}  \
+             FinalizedVersionLevel: {level:15}  Epoch: {epoch}"
         )?;
     }
     Ok(())
@@ -684,7 +689,8 @@ mod tests {
                 Some(21),
                 &[("eligible.leader.replicas.version", 1)][..],
                 true,
-                "eligible.leader.replicas.version could not be set to 1 because it depends on metadata.version level 23",
+                "eligible.leader.replicas.version could not be set to 1 because it depends on \
+                 metadata.version level 23",
             ),
             (
                 Some(25),
@@ -708,8 +714,9 @@ mod tests {
                 None,
                 &[("no.such", 1)],
                 true,
-                "Unsupported feature: no.such. Supported features are: eligible.leader.replicas.version, group.version, \
-                 kraft.version, share.version, streams.version, transaction.version",
+                "Unsupported feature: no.such. Supported features are: \
+                 eligible.leader.replicas.version, group.version, kraft.version, share.version, \
+                 streams.version, transaction.version",
             ),
             (
                 None,
@@ -727,17 +734,19 @@ mod tests {
                 None,
                 &[(KRAFT_VERSION, 0)],
                 true,
-                "Cannot set kraft.version to 0 if controller.quorum.voters is empty and one of the flags --standalone, \
-                 --initial-controllers, or --no-initial-controllers is used. For dynamic controllers support, try \
-                 removing the --feature flag for kraft.version.",
+                "Cannot set kraft.version to 0 if controller.quorum.voters is empty and one of \
+                 the flags --standalone, --initial-controllers, or --no-initial-controllers is \
+                 used. For dynamic controllers support, try removing the --feature flag for \
+                 kraft.version.",
             ),
             (
                 None,
                 &[(KRAFT_VERSION, 1)],
                 false,
-                "Cannot set kraft.version to 1 unless controller.quorum.voters is empty and one of the flags \
-                 --standalone, --initial-controllers, or --no-initial-controllers is used. For dynamic controllers \
-                 support, try using one of --standalone, --initial-controllers, or --no-initial-controllers and removing \
+                "Cannot set kraft.version to 1 unless controller.quorum.voters is empty and one \
+                 of the flags --standalone, --initial-controllers, or --no-initial-controllers is \
+                 used. For dynamic controllers support, try using one of --standalone, \
+                 --initial-controllers, or --no-initial-controllers and removing \
                  controller.quorum.voters.",
             ),
         ] {

@@ -100,7 +100,8 @@ fn int<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
         .expect("the caller has so many bytes")
 }
 
-/// Reads an offset index. Kafka fills an index it writes to with zeros behind the last entry; such an entry is the end.
+/// Reads an offset index. Kafka fills an index it writes to with zeros behind the last entry; such
+/// an entry is the end.
 pub fn offset_index(path: &Path, bytes: &[u8]) -> Vec<OffsetEntry> {
     let base = base_offset(path);
     let entries = bytes.chunks_exact(8).enumerate().map(|(index, entry)| {
@@ -171,7 +172,8 @@ pub fn producer_snapshot(bytes: &[u8]) -> Result<Vec<Producer>, String> {
     let computed = crc_fast::checksum(Crc32Iscsi, &bytes[COUNT_AT..]);
     if u64::from(stored) != computed {
         return Err(format!(
-            "Snapshot is corrupt (CRC is no longer valid). Stored crc: {stored}. Computed crc: {computed}"
+            "Snapshot is corrupt (CRC is no longer valid). Stored crc: {stored}. Computed crc: \
+             {computed}"
         ));
     }
 

@@ -23,7 +23,8 @@ pub(super) static OPTIONS: Options = Options {
         value(
             "topic-partitions",
             "String: topic1:1,topic2:0-3,topic3,topic4:5-,topic5:-3",
-            "Expressions of topics, each with a partition or a range of which the end is exclusive.",
+            "Expressions of topics, each with a partition or a range of which the end is \
+             exclusive.",
         ),
         value(
             "topic",
@@ -37,9 +38,10 @@ pub(super) static OPTIONS: Options = Options {
         ),
         value(
             "time",
-            "String: <timestamp> / -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / -5 or \
-             latest-tiered / -6 or earliest-pending-upload",
-            "Which offset: by its name, or that of the first record at or after a time in milliseconds. (default: latest)",
+            "String: <timestamp> / -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or \
+             earliest-local / -5 or latest-tiered / -6 or earliest-pending-upload",
+            "Which offset: by its name, or that of the first record at or after a time in \
+             milliseconds. (default: latest)",
         ),
         flag("exclude-internal-topics", "Exclude internal topics."),
     ]],
@@ -97,7 +99,8 @@ fn rules(args: &Arguments) -> Result<Vec<Rule>, Stop> {
     let these: Result<Vec<i32>, _> = ids.into_iter().map(str::parse).collect();
     let these = these.map_err(|_| {
         Stop::Failed(format!(
-            "--partitions expects a comma separated list of numeric partition ids, but received: {text}"
+            "--partitions expects a comma separated list of numeric partition ids, but received: \
+             {text}"
         ))
     })?;
     let topic = pattern(args.get("topic")?.unwrap_or(".*"))?;
@@ -136,12 +139,17 @@ fn offset_spec(text: &str) -> Result<Option<OffsetSpec>, Stop> {
         return Ok(None);
     }
     let is_word = !text.bytes().any(|byte| byte.is_ascii_uppercase());
-    text.parse().ok().filter(|_| is_word).map(Some).ok_or_else(|| {
-        Stop::Failed(format!(
-            "Malformed time argument {text}. Please use -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or \
-             earliest-local / -5 or latest-tiered / -6 or earliest-pending-upload, or a specified long format timestamp"
-        ))
-    })
+    text.parse()
+        .ok()
+        .filter(|_| is_word)
+        .map(Some)
+        .ok_or_else(|| {
+            Stop::Failed(format!(
+                "Malformed time argument {text}. Please use -1 or latest / -2 or earliest / -3 or \
+             max-timestamp / -4 or earliest-local / -5 or latest-tiered / -6 or \
+             earliest-pending-upload, or a specified long format timestamp"
+            ))
+        })
 }
 
 async fn print(args: &Arguments) -> Outcome {
@@ -172,7 +180,8 @@ async fn print(args: &Arguments) -> Outcome {
         complain!("Skip getting offsets for topic-partition {partition} due to error: {error}");
     };
     let Some(spec) = spec else {
-        let unsupported = "org.apache.kafka.common.errors.UnsupportedVersionException: The version of API is not supported.";
+        let unsupported = "org.apache.kafka.common.errors.UnsupportedVersionException: The version of API is \
+             not supported.";
         requested
             .iter()
             .for_each(|at| skip(&format!("{}-{}", at.topic, at.partition), unsupported));

@@ -1,6 +1,7 @@
 //! What the tools for consumer, share and streams groups have in common.
 //!
-//! Kafka's three tools differ in the order of their checks and in some messages. Those stay with each tool.
+//! Kafka's three tools differ in the order of their checks and in some messages. Those stay with
+//! each tool.
 pub(crate) mod table;
 
 use crate::{

@@ -23,7 +23,8 @@ pub struct Decoded {
 }
 
 impl Decoder {
-    /// Returns the decoder for `__consumer_offsets`, `__transaction_state` or `__share_group_state`.
+    /// Returns the decoder for `__consumer_offsets`, `__transaction_state` or
+    /// `__share_group_state`.
     pub fn for_topic(topic: &str) -> Option<Self> {
         match topic {
             "__consumer_offsets" => Some(Self(GROUP_RECORDS)),
@@ -33,7 +34,8 @@ impl Decoder {
         }
     }
 
-    /// Decodes a record. Returns `None` for a type that a later release has added, and the reason if the bytes do not fit their type.
+    /// Decodes a record. Returns `None` for a type that a later release has added, and the reason
+    /// if the bytes do not fit their type.
     pub fn decode(self, key: &[u8], value: Option<&[u8]>) -> Result<Option<Decoded>, String> {
         match CoordinatorRecord::read(self.0, key, value) {
             Ok(CoordinatorRecord {

@@ -10,8 +10,8 @@ use std::{collections::BTreeSet, fs, io::Write};
 use terminal::ForPeople;
 
 pub(super) static OPTIONS: Options = Options {
-    about: "This tool attempts to elect a new leader for a set of topic partitions. The type of elections supported are \
-            preferred replicas and unclean replicas.",
+    about: "This tool attempts to elect a new leader for a set of topic partitions. The type of \
+         elections supported are preferred replicas and unclean replicas.",
     options: &[&[
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
@@ -48,8 +48,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
     for (name, _) in &mut args.found {
         if *name == "admin.config" {
             tell!(
-                "Option --admin.config has been deprecated and will be removed in a future version. Use \
-                 --command-config instead."
+                "Option --admin.config has been deprecated and will be removed in a future \
+                 version. Use --command-config instead."
             );
             *name = "command-config";
         }

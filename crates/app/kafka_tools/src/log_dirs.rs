@@ -61,7 +61,8 @@ async fn describe(args: &Arguments) -> Outcome {
     let existing: BTreeSet<NodeId> = cluster.brokers.iter().map(|broker| broker.id).collect_set();
     if !requested.is_subset(&existing) {
         return Err(Stop::Failed(format!(
-            "ERROR: The given brokers do not exist from --broker-list: {}. Current existent brokers: {}",
+            "ERROR: The given brokers do not exist from --broker-list: {}. Current existent \
+             brokers: {}",
             join(requested.difference(&existing), ","),
             join(&existing, ",")
         )));

@@ -1,4 +1,5 @@
-//! `kafka-metadata-quorum`: the controllers that vote on metadata, and who follows them (KIP-836, KIP-853).
+//! `kafka-metadata-quorum`: the controllers that vote on metadata, and who follows them (KIP-836,
+//! KIP-853).
 mod add;
 
 use super::{
@@ -76,7 +77,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
         let admin = client::admin(&args).await?;
         match (args.has("status"), args.has("replication")) {
             (true, true) => Err(Stop::failed(
-                "Only one of --status or --replication should be specified with describe sub-command",
+                "Only one of --status or --replication should be specified with describe \
+                 sub-command",
             )),
             (false, false) => Err(Stop::failed(
                 "One of --status or --replication must be specified with describe sub-command",
@@ -97,7 +99,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
 async fn add(args: &Arguments) -> Outcome {
     let Some(file) = args.get("command-config")? else {
         return Err(Stop::failed(
-            "You must supply the configuration file of the controller you are adding when using add-controller.",
+            "You must supply the configuration file of the controller you are adding when using \
+             add-controller.",
         ));
     };
     let added = NewVoter::read(&client::read_properties(Some(file))?)?;
@@ -170,8 +173,8 @@ async fn remove(args: &Arguments) -> Outcome {
 
 fn unregister_instead(what: &str, id: i32, error: &Error) -> Stop {
     Stop::Failed(format!(
-        "Failed to {what}: {}. To unregister the controller from the cluster, run `kafka-cluster.sh \
-         unregister-controller --id {id}`.",
+        "Failed to {what}: {}. To unregister the controller from the cluster, run \
+         `kafka-cluster.sh unregister-controller --id {id}`.",
         errors::message(error)
     ))
 }
@@ -226,7 +229,8 @@ fn leader_of(quorum: &Quorum) -> Result<&QuorumReplica, Stop> {
         .find(|replica| Some(replica.id) == quorum.leader);
     leader.ok_or_else(|| {
         Stop::failed(
-            "No controller leads the quorum. A majority of the voters must run and reach one another.",
+            "No controller leads the quorum. A majority of the voters must run and reach one \
+             another.",
         )
     })
 }

@@ -1,8 +1,9 @@
-//! Command lines as most of Kafka's tools read them: `--flag`, `--flag value`, `--flag=value`, in any order.
+//! Command lines as most of Kafka's tools read them: `--flag`, `--flag value`, `--flag=value`, in
+//! any order.
 //!
-//! Names are taken whole. A value is the next word whatever it looks like. A flag may be repeated; one that wants a
-//! single value fails only when that value is read. Words that are no option are kept in [`Arguments::rest`].
-//! `--help` and `--version` are known to every tool.
+//! Names are taken whole. A value is the next word whatever it looks like. A flag may be repeated;
+//! one that wants a single value fails only when that value is read. Words that are no option are
+//! kept in [`Arguments::rest`]. `--help` and `--version` are known to every tool.
 use super::Stop;
 use base::ColdSort;
 use std::{fmt::Write as _, str::FromStr};
@@ -233,7 +234,8 @@ fn unrecognised(name: &str, dashes: usize) -> Stop {
     Stop::Failed(format!("{name} is not a recognized option"))
 }
 
-/// The items of a list as Java splits it: what is empty at the end does not count, and a comma alone is no item.
+/// The items of a list as Java splits it: what is empty at the end does not count, and a comma
+/// alone is no item.
 pub(super) fn split(list: &str, separator: char) -> Vec<&str> {
     let mut items: Vec<&str> = list.split(separator).collect();
     while items.len() > 1 && items.last() == Some(&"") {
@@ -304,7 +306,8 @@ pub(super) struct Arguments {
     /// Words that belong to no option.
     pub(super) rest: Vec<String>,
     pub(super) usage: String,
-    /// Of an option that is given twice the last value counts; else it is an error to read its single value.
+    /// Of an option that is given twice the last value counts; else it is an error to read its
+    /// single value.
     pub(super) last_counts: bool,
 }
 
@@ -373,7 +376,8 @@ impl Arguments {
         }
     }
 
-    /// Takes options under their old names for the new ones (KIP-1147) and says so; both at once are refused.
+    /// Takes options under their old names for the new ones (KIP-1147) and says so; both at once
+    /// are refused.
     pub(super) fn rename(&mut self, renamed: &[(&'static str, &'static str)]) -> Result<(), Stop> {
         if let Some((old, new)) = renamed
             .iter()
@@ -387,7 +391,8 @@ impl Arguments {
         for (old, new) in renamed {
             if self.renamed(old, new) {
                 tell!(
-                    "Warning: --{old} is deprecated and will be removed in a future version. Use --{new} instead."
+                    "Warning: --{old} is deprecated and will be removed in a future version. Use \
+                     --{new} instead."
                 );
             }
         }

@@ -106,8 +106,9 @@ const OPTIONS: &[Opt] = &[
 pub(super) static PROGRAM: Program = Program {
     name: "kafka-producer-perf-test",
     help_code: 1,
-    about: "This tool is used to verify the producer performance. It sends in transactions when an id for them is \
-            given, as an option or as the setting transactional.id, or how long each takes.",
+    about: "This tool is used to verify the producer performance. It sends in transactions when an \
+         id for them is given, as an option or as the setting transactional.id, or how long each \
+         takes.",
     options: &[OPTIONS],
     commands: &[],
     exclusive: &[(true, &["record-size", "payload-file", "payload-monotonic"])],

@@ -633,11 +633,13 @@ mod tests {
 
     #[test]
     fn each_action_has_its_options() {
-        let one_action = "Command must include exactly one action: --generate, --execute, --verify, --cancel, --list";
+        let one_action = "Command must include exactly one action: --generate, --execute, --verify, --cancel, \
+             --list";
         let both = "Please don't specify both --bootstrap-server and --bootstrap-controller";
         let neither = "Please specify either --bootstrap-server or --bootstrap-controller";
         let missing = "Missing required argument \"[reassignment-json-file]\"";
-        let throttle = "With --throttle 0, the moves would never end. Give a rate in bytes per second, or leave the option out.";
+        let throttle = "With --throttle 0, the moves would never end. Give a rate in bytes per second, or \
+             leave the option out.";
         for (line, expected) in [
             ("--list --bootstrap-server b:1", Ok("list")),
             ("--list --bootstrap-controller b:1", Ok("list")),

@@ -21,8 +21,8 @@ pub(super) fn java_or<T: Display>(unknown: &str, value: Option<T>) -> String {
     value.map_or_else(|| unknown.to_owned(), |value| value.to_string())
 }
 
-/// An expression of names, as Kafka's tools take it: a comma is an alternative, quotes around it are dropped, and it
-/// is matched whole.
+/// An expression of names, as Kafka's tools take it: a comma is an alternative, quotes around it
+/// are dropped, and it is matched whole.
 pub(super) fn pattern(text: &str) -> Result<TopicPattern, super::Stop> {
     let text = text.trim().replace(',', "|").replace(' ', "");
     let text = text.trim_matches(['"', '\'']);
@@ -37,7 +37,8 @@ pub(super) fn width<'a>(minimum: usize, cells: impl IntoIterator<Item = &'a str>
         .fold(minimum, usize::max)
 }
 
-/// Columns as wide as their widest cell, the head first, with a tab and a blank line's room as Kafka's tools have it.
+/// Columns as wide as their widest cell, the head first, with a tab and a blank line's room as
+/// Kafka's tools have it.
 pub(super) fn table<'a>(
     out: &mut impl std::io::Write,
     rows: impl Iterator<Item = &'a [String]> + Clone,

@@ -1,6 +1,8 @@
-//! `kafka-share-groups`: list, describe and delete share groups, and move or delete their start offsets (KIP-932).
+//! `kafka-share-groups`: list, describe and delete share groups, and move or delete their start
+//! offsets (KIP-932).
 //!
-//! As with Kafka's tool, what the cluster refuses is printed on standard output, and the exit code stays 0.
+//! As with Kafka's tool, what the cluster refuses is printed on standard output, and the exit code
+//! stays 0.
 mod describe;
 mod offsets;
 

@@ -129,7 +129,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
     }
 }
 
-/// Formats the directories of a server as `kafka-storage format` does, without output. Each credential has the form of `--add-scram`.
+/// Formats the directories of a server as `kafka-storage format` does, without output. Each
+/// credential has the form of `--add-scram`.
 ///
 /// A controller whose settings name no other controller becomes the only one.
 pub fn format_with_credentials(
@@ -141,7 +142,8 @@ pub fn format_with_credentials(
     format_with_records(server, cluster_id, credentials, &[], ignore_formatted)
 }
 
-/// Like [`format_with_credentials`], with more records for a new cluster to begin with, such as ACLs.
+/// Like [`format_with_credentials`], with more records for a new cluster to begin with, such as
+/// ACLs.
 pub fn format_with_records(
     server: &ServerConfig,
     cluster_id: &str,
@@ -197,7 +199,8 @@ pub(super) fn meta(folder: &Path) -> Result<Option<Meta>, String> {
     }
 }
 
-/// Keeps the properties that Kafka reads. Version 0, from before KRaft, has `broker.id`, and may lack the ids.
+/// Keeps the properties that Kafka reads. Version 0, from before KRaft, has `broker.id`, and may
+/// lack the ids.
 fn known_properties(properties: &Meta) -> Result<Meta, String> {
     let version = properties.get("version").map_or("0", String::as_str);
     let (version, node_key) = match version.trim().parse::<i32>() {
@@ -278,8 +281,8 @@ impl Findings {
             .as_ref()
             .is_some_and(|meta| meta["version"] == "0")
         {
-            let problem = "The kafka configuration file appears to be for a cluster in KRaft mode, but the directories \
-                           are formatted for legacy mode.";
+            let problem = "The kafka configuration file appears to be for a cluster in KRaft mode, but the \
+                 directories are formatted for legacy mode.";
             findings.problems.push(problem.to_owned());
         }
         findings

@@ -1,7 +1,8 @@
-//! `kafka-streams-groups`: list, describe and delete streams groups (KIP-1071), and move or delete their offsets.
+//! `kafka-streams-groups`: list, describe and delete streams groups (KIP-1071), and move or delete
+//! their offsets.
 //!
-//! Rows are sorted, where Kafka's tool prints them in the order of a hash map. Unlike Kafka's tool, it deletes no topics
-//! after a reset that it has refused.
+//! Rows are sorted, where Kafka's tool prints them in the order of a hash map. Unlike Kafka's tool,
+//! it deletes no topics after a reset that it has refused.
 mod delete;
 mod describe;
 mod reset;
@@ -110,8 +111,8 @@ fn check(args: &Arguments) -> Outcome {
     ]) != 1
     {
         return Err(args.usage_error(
-            "Command must include exactly one action: --list, --describe, --delete, --reset-offsets, or \
-             --delete-offsets.",
+            "Command must include exactly one action: --list, --describe, --delete, \
+             --reset-offsets, or --delete-offsets.",
         ));
     }
     Ok(())
@@ -142,7 +143,8 @@ fn mistake(args: &Arguments) -> Option<String> {
     let rules = [
         (
             args.count(&["members", "offsets", "state", "topology"]) > 1,
-            "Option [describe] takes at most one of these options: [members], [offsets], [state], [topology]",
+            "Option [describe] takes at most one of these options: [members], [offsets], \
+             [state], [topology]",
         ),
         (
             args.has("describe") && args.all("state").next().is_some(),
@@ -154,7 +156,8 @@ fn mistake(args: &Arguments) -> Option<String> {
         ),
         (
             args.has("delete-offsets") && !(has_topics && args.has("group")),
-            "Option [delete-offsets] takes the [group] and one of these options: [all-input-topics], [input-topic]",
+            "Option [delete-offsets] takes the [group] and one of these options: \
+             [all-input-topics], [input-topic]",
         ),
         (
             resets && !executes && !args.has("dry-run"),
@@ -162,7 +165,8 @@ fn mistake(args: &Arguments) -> Option<String> {
         ),
         (
             deletes_all && !resets && !args.has("delete"),
-            "Option [delete-all-internal-topics] takes one of these options: [delete], [reset-offsets]",
+            "Option [delete-all-internal-topics] takes one of these options: [delete], \
+             [reset-offsets]",
         ),
         (
             deletes_all && resets && !executes,

@@ -17,8 +17,8 @@ use inspect::{
 use std::{collections::BTreeMap, fs};
 
 pub(super) static OPTIONS: Options = Options {
-    about: "Resets a stream processing application, so that it processes its input again. Stop all of its instances \
-            first. Output topics and local state directories stay as they are.",
+    about: "Resets a stream processing application, so that it processes its input again. Stop all \
+         of its instances first. Output topics and local state directories stay as they are.",
     options: &[&[
         value("application-id", "String: id", "The id of the application.").required(),
         BOOTSTRAP_SERVER,

@@ -1,5 +1,6 @@
-//! Command lines as the rest of Kafka's tools read them, in the manner of Python's `argparse`: options of the tool, a
-//! command, options of the command; and tools without commands whose words are checked as strictly.
+//! Command lines as the rest of Kafka's tools read them, in the manner of Python's `argparse`:
+//! options of the tool, a command, options of the command; and tools without commands whose words
+//! are checked as strictly.
 //!
 //! Names may be cut short while they are unambiguous. A word that belongs to no option is an error.
 use super::{
@@ -184,8 +185,8 @@ impl Program {
         self.options.iter().chain(own).copied().flatten().copied()
     }
 
-    /// The options that a word names, with the value that is attached to the last: `--name=value`, `-n=value`,
-    /// `-nvalue`, and behind flags of one character, `-abnvalue`.
+    /// The options that a word names, with the value that is attached to the last: `--name=value`,
+    /// `-n=value`, `-nvalue`, and behind flags of one character, `-abnvalue`.
     fn named(
         &self,
         command: Option<&'static Command>,
@@ -316,7 +317,8 @@ fn is_option(word: &str) -> bool {
 /// Maximum number of arguments. It ends the expansion of files that include each other.
 const MAX_WORDS: usize = 100_000;
 
-/// Command lines with `@FILE`, which stands for the lines of the file, each a word; one of them may be another file.
+/// Command lines with `@FILE`, which stands for the lines of the file, each a word; one of them may
+/// be another file.
 pub(super) fn with_files(words: &[String]) -> Result<Vec<String>, ParseError> {
     let mistake = |message: String| ParseError::Invalid {
         message,
@@ -513,7 +515,8 @@ mod tests {
             ),
             (
                 "--bootstrap a list",
-                "ambiguous option: --bootstrap could match --bootstrap-server, --bootstrap-controller",
+                "ambiguous option: --bootstrap could match --bootstrap-server, \
+                 --bootstrap-controller",
             ),
             (
                 "--bootstrap-server a --bootstrap-controller b list",

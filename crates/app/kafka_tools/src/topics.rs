@@ -121,14 +121,15 @@ pub(super) fn run(words: &[String]) -> Outcome {
 
 fn check(args: &Arguments) -> Outcome {
     if args.count(ACTIONS) != 1 {
-        let message = "Command must include exactly one action: --list, --describe, --create, --alter or --delete";
+        let message = "Command must include exactly one action: --list, --describe, --create, --alter or \
+             --delete";
         return Err(args.usage_error(message));
     }
 
     if args.has("delete-config") {
         complain!(
-            "delete-config option is no longer supported and deprecated since version 4.0. The config will be fully \
-             removed in future releases."
+            "delete-config option is no longer supported and deprecated since version 4.0. The \
+             config will be fully removed in future releases."
         );
     }
 
@@ -143,8 +144,8 @@ fn check(args: &Arguments) -> Outcome {
                 );
             }
             (true, true) => tell!(
-                "Only topic id will be used when both --topic and --topic-id are specified and topicId is not \
-                 Uuid.ZERO_UUID"
+                "Only topic id will be used when both --topic and --topic-id are specified and \
+                 topicId is not Uuid.ZERO_UUID"
             ),
             _ => {}
         }
@@ -156,7 +157,8 @@ fn check(args: &Arguments) -> Outcome {
     if args.has("alter") {
         if args.has("config") {
             let message = format!(
-                "Option combination \"[[bootstrap-server], [config]]\" can't be used with option \"[alter]\"{SEE_CONFIGS}"
+                "Option combination \"[[bootstrap-server], [config]]\" can't be used with option \
+                 \"[alter]\"{SEE_CONFIGS}"
             );
             return Err(args.usage_error(message));
         }
@@ -214,8 +216,9 @@ async fn create(args: &Arguments, admin: &Admin) -> Outcome {
     let configs = configs(args)?;
     if name.contains(['.', '_']) {
         tell!(
-            "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could \
-             collide. To avoid issues it is best to use either, but not both."
+            "WARNING: Due to limitations in metric names, topics with a period ('.') or \
+             underscore ('_') could collide. To avoid issues it is best to use either, but not \
+             both."
         );
     }
 
@@ -541,7 +544,8 @@ fn print_topic(
     Ok(())
 }
 
-/// While replicas are added, those to come do not count. A move that ended meanwhile does not either.
+/// While replicas are added, those to come do not count. A move that ended meanwhile does not
+/// either.
 fn replication_factor(p: &PartitionDescription, moving: Option<&Reassignment>) -> usize {
     match moving {
         Some(moving)
@@ -629,7 +633,8 @@ mod tests {
             (
                 "--list --create --bootstrap-server b",
                 Some(
-                    "Command must include exactly one action: --list, --describe, --create, --alter or --delete",
+                    "Command must include exactly one action: --list, --describe, --create, \
+                     --alter or --delete",
                 ),
             ),
             (
@@ -648,7 +653,8 @@ mod tests {
 
     #[test]
     fn settings_have_a_known_name_and_a_value() {
-        let wrong = "requirement failed: Invalid topic config: all configs to be added must be in the format \"key=val\".";
+        let wrong = "requirement failed: Invalid topic config: all configs to be added must be in the \
+             format \"key=val\".";
         for (text, expected) in [
             ("retention.ms=1", Ok("1")),
             ("retention.ms{s}={s}1", Ok("1")),

@@ -1,4 +1,5 @@
-//! `kafka-transactions`: transactions by their ids and by partition, those that hang, and their end (KIP-664).
+//! `kafka-transactions`: transactions by their ids and by partition, those that hang, and their end
+//! (KIP-664).
 use super::{
     Outcome, Stop, client, errors,
     options::{Arguments, COMMAND_CONFIG, flag, value},
@@ -26,7 +27,8 @@ const PARTITION: super::options::Opt = value("partition", "PARTITION", "The part
 pub(super) static PROGRAM: Program = Program {
     name: "kafka-transactions.sh",
     help_code: 1,
-    about: "This tool shows the state of transactional producers, and finds and ends transactions that hang.",
+    about: "This tool shows the state of transactional producers, and finds and ends transactions \
+         that hang.",
     options: &[&[
         flag("version", "Print the version.").short("v"),
         COMMAND_CONFIG,
@@ -112,7 +114,8 @@ pub(super) static PROGRAM: Program = Program {
                 value(
                     "max-transaction-timeout",
                     "MINUTES",
-                    "Maximum transaction timeout in minutes. Younger transactions do not count as hanging. (default: 15)",
+                    "Maximum transaction timeout in minutes. Younger transactions do not count \
+                     as hanging. (default: 15)",
                 ),
                 value("topic", "TOPIC", "Only this topic."),
                 value("partition", "PARTITION", "Only this partition of it."),
@@ -312,8 +315,9 @@ async fn abort(args: &Arguments, admin: &Admin) -> Outcome {
         },
         (None, None) => {
             return Err(Stop::failed(
-                "The transaction to abort must be identified either with --start-offset (for brokers on 3.0 or above) \
-                 or with --producer-id, --producer-epoch, and --coordinator-epoch (for older brokers)",
+                "The transaction to abort must be identified either with --start-offset (for \
+                 brokers on 3.0 or above) or with --producer-id, --producer-epoch, and \
+                 --coordinator-epoch (for older brokers)",
             ));
         }
     };
@@ -366,7 +370,8 @@ async fn find_hanging(args: &Arguments, admin: &Admin) -> Outcome {
     let topic = args.get("topic")?;
     if topic.is_none() && broker.is_none() {
         return Err(Stop::failed(
-            "The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search",
+            "The `find-hanging` command requires either --topic or --broker-id to limit the \
+             scope of the search",
         ));
     }
 

@@ -1,7 +1,8 @@
-//! `kafka-verifiable-consumer`: reads a topic as a member of a group, and prints an event for everything that happens to it.
+//! `kafka-verifiable-consumer`: reads a topic as a member of a group, and prints an event for
+//! everything that happens to it.
 //!
-//! Kafka's tool reports the records of one poll, of several partitions; here that is one batch of one partition. Whoever
-//! adds the events up sees the same.
+//! Kafka's tool reports the records of one poll, of several partitions; here that is one batch of
+//! one partition. Whoever adds the events up sees the same.
 use super::{
     Outcome, Stop, client, errors,
     options::{Arguments, flag, value},
@@ -21,8 +22,8 @@ use std::{collections::BTreeMap, io, time::Duration};
 pub(super) static PROGRAM: Program = Program {
     name: "verifiable-consumer",
     help_code: 1,
-    about: "This tool reads a topic as a member of a group, and prints JSON about what happens: partitions that come \
-            and go, records that were read, offsets that were committed.",
+    about: "This tool reads a topic as a member of a group, and prints JSON about what happens: \
+         partitions that come and go, records that were read, offsets that were committed.",
     options: &[&[
         value(
             "bootstrap-server",
@@ -160,7 +161,8 @@ impl Plan {
         }
     }
 
-    /// Consumes up to the maximum. An error is printed on standard error, and does not change the exit code.
+    /// Consumes up to the maximum. An error is printed on standard error, and does not change the
+    /// exit code.
     async fn read(&self, consumer: &mut Consumer) -> Outcome {
         let mut count = 0;
         while self
@@ -305,8 +307,8 @@ fn properties(args: &mut Arguments) -> Result<Pairs, Stop> {
 
     if args.renamed("consumer.config", "command-config") {
         tell!(
-            "Option --consumer.config has been deprecated and will be removed in a future version. Use \
-             --command-config instead."
+            "Option --consumer.config has been deprecated and will be removed in a future \
+             version. Use --command-config instead."
         );
     }
 

@@ -18,8 +18,8 @@ use tokio::task::JoinSet;
 pub(super) static PROGRAM: Program = Program {
     name: "verifiable-producer",
     help_code: 1,
-    about: "This tool sends numbers that grow to a topic, and prints JSON about each: which were acknowledged and \
-            which were not.",
+    about: "This tool sends numbers that grow to a topic, and prints JSON about each: which were \
+         acknowledged and which were not.",
     options: &[&[
         value("topic", "TOPIC", "The topic to send to.").required(),
         value(

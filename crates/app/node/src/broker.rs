@@ -1,4 +1,5 @@
-//! The broker role, which may also be a controller. It runs on the caller's runtime and on threads of its own.
+//! The broker role, which may also be a controller. It runs on the caller's runtime and on threads
+//! of its own.
 use crate::{Error, Role, RoleFuture};
 use broker::{Broker, StartError, is_this_machine, missing_feature};
 use config::ServerConfig;
@@ -12,7 +13,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Fails if the settings need a missing feature, or would found a new cluster beside other controllers.
+    /// Fails if the settings need a missing feature, or would found a new cluster beside other
+    /// controllers.
     pub fn review(config: ServerConfig) -> Result<Self, Error> {
         if let Some(missing) = missing_feature(&config) {
             return Err(Error::MissingFeature(missing));
@@ -30,8 +32,8 @@ impl Settings {
         &self.config
     }
 
-    /// Formats empty log directories for a cluster, as Kafka's container images do. Directories with data stay as they are.
-    /// Returns the id of their cluster if it is another one.
+    /// Formats empty log directories for a cluster, as Kafka's container images do. Directories
+    /// with data stay as they are. Returns the id of their cluster if it is another one.
     pub fn format(&self, cluster_id: &str) -> Result<Option<String>, Error> {
         let config = &self.config;
         broker::check_empty_folders(config)?;
@@ -61,8 +63,8 @@ impl Settings {
     }
 }
 
-/// Whether the directory has no data. It may not exist yet. A file system of its own has a directory `lost+found`, and a
-/// start that failed leaves the file `.lock`.
+/// Whether the directory has no data. It may not exist yet. A file system of its own has a
+/// directory `lost+found`, and a start that failed leaves the file `.lock`.
 fn is_empty(directory: &Path) -> bool {
     match fs::read_dir(directory) {
         Ok(entries) => entries.flatten().all(|entry| {
@@ -91,7 +93,8 @@ pub fn start(settings: Settings) -> RoleFuture<'static, Result<Handle, Error>> {
 }
 
 impl Handle {
-    /// Returns the name and address of each listener: those for clients, then those of the controller.
+    /// Returns the name and address of each listener: those for clients, then those of the
+    /// controller.
     pub fn listeners(&self) -> Vec<(String, SocketAddr)> {
         [
             self.broker.kafka_addresses(),

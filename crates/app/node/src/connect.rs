@@ -49,10 +49,11 @@ impl Settings {
         })
     }
 
-    /// Returns the settings of a standalone worker for a broker in the same process. They are constant, so a test reviews
-    /// them instead of each start.
+    /// Returns the settings of a standalone worker for a broker in the same process. They are
+    /// constant, so a test reviews them instead of each start.
     ///
-    /// The connectors are kept beside the offsets, in a file of the same name with the extension `connectors.json`.
+    /// The connectors are kept beside the offsets, in a file of the same name with the extension
+    /// `connectors.json`.
     pub fn embedded(kafka: SocketAddr, offsets_file: &Path) -> Self {
         let properties = Properties::from([
             ("bootstrap.servers".to_owned(), kafka.to_string()),

@@ -50,7 +50,8 @@ impl Settings {
         Ok(Self { server, address })
     }
 
-    /// Returns the settings for a development cluster in the same process. Its console offers a demo.
+    /// Returns the settings for a development cluster in the same process. Its console offers a
+    /// demo.
     pub fn embedded(
         Neighbours {
             kafka,
@@ -110,7 +111,8 @@ pub struct Handle {
     service: Service,
 }
 
-/// Starts a console in the background. It is ready at once, and does nothing until a browser connects.
+/// Starts a console in the background. It is ready at once, and does nothing until a browser
+/// connects.
 pub fn start(settings: Settings, listener: Listener) -> Result<Handle, Error> {
     let address = listener.address();
     let threads = Threads::start(NAME, "console", Some(THREADS))?;

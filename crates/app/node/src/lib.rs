@@ -1,11 +1,13 @@
-//! Starts and stops the roles of a process: broker, schema registry, Connect, SQL, the console and the mirror.
+//! Starts and stops the roles of a process: broker, schema registry, Connect, SQL, the console and
+//! the mirror.
 //!
 //! Every role has a module of the same form:
 //!
-//! 1. `Settings::review` checks the settings. It opens no port, so a refusal comes first. The caller shows the notices.
-//!    All but the broker and the mirror also have `Settings::embedded`, for a broker in the same process.
-//! 2. `start` takes the settings and a [`Listener`], and returns a handle. The broker has several listeners, and binds
-//!    them itself.
+//! 1. `Settings::review` checks the settings. It opens no port, so a refusal comes first. The
+//!    caller shows the notices. All but the broker and the mirror also have `Settings::embedded`,
+//!    for a broker in the same process.
+//! 2. `start` takes the settings and a [`Listener`], and returns a handle. The broker has several
+//!    listeners, and binds them itself.
 //! 3. The handle is a [`Role`], with `address`, `ready`, `failed` and `stop`.
 //!
 //! A [`Node`] holds the roles of a process, and stops them in the reverse order of their start.

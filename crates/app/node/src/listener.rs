@@ -47,8 +47,8 @@ impl Listener {
     }
 }
 
-/// Returns the address in the setting `listeners`, and adds a notice for entries that are not served. Without the setting,
-/// only this machine can connect.
+/// Returns the address in the setting `listeners`, and adds a notice for entries that are not
+/// served. Without the setting, only this machine can connect.
 pub(crate) fn address(
     properties: &Properties,
     default_port: u16,

@@ -1,4 +1,5 @@
-//! The mirror role: a worker on the target cluster with MirrorMaker's connectors. It has no REST API.
+//! The mirror role: a worker on the target cluster with MirrorMaker's connectors. It has no REST
+//! API.
 use crate::{Error, Role, RoleFuture, service::Threads};
 use config::{Properties, policy::Notice};
 use connect::{Connect, catalogue::Catalogue, control::Problem, herder::State};
@@ -30,7 +31,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Checks the settings of Kafka's `mm2.properties`, and returns those of each flow that is enabled.
+    /// Checks the settings of Kafka's `mm2.properties`, and returns those of each flow that is
+    /// enabled.
     pub fn review(properties: &Properties) -> Result<Vec<Self>, Error> {
         let flows =
             mirror::flows(properties).map_err(|error| Error::ConnectStart(Box::new(error)))?;
@@ -68,7 +70,8 @@ impl Settings {
         &self.flow.target
     }
 
-    /// Returns the worker's settings without effect, which the caller must show. The worker logs those of the connectors.
+    /// Returns the worker's settings without effect, which the caller must show. The worker logs
+    /// those of the connectors.
     pub fn notices(&self) -> &[Notice] {
         &self.notices
     }
@@ -86,7 +89,8 @@ pub struct Handle {
     /// What was accepted at the start. The status still shows it until the task has started again.
     accepted: Vec<String>,
     worker: Connect,
-    /// Holds the port that the worker names in its group, so that a second worker does not call another program there.
+    /// Holds the port that the worker names in its group, so that a second worker does not call
+    /// another program there.
     _unserved: TcpSocket,
     address: SocketAddr,
     _threads: Threads,

@@ -27,7 +27,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Checks the settings of Confluent's `schema-registry.properties`, and the certificates and users that they name.
+    /// Checks the settings of Confluent's `schema-registry.properties`, and the certificates and
+    /// users that they name.
     pub fn review(properties: &Properties) -> Result<Self, Error> {
         let server = registry::Settings::review(properties)?;
         let address = server.listener().resolve()?;
@@ -44,8 +45,9 @@ impl Settings {
 
     /// Returns the settings for a broker in the same process.
     ///
-    /// Such a server starts with its first client, or at once if the cluster has schemas. It is ready at once, because clients
-    /// wait for it. Until its first write it creates no topic and joins no group.
+    /// Such a server starts with its first client, or at once if the cluster has schemas. It is
+    /// ready at once, because clients wait for it. Until its first write it creates no topic and
+    /// joins no group.
     pub fn embedded(kafka: SocketAddr) -> Result<Self, Error> {
         let server = registry::Settings::embedded(&kafka.to_string())?;
         Ok(Self {
@@ -79,7 +81,8 @@ pub struct Handle {
     service: Service,
 }
 
-/// Starts a server in the background. It is ready when it has read its topic. Writes wait for the election after that.
+/// Starts a server in the background. It is ready when it has read its topic. Writes wait for the
+/// election after that.
 pub fn start(settings: Settings, listener: Listener) -> Result<Handle, Error> {
     let threads = Threads::start(
         NAME,

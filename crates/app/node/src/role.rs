@@ -64,8 +64,8 @@ impl Node {
         error
     }
 
-    /// Stops all roles, the last one first: Connect commits its offsets while the broker still serves. If several fail, it
-    /// returns the error of the one that started first.
+    /// Stops all roles, the last one first: Connect commits its offsets while the broker still
+    /// serves. If several fail, it returns the error of the one that started first.
     pub async fn stop(mut self) -> Result<(), Error> {
         let mut result = Ok(());
         while let Some(role) = self.roles.pop() {

@@ -1,4 +1,5 @@
-//! Runs the HTTP server of a role on threads of its own, so that a busy role does not delay the others.
+//! Runs the HTTP server of a role on threads of its own, so that a busy role does not delay the
+//! others.
 use crate::{Error, RoleFuture};
 use std::{future::pending, io};
 use tokio::{

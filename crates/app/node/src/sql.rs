@@ -25,7 +25,8 @@ pub const NAME: &str = "SQL";
 pub const POSTGRES_NAME: &str = "SQL's PostgreSQL port";
 /// The port of the REST API without the setting `listeners`.
 pub const DEFAULT_PORT: u16 = 8088;
-/// Threads of a server that starts on demand. It shares the machine with a broker, and is often idle.
+/// Threads of a server that starts on demand. It shares the machine with a broker, and is often
+/// idle.
 const ON_DEMAND_THREADS: usize = 2;
 
 /// Settings with which a SQL server may run.
@@ -49,7 +50,8 @@ impl fmt::Debug for Settings {
 }
 
 impl Settings {
-    /// Checks the settings of ksqlDB's `ksql-server.properties`, and the certificates and users that they name.
+    /// Checks the settings of ksqlDB's `ksql-server.properties`, and the certificates and users
+    /// that they name.
     pub fn review(properties: Properties) -> Result<Self, Error> {
         let mut notices = sql::server::review_settings(&properties)?;
         let client = sql::server::client_config(&properties)?;
@@ -73,8 +75,8 @@ impl Settings {
         })
     }
 
-    /// Returns the settings for a broker and a Connect worker in the same process. They are constant, so a test reviews them
-    /// instead of each start.
+    /// Returns the settings for a broker and a Connect worker in the same process. They are
+    /// constant, so a test reviews them instead of each start.
     pub fn embedded(kafka: SocketAddr, connect: SocketAddr) -> Result<Self, Error> {
         let properties = Properties::from([
             ("bootstrap.servers".to_owned(), kafka.to_string()),
@@ -181,8 +183,9 @@ pub fn postgres_url(address: SocketAddr) -> String {
 pub enum Mode {
     /// Starts at once, and takes statements from clients.
     Interactive,
-    /// Starts with its first client, or at once if the cluster has queries from an earlier run. Until then it needs almost
-    /// no memory and creates no topic. It is ready at once, because clients wait for it.
+    /// Starts with its first client, or at once if the cluster has queries from an earlier run.
+    /// Until then it needs almost no memory and creates no topic. It is ready at once, because
+    /// clients wait for it.
     OnDemand,
     /// Runs these statements, and takes no others.
     Headless(String),

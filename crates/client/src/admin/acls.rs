@@ -195,8 +195,8 @@ impl fmt::Display for AclFilter {
         let any = |text: &Option<String>| text.clone().unwrap_or_else(|| "ANY".to_owned());
         write!(
             f,
-            "filter (resourceType={}, name={}, patternType={}, principal={}, host={}, operation={}, \
-             permissionType={})",
+            "filter (resourceType={}, name={}, patternType={}, principal={}, host={}, \
+             operation={}, permissionType={})",
             self.resource_type,
             any(&self.name),
             self.pattern_type,
@@ -253,8 +253,8 @@ impl Admin {
         .await
     }
 
-    /// Creates entries. It is not an error if an entry already exists. If this call is dropped, the entries may still
-    /// be created.
+    /// Creates entries. It is not an error if an entry already exists. If this call is dropped, the
+    /// entries may still be created.
     pub async fn create_acls(&self, acls: &[AclBinding]) -> Each<AclBinding, ()> {
         self.each(
             Call::new(acls.iter().cloned(), |_| Target::Any),
@@ -282,8 +282,8 @@ impl Admin {
         .await
     }
 
-    /// Deletes the entries that match each filter, and returns them. An entry that could not be deleted has its
-    /// error. If this call is dropped, the entries may still be deleted.
+    /// Deletes the entries that match each filter, and returns them. An entry that could not be
+    /// deleted has its error. If this call is dropped, the entries may still be deleted.
     pub async fn delete_acls(
         &self,
         filters: &[AclFilter],
@@ -365,8 +365,8 @@ fn read_deleted(acl: &DeleteAclsMatchingAcl) -> (AclBinding, Result<(), Error>) 
     (binding, response)
 }
 
-/// Reads a set of operations. Bit `n` is the operation with the code `n` (KIP-430). The smallest number means that it
-/// was not asked for.
+/// Reads a set of operations. Bit `n` is the operation with the code `n` (KIP-430). The smallest
+/// number means that it was not asked for.
 pub(super) fn authorized_operations(bits: i32) -> Option<BTreeSet<AclOperation>> {
     if bits == i32::MIN {
         return None;

@@ -17,7 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct DescribeClusterOptions {
     /// Also returns what the caller is allowed to do (KIP-430).
     pub authorized_operations: bool,
-    /// Also returns brokers that are registered but not running (KIP-1073). Brokers before Kafka 4.0 refuse that.
+    /// Also returns brokers that are registered but not running (KIP-1073). Brokers before Kafka
+    /// 4.0 refuse that.
     pub fenced_brokers: bool,
 }
 
@@ -146,7 +147,8 @@ impl Admin {
         })
     }
 
-    /// Removes a broker that will not come back (KIP-631). If this call is dropped, the broker may still be removed.
+    /// Removes a broker that will not come back (KIP-631). If this call is dropped, the broker may
+    /// still be removed.
     pub async fn unregister_broker(&self, id: NodeId) -> Result<(), Error> {
         self.one(
             Target::Any,
@@ -163,8 +165,8 @@ impl Admin {
         .await
     }
 
-    /// Removes a controller that will not come back. It needs Kafka 4.4. If this call is dropped, the controller may
-    /// still be removed.
+    /// Removes a controller that will not come back. It needs Kafka 4.4. If this call is dropped,
+    /// the controller may still be removed.
     pub async fn unregister_controller(&self, id: NodeId) -> Result<(), Error> {
         self.one(
             Target::Any,
@@ -183,7 +185,8 @@ impl Admin {
         .await
     }
 
-    /// Returns the features, as this broker or any broker knows them. It can be dropped at any time.
+    /// Returns the features, as this broker or any broker knows them. It can be dropped at any
+    /// time.
     pub async fn describe_features(&self, broker: Option<NodeId>) -> Result<Features, Error> {
         self.one(
             broker.map_or(Target::Any, Target::Broker),
@@ -218,10 +221,11 @@ impl Admin {
         .await
     }
 
-    /// Changes the levels of features. Since Kafka 4.0, either all of them change or none (KIP-1022).
+    /// Changes the levels of features. Since Kafka 4.0, either all of them change or none
+    /// (KIP-1022).
     ///
-    /// `validate_only` only checks whether the change is allowed. If this call is dropped, the features may still
-    /// change.
+    /// `validate_only` only checks whether the change is allowed. If this call is dropped, the
+    /// features may still change.
     pub async fn update_features(
         &self,
         updates: &[FeatureUpdate],

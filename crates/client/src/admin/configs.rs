@@ -115,8 +115,8 @@ pub struct ConfigEntry {
     pub read_only: bool,
     /// Whether the broker hides the value.
     pub sensitive: bool,
-    /// All values that exist for the setting (KIP-226). The one that counts comes first. Empty if that was not asked
-    /// for.
+    /// All values that exist for the setting (KIP-226). The one that counts comes first. Empty if
+    /// that was not asked for.
     pub synonyms: Vec<ConfigSynonym>,
     /// The type of the value.
     pub value_type: ConfigType,
@@ -234,10 +234,11 @@ impl Admin {
         })
     }
 
-    /// Changes settings. Others stay as they are (KIP-339). Changes of the same resource are applied in their order.
+    /// Changes settings. Others stay as they are (KIP-339). Changes of the same resource are
+    /// applied in their order.
     ///
-    /// `validate_only` only checks whether the changes are allowed. If this call is dropped, the changes may still be
-    /// made.
+    /// `validate_only` only checks whether the changes are allowed. If this call is dropped, the
+    /// changes may still be made.
     pub fn alter_configs<'a>(
         &'a self,
         changes: &'a [(Resource, Vec<ConfigChange>)],
@@ -285,8 +286,8 @@ impl Admin {
         })
     }
 
-    /// Returns the resources that have settings, of these types or of all types (KIP-1142). Brokers before Kafka 4.1
-    /// return only client metrics. It can be dropped at any time.
+    /// Returns the resources that have settings, of these types or of all types (KIP-1142). Brokers
+    /// before Kafka 4.1 return only client metrics. It can be dropped at any time.
     pub async fn list_config_resources(
         &self,
         types: &[ResourceType],

@@ -1,12 +1,12 @@
 //! Decides where the requests of a call go, and which ones are repeated.
 //!
-//! The caller gets the open items from [`Fanout::open`], finds the broker for each of them, sends one request to each
-//! broker, and passes the responses back. An item stays open after an error that may pass. Any other response closes
-//! it. Items that were named twice are asked about once. If a response leaves out an item, that is an error, so the
-//! loop always ends.
+//! The caller gets the open items from [`Fanout::open`], finds the broker for each of them, sends
+//! one request to each broker, and passes the responses back. An item stays open after an error
+//! that may pass. Any other response closes it. Items that were named twice are asked about once.
+//! If a response leaves out an item, that is an error, so the loop always ends.
 //!
-//! This module has no connections, no clock and no metadata. Source for errors that may pass: the admin handlers of
-//! Kafka's own client.
+//! This module has no connections, no clock and no metadata. Source for errors that may pass: the
+//! admin handlers of Kafka's own client.
 use crate::{Error, TopicPartition};
 use base::NodeId;
 use protocol::ErrorCode;
@@ -60,7 +60,8 @@ pub(super) type ItemResults<K, V> = Vec<(K, Result<V, Error>)>;
 /// The outcome for each item of a request, in its order.
 pub(super) type Outcomes = Vec<Result<(), Error>>;
 
-/// The progress of a call. It knows items only by their index, so that it is compiled once for all calls.
+/// The progress of a call. It knows items only by their index, so that it is compiled once for all
+/// calls.
 pub(super) struct Fanout {
     slots: Vec<Slot>,
 }
@@ -121,8 +122,8 @@ impl Fanout {
         failed.collect()
     }
 
-    /// Returns the outcomes of all items. Open ones fail with their last error. `after` is the time that has passed, if
-    /// there was more than one attempt.
+    /// Returns the outcomes of all items. Open ones fail with their last error. `after` is the time
+    /// that has passed, if there was more than one attempt.
     pub(super) fn finish(self, after: Option<Duration>) -> Outcomes {
         let outcome = |slot: Slot| match slot.state {
             State::Closed(outcome) => outcome,
@@ -172,7 +173,8 @@ impl<K: Ord + Clone + fmt::Display, V> Items<K, V> {
         items.iter().map(|item| self.keys[*item].clone()).collect()
     }
 
-    /// Keeps the values of a response about `items`, which are sorted. Only the first result for each of them counts.
+    /// Keeps the values of a response about `items`, which are sorted. Only the first result for
+    /// each of them counts.
     pub(super) fn accept(&mut self, items: &[usize], results: ItemResults<K, V>) -> Outcomes {
         let mut outcomes = vec![None; items.len()];
         for (key, result) in results {
@@ -217,16 +219,16 @@ fn or_missing(
 /// Whether to ask again: the network failed, or the broker is no longer the right one or not ready.
 fn is_transient(target: &Target, error: &Error) -> bool {
     match (target, error) {
-        // Metadata has named the partition. If the leader does not know it, it will, or another one is the leader.
-        // Metadata shows whether a topic exists.
+        // Metadata has named the partition. If the leader does not know it, it will, or another one
+        // is the leader. Metadata shows whether a topic exists.
         (Target::Leader(_), error) => error.is_retriable(),
         (_, Error::Refused { code, .. }) => TRANSIENT_ERRORS.contains(code),
         (_, other) => other.is_retriable(),
     }
 }
 
-/// Kafka marks more codes as retriable, such as UNKNOWN_TOPIC_OR_PARTITION, for clients that wait for a topic. An
-/// admin call reports at once that something does not exist.
+/// Kafka marks more codes as retriable, such as UNKNOWN_TOPIC_OR_PARTITION, for clients that wait
+/// for a topic. An admin call reports at once that something does not exist.
 const TRANSIENT_ERRORS: &[ErrorCode] = &[
     ErrorCode::LEADER_NOT_AVAILABLE,
     ErrorCode::NOT_LEADER_OR_FOLLOWER,

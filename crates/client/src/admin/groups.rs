@@ -1,4 +1,5 @@
-//! Groups of all types: classic (KIP-62), consumer (KIP-848), share (KIP-932) and streams (KIP-1071).
+//! Groups of all types: classic (KIP-62), consumer (KIP-848), share (KIP-932) and streams
+//! (KIP-1071).
 mod describe;
 mod offsets;
 mod streams;
@@ -67,7 +68,8 @@ pub struct GroupFilter {
     pub states: Vec<GroupState>,
     /// The broker filters by it. It needs Kafka 3.8 (KIP-848).
     pub types: Vec<GroupType>,
-    /// The client filters by it: `consumer`, `connect`, `share`, or empty for groups that only have offsets.
+    /// The client filters by it: `consumer`, `connect`, `share`, or empty for groups that only have
+    /// offsets.
     pub protocol_types: Vec<String>,
 }
 
@@ -76,8 +78,8 @@ pub struct GroupFilter {
 pub struct GroupListing {
     /// The id of the group.
     pub group_id: String,
-    /// `consumer` for consumer groups. Other programs that use the classic protocol have their own, such as
-    /// `connect`.
+    /// `consumer` for consumer groups. Other programs that use the classic protocol have their own,
+    /// such as `connect`.
     pub protocol_type: String,
     /// `None` if the broker is older than Kafka 2.6.
     pub state: Option<GroupState>,
@@ -112,8 +114,8 @@ fn coordinator(group: &str) -> Target {
 }
 
 impl Admin {
-    /// Returns the groups of all brokers, by id. A group that moves to another coordinator can appear twice or not at
-    /// all.
+    /// Returns the groups of all brokers, by id. A group that moves to another coordinator can
+    /// appear twice or not at all.
     pub fn list_groups<'a>(
         &'a self,
         filter: &'a GroupFilter,
@@ -185,8 +187,8 @@ impl Admin {
         self.delete_groups(&[group.to_owned()]).await.only()
     }
 
-    /// Removes members from a classic group. A dynamic member joins again if it still runs. A static member gets an
-    /// error. `reason` appears in the broker's log (KIP-800).
+    /// Removes members from a classic group. A dynamic member joins again if it still runs. A
+    /// static member gets an error. `reason` appears in the broker's log (KIP-800).
     pub async fn remove_members(
         &self,
         group: &str,

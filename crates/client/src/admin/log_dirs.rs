@@ -44,8 +44,8 @@ pub struct LogDirReplicas {
 pub struct LogDirReplica {
     /// The size of its log segments.
     pub size: ByteCount,
-    /// How many records the replica is behind the high watermark. For a copy in another folder, how many it is behind
-    /// the replica.
+    /// How many records the replica is behind the high watermark. For a copy in another folder, how
+    /// many it is behind the replica.
     pub offset_lag: i64,
 }
 
@@ -61,7 +61,8 @@ pub struct PartitionReplica {
 /// The data folders that have a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaLogDirs {
-    /// The present folder, and how many records the replica is behind. `None` if the broker has no replica.
+    /// The present folder, and how many records the replica is behind. `None` if the broker has no
+    /// replica.
     pub current: Option<(String, i64)>,
     /// The folder to which the replica moves.
     pub future: Option<(String, i64)>,
@@ -74,8 +75,8 @@ impl fmt::Display for PartitionReplica {
 }
 
 impl Admin {
-    /// Returns the data folders of brokers, with the partitions of these topics or of all topics. It can be dropped
-    /// at any time.
+    /// Returns the data folders of brokers, with the partitions of these topics or of all topics.
+    /// It can be dropped at any time.
     pub async fn describe_log_dirs(
         &self,
         brokers: &[NodeId],
@@ -131,8 +132,9 @@ impl Admin {
         .await
     }
 
-    /// Moves replicas to other data folders of their brokers (KIP-113). A replica that the broker does not have yet
-    /// will be created there. If this call is dropped, the replicas may still move.
+    /// Moves replicas to other data folders of their brokers (KIP-113). A replica that the broker
+    /// does not have yet will be created there. If this call is dropped, the replicas may still
+    /// move.
     pub async fn alter_replica_log_dirs(
         &self,
         moves: &BTreeMap<PartitionReplica, String>,

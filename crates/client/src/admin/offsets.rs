@@ -6,12 +6,14 @@ use protocol::{
 };
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
-/// Which offset of a partition to look up. [`FromStr`] reads the names and numbers of `kafka-get-offsets`.
+/// Which offset of a partition to look up. [`FromStr`] reads the names and numbers of
+/// `kafka-get-offsets`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetSpec {
     /// The first offset of the log.
     Earliest,
-    /// The end of the log: the high watermark, or the last stable offset if only committed records are read.
+    /// The end of the log: the high watermark, or the last stable offset if only committed records
+    /// are read.
     Latest,
     /// The first record with this timestamp or a later one, in milliseconds since 1970.
     Timestamp(i64),
@@ -68,7 +70,8 @@ impl OffsetSpec {
         }
     }
 
-    /// The first version of ListOffsets that has this kind. Earlier versions would read it as a timestamp.
+    /// The first version of ListOffsets that has this kind. Earlier versions would read it as a
+    /// timestamp.
     fn since_version(self) -> i16 {
         match self {
             Self::Latest | Self::Earliest | Self::Timestamp(_) => 0,
@@ -118,8 +121,8 @@ impl FromStr for OffsetSpec {
 }
 
 impl Admin {
-    /// Looks up offsets of partitions. Fails with [`crate::Error::UnsupportedVersion`] if a leader is too old for
-    /// this kind of offset. It can be dropped at any time.
+    /// Looks up offsets of partitions. Fails with [`crate::Error::UnsupportedVersion`] if a leader
+    /// is too old for this kind of offset. It can be dropped at any time.
     pub fn list_offsets<'a>(
         &'a self,
         requested: &'a BTreeMap<TopicPartition, OffsetSpec>,

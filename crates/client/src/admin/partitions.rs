@@ -34,8 +34,8 @@ pub struct Reassignment {
 }
 
 impl Admin {
-    /// Elects the leaders of partitions. The error ELECTION_NOT_NEEDED means that the right replica is the leader
-    /// already. If this call is dropped, leaders may still be elected.
+    /// Elects the leaders of partitions. The error ELECTION_NOT_NEEDED means that the right replica
+    /// is the leader already. If this call is dropped, leaders may still be elected.
     pub async fn elect_leaders(
         &self,
         election: ElectionType,
@@ -52,8 +52,8 @@ impl Admin {
         .await
     }
 
-    /// As [`Admin::elect_leaders`], for all partitions that need an election. The result has only those. If this call
-    /// is dropped, leaders may still be elected.
+    /// As [`Admin::elect_leaders`], for all partitions that need an election. The result has only
+    /// those. If this call is dropped, leaders may still be elected.
     pub async fn elect_all_leaders(
         &self,
         election: ElectionType,
@@ -95,10 +95,11 @@ impl Admin {
         }
     }
 
-    /// Begins to move partitions to other replicas. The preferred leader comes first. `None` cancels a move.
+    /// Begins to move partitions to other replicas. The preferred leader comes first. `None`
+    /// cancels a move.
     ///
-    /// `allow_replication_factor_change` says whether the number of replicas can change (KIP-860). If this call is
-    /// dropped, the moves may still begin or be cancelled.
+    /// `allow_replication_factor_change` says whether the number of replicas can change (KIP-860).
+    /// If this call is dropped, the moves may still begin or be cancelled.
     pub async fn alter_reassignments(
         &self,
         moves: &BTreeMap<TopicPartition, Option<Vec<NodeId>>>,
@@ -146,7 +147,8 @@ impl Admin {
         .await
     }
 
-    /// Returns which of these partitions, or of all partitions, are being moved. It can be dropped at any time.
+    /// Returns which of these partitions, or of all partitions, are being moved. It can be dropped
+    /// at any time.
     pub async fn list_reassignments(
         &self,
         only: Option<&[TopicPartition]>,

@@ -53,7 +53,8 @@ pub struct QuorumEndpoint {
     pub address: Address,
 }
 
-/// The id of a controller's metadata folder. It never changes. As text, it looks like a topic id (KIP-853).
+/// The id of a controller's metadata folder. It never changes. As text, it looks like a topic id
+/// (KIP-853).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DirectoryId(pub Uuid);
 
@@ -74,7 +75,8 @@ impl FromStr for DirectoryId {
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
 impl Admin {
-    /// Returns the members of the metadata quorum, and how far each has read the log. It can be dropped at any time.
+    /// Returns the members of the metadata quorum, and how far each has read the log. It can be
+    /// dropped at any time.
     pub async fn describe_quorum(&self) -> Result<Quorum, Error> {
         self.one(
             Target::Any,
@@ -93,8 +95,9 @@ impl Admin {
         .await
     }
 
-    /// Makes a controller a voter. It must already follow the quorum. `endpoints` are its addresses; the active
-    /// controller connects to them first. If this call is dropped, the controller may still become a voter.
+    /// Makes a controller a voter. It must already follow the quorum. `endpoints` are its
+    /// addresses; the active controller connects to them first. If this call is dropped, the
+    /// controller may still become a voter.
     pub async fn add_voter(
         &self,
         id: NodeId,
@@ -123,8 +126,8 @@ impl Admin {
         .await
     }
 
-    /// Removes a controller from the voters. The last voter cannot be removed. If this call is dropped, the
-    /// controller may still be removed.
+    /// Removes a controller from the voters. The last voter cannot be removed. If this call is
+    /// dropped, the controller may still be removed.
     pub async fn remove_voter(&self, id: NodeId, directory: DirectoryId) -> Result<(), Error> {
         self.one(
             Target::Any,

@@ -26,8 +26,9 @@ words! {
     }
 }
 
-/// The owner of a quota: one or more kinds, each with a name. `None` is the default for all names without a quota of
-/// their own. A user together with a client id means this client id of this user.
+/// The owner of a quota: one or more kinds, each with a name. `None` is the default for all names
+/// without a quota of their own. A user together with a client id means this client id of this
+/// user.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QuotaEntity(pub BTreeMap<QuotaEntityType, Option<String>>);
 
@@ -91,8 +92,8 @@ impl Admin {
 
     /// Sets quotas. `None` removes a value.
     ///
-    /// `validate_only` only checks whether the values are allowed. If this call is dropped, the values may still be
-    /// set.
+    /// `validate_only` only checks whether the values are allowed. If this call is dropped, the
+    /// values may still be set.
     pub async fn alter_quotas(
         &self,
         changes: &BTreeMap<QuotaEntity, BTreeMap<String, Option<f64>>>,

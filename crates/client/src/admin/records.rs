@@ -10,8 +10,9 @@ use std::collections::BTreeMap;
 pub const HIGH_WATERMARK: i64 = -1;
 
 impl Admin {
-    /// Deletes the records of partitions before these offsets (KIP-107). [`HIGH_WATERMARK`] deletes all committed
-    /// records. Returns the new first offsets. If this call is dropped, the records may still be deleted.
+    /// Deletes the records of partitions before these offsets (KIP-107). [`HIGH_WATERMARK`] deletes
+    /// all committed records. Returns the new first offsets. If this call is dropped, the records
+    /// may still be deleted.
     pub fn delete_records<'a>(
         &'a self,
         before: &'a BTreeMap<TopicPartition, i64>,

@@ -1,5 +1,5 @@
-//! Sends the requests of a [`Fanout`]: finds leaders and coordinators, asks all brokers at once, and waits between
-//! attempts.
+//! Sends the requests of a [`Fanout`]: finds leaders and coordinators, asks all brokers at once,
+//! and waits between attempts.
 use super::{
     Admin, Each, check,
     fanout::{CoordinatorKind, Destination, Fanout, ItemResults, Items, Outcomes, Target, batches},
@@ -212,7 +212,8 @@ impl Reply {
 }
 
 impl Admin {
-    /// Sends a request about each item to the right broker. `read` returns the results in a response.
+    /// Sends a request about each item to the right broker. `read` returns the results in a
+    /// response.
     pub(super) async fn each<K, V, R>(
         &self,
         call: Call<K>,
@@ -297,8 +298,9 @@ impl Admin {
         }
     }
 
-    /// Sends the requests for a broker without waiting between them. If the broker has not responded when the time is
-    /// up, the connection is closed, as after [`crate::Config::request_timeout`].
+    /// Sends the requests for a broker without waiting between them. If the broker has not
+    /// responded when the time is up, the connection is closed, as after
+    /// [`crate::Config::request_timeout`].
     async fn send_to(
         &self,
         destination: Destination,
@@ -388,8 +390,8 @@ impl Admin {
         responses.await.only()
     }
 
-    /// Sends a request to every broker, and collects the responses in a list. Fails if the list of brokers cannot be
-    /// fetched.
+    /// Sends a request to every broker, and collects the responses in a list. Fails if the list of
+    /// brokers cannot be fetched.
     pub(super) async fn gather<T: Send + Sync, R: Request>(
         &self,
         request: impl Fn(i16) -> R + Send + Sync,

@@ -43,8 +43,8 @@ pub struct SaltedPassword {
 }
 
 impl SaltedPassword {
-    /// Hashes a password with a new salt. With the usual 4096 or 8192 iterations, this takes some milliseconds.
-    /// Returns `None` for an unknown mechanism, and for 0 iterations.
+    /// Hashes a password with a new salt. With the usual 4096 or 8192 iterations, this takes some
+    /// milliseconds. Returns `None` for an unknown mechanism, and for 0 iterations.
     pub fn of(mechanism: ScramMechanism, password: &str, iterations: u32) -> Option<Self> {
         let hash = match mechanism {
             ScramMechanism::ScramSha256 => Hash::Sha256,
@@ -84,8 +84,8 @@ pub struct ScramChange {
 }
 
 impl Admin {
-    /// Returns which passwords users have. The error RESOURCE_NOT_FOUND means that a user has none. It can be dropped
-    /// at any time.
+    /// Returns which passwords users have. The error RESOURCE_NOT_FOUND means that a user has none.
+    /// It can be dropped at any time.
     pub async fn describe_scram_credentials(
         &self,
         users: &[String],
@@ -137,8 +137,8 @@ impl Admin {
         .await
     }
 
-    /// Sets and deletes passwords. Two changes for the same user in one call fail with DUPLICATE_RESOURCE. If this
-    /// call is dropped, the passwords may still be changed.
+    /// Sets and deletes passwords. Two changes for the same user in one call fail with
+    /// DUPLICATE_RESOURCE. If this call is dropped, the passwords may still be changed.
     pub async fn alter_scram_credentials(&self, changes: &[ScramChange]) -> Each<String, ()> {
         self.each(
             Call::new(changes.iter().map(|change| change.user.clone()), |_| {

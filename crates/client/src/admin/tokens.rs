@@ -52,7 +52,8 @@ pub struct NewToken {
     pub owner: Option<Principal>,
     /// Who can renew it, apart from the owner.
     pub renewers: Vec<Principal>,
-    /// `None` takes the broker's setting `delegation.token.max.lifetime.ms`, which is also the limit.
+    /// `None` takes the broker's setting `delegation.token.max.lifetime.ms`, which is also the
+    /// limit.
     pub max_lifetime: Option<Duration>,
 }
 
@@ -73,7 +74,8 @@ pub struct DelegationToken {
     pub expires_ms: i64,
     /// When it expires even with renewals.
     pub max_ms: i64,
-    /// The secret. To authenticate with SCRAM, use it in base64 as the password, and the id as the user name.
+    /// The secret. To authenticate with SCRAM, use it in base64 as the password, and the id as the
+    /// user name.
     pub hmac: Bytes,
 }
 
@@ -89,8 +91,8 @@ impl fmt::Debug for DelegationToken {
 }
 
 impl Admin {
-    /// Creates a token. The connection itself must not be logged in with a token. If this call is dropped, a token
-    /// may still be created. It expires by itself.
+    /// Creates a token. The connection itself must not be logged in with a token. If this call is
+    /// dropped, a token may still be created. It expires by itself.
     pub async fn create_token(&self, token: &NewToken) -> Result<DelegationToken, Error> {
         self.one(
             Target::Controller,
@@ -129,8 +131,8 @@ impl Admin {
     }
 
     /// Renews a token, so that it expires after `period`. `None` takes the broker's setting
-    /// `delegation.token.expiry.time.ms`. Returns the new time in milliseconds since 1970. If this call is dropped,
-    /// the token may still be renewed.
+    /// `delegation.token.expiry.time.ms`. Returns the new time in milliseconds since 1970. If this
+    /// call is dropped, the token may still be renewed.
     pub async fn renew_token(&self, hmac: &Bytes, period: Option<Duration>) -> Result<i64, Error> {
         self.one(
             Target::Controller,
@@ -147,8 +149,8 @@ impl Admin {
         .await
     }
 
-    /// Lets a token expire now, or `after` some time. Returns the time in milliseconds since 1970. If this call is
-    /// dropped, the token may still expire.
+    /// Lets a token expire now, or `after` some time. Returns the time in milliseconds since 1970.
+    /// If this call is dropped, the token may still expire.
     pub async fn expire_token(&self, hmac: &Bytes, after: Option<Duration>) -> Result<i64, Error> {
         self.one(
             Target::Controller,
@@ -165,7 +167,8 @@ impl Admin {
         .await
     }
 
-    /// Returns the tokens of these owners, or all that the caller is allowed to see. It can be dropped at any time.
+    /// Returns the tokens of these owners, or all that the caller is allowed to see. It can be
+    /// dropped at any time.
     pub async fn describe_tokens(
         &self,
         owners: Option<&[Principal]>,

@@ -44,7 +44,8 @@ pub struct NewTopic {
     pub partitions: Option<i32>,
     /// `None` takes the broker's setting `default.replication.factor`.
     pub replication_factor: Option<i16>,
-    /// The replicas of each partition, the preferred leader first. If you set it, leave the two numbers out.
+    /// The replicas of each partition, the preferred leader first. If you set it, leave the two
+    /// numbers out.
     pub assignment: Vec<Vec<NodeId>>,
     /// Settings that differ from the brokers' defaults.
     pub configs: Vec<(String, String)>,
@@ -66,7 +67,8 @@ pub struct CreatedTopic {
     pub partitions: Option<i32>,
     /// The number of replicas of each partition, if the broker has sent it.
     pub replication_factor: Option<i16>,
-    /// The settings of the new topic (KIP-525). An error often means that the permission DESCRIBE_CONFIGS is missing.
+    /// The settings of the new topic (KIP-525). An error often means that the permission
+    /// DESCRIBE_CONFIGS is missing.
     pub configs: Result<Vec<ConfigEntry>, Error>,
 }
 
@@ -128,8 +130,8 @@ pub struct PartitionDescription {
     pub replicas: Vec<NodeId>,
     /// The in-sync replicas.
     pub isr: Vec<NodeId>,
-    /// Replicas outside the in-sync replicas that have all committed records (KIP-966). `None` if the broker does not
-    /// send them.
+    /// Replicas outside the in-sync replicas that have all committed records (KIP-966). `None` if
+    /// the broker does not send them.
     pub eligible_leader_replicas: Option<Vec<NodeId>>,
     /// The eligible leader replicas before an unclean shutdown.
     pub last_known_elr: Option<Vec<NodeId>>,
@@ -183,15 +185,16 @@ impl Admin {
         self.cluster.fresh_topic(name, OnUnknownTopic::Fail).await
     }
 
-    /// Returns topics with their partitions. Newer brokers send them page by page (KIP-966). It can be dropped at any
-    /// time.
+    /// Returns topics with their partitions. Newer brokers send them page by page (KIP-966). It can
+    /// be dropped at any time.
     pub fn describe_topics<'a>(
         &'a self,
         topics: &'a [TopicRef],
         options: DescribeTopicsOptions,
     ) -> impl Future<Output = Each<TopicRef, TopicDescription>> + Send + 'a {
         boxed(async move {
-            // A request has either names or ids, so that each response belongs to one of the topics.
+            // A request has either names or ids, so that each response belongs to one of the
+            // topics.
             let (named, by_id): (Vec<TopicRef>, Vec<TopicRef>) = topics
                 .iter()
                 .cloned()
@@ -316,8 +319,8 @@ impl Admin {
             .only()
     }
 
-    /// Deletes topics. Those by id need Kafka 2.8 (KIP-516). If this call is dropped, the topics may still be
-    /// deleted.
+    /// Deletes topics. Those by id need Kafka 2.8 (KIP-516). If this call is dropped, the topics
+    /// may still be deleted.
     pub fn delete_topics<'a>(
         &'a self,
         topics: &'a [TopicRef],
@@ -378,8 +381,8 @@ impl Admin {
         }
     }
 
-    /// Adds partitions to topics. `validate_only` only checks whether that is possible. If this call is dropped, the
-    /// partitions may still be added.
+    /// Adds partitions to topics. `validate_only` only checks whether that is possible. If this
+    /// call is dropped, the partitions may still be added.
     pub async fn create_partitions(
         &self,
         topics: &[NewPartitions],
@@ -590,8 +593,8 @@ fn ordered(mut topic: TopicDescription) -> TopicDescription {
 
 /// Collects the pages of DescribeTopicPartitions.
 ///
-/// The broker sorts topics by name and says where it stopped. The next request continues there. If that position does
-/// not move, it is an error, because the requests would never end.
+/// The broker sorts topics by name and says where it stopped. The next request continues there. If
+/// that position does not move, it is an error, because the requests would never end.
 struct Pages {
     /// The topics, sorted by name. Those before the cursor are complete.
     names: BTreeSet<String>,

@@ -45,8 +45,8 @@ pub struct TransactionFilter {
     pub producer_ids: Vec<i64>,
     /// Only transactions that have been open for longer. It needs Kafka 3.8 (KIP-994).
     pub longer_than: Option<Duration>,
-    /// A regular expression with the syntax of RE2 that must match the whole transactional id. It needs Kafka 4.1
-    /// (KIP-1152).
+    /// A regular expression with the syntax of RE2 that must match the whole transactional id. It
+    /// needs Kafka 4.1 (KIP-1152).
     pub transactional_id_pattern: Option<String>,
 }
 
@@ -132,7 +132,8 @@ fn coordinator(id: &str) -> Target {
 }
 
 impl Admin {
-    /// Returns the transactions of all coordinators, by transactional id (KIP-664). It can be dropped at any time.
+    /// Returns the transactions of all coordinators, by transactional id (KIP-664). It can be
+    /// dropped at any time.
     pub async fn list_transactions(
         &self,
         filter: &TransactionFilter,
@@ -206,8 +207,8 @@ impl Admin {
         .await
     }
 
-    /// Returns the producers that write to partitions, as the leader or the replica on `broker` knows them. It can be
-    /// dropped at any time.
+    /// Returns the producers that write to partitions, as the leader or the replica on `broker`
+    /// knows them. It can be dropped at any time.
     pub async fn describe_producers(
         &self,
         partitions: &[TopicPartition],
@@ -245,9 +246,9 @@ impl Admin {
         .await
     }
 
-    /// Aborts a hanging transaction in one partition, without its coordinator. Use it only if the coordinator has
-    /// forgotten the transaction. Otherwise use [`Admin::fence_producers`]. If this call is dropped, the transaction
-    /// may still be aborted.
+    /// Aborts a hanging transaction in one partition, without its coordinator. Use it only if the
+    /// coordinator has forgotten the transaction. Otherwise use [`Admin::fence_producers`]. If this
+    /// call is dropped, the transaction may still be aborted.
     pub async fn abort_transaction(&self, abort: &AbortTransaction) -> Result<(), Error> {
         let at = &abort.partition;
         let responses = self.each(
@@ -288,8 +289,9 @@ impl Admin {
         responses.await.only()
     }
 
-    /// Stops all producers with these transactional ids, and aborts their open transactions. Kafka's tools call this
-    /// a forced termination (KIP-939). If this call is dropped, the producers may still be stopped.
+    /// Stops all producers with these transactional ids, and aborts their open transactions.
+    /// Kafka's tools call this a forced termination (KIP-939). If this call is dropped, the
+    /// producers may still be stopped.
     pub async fn fence_producers(
         &self,
         transactional_ids: &[String],

@@ -1,7 +1,8 @@
 //! Enumerations with Kafka's names.
 //!
-//! [`std::fmt::Display`] writes them like Kafka's tools. [`std::str::FromStr`] also reads them in upper or lower
-//! case, with or without `_`, `-` and blanks. `Unknown` stands for a value of a newer broker. It cannot be parsed.
+//! [`std::fmt::Display`] writes them like Kafka's tools. [`std::str::FromStr`] also reads them in
+//! upper or lower case, with or without `_`, `-` and blanks. `Unknown` stands for a value of a
+//! newer broker. It cannot be parsed.
 
 /// A name that does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

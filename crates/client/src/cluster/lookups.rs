@@ -1,8 +1,9 @@
 //! Looks up topics in the background, once for all calls that wait for the same topic.
 //!
-//! A call can have less time than a response takes. So the lookup continues without it, and a later call finds the
-//! topic. It repeats failed attempts only while somebody waits for the topic or has asked for it since the last
-//! attempt. However many calls fail, brokers get no more requests than the back-off allows.
+//! A call can have less time than a response takes. So the lookup continues without it, and a later
+//! call finds the topic. It repeats failed attempts only while somebody waits for the topic or has
+//! asked for it since the last attempt. However many calls fail, brokers get no more requests than
+//! the back-off allows.
 use super::{Cluster, OnUnknownTopic};
 use crate::{
     Error, Topic,

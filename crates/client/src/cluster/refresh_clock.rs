@@ -1,8 +1,8 @@
 use crate::{Backoff, Config, FOREVER};
 use std::time::{Duration, Instant};
 
-/// Decides when to refresh metadata: when somebody needs it or when it is old, but not more often than the back-off
-/// allows.
+/// Decides when to refresh metadata: when somebody needs it or when it is old, but not more often
+/// than the back-off allows.
 #[derive(Debug)]
 pub(crate) struct RefreshClock {
     last: Instant,
@@ -49,8 +49,8 @@ impl RefreshClock {
             }
     }
 
-    /// Records the end of a request. Without a response, metadata is still needed. `random_fraction` is a random number in
-    /// `0.0..1.0`.
+    /// Records the end of a request. Without a response, metadata is still needed.
+    /// `random_fraction` is a random number in `0.0..1.0`.
     pub(crate) fn done(&mut self, now: Instant, is_answered: bool, random_fraction: f64) {
         self.last = now;
         self.wanted = !is_answered;

@@ -51,7 +51,8 @@ fn silence_is_over_at_its_limit_and_ends_with_an_answer() {
     assert!(!silence.has_lasted(start + ms(150), ms(100)));
 }
 
-/// A broker that says it is at `told` (`None`: where it is); from the second question on with this code.
+/// A broker that says it is at `told` (`None`: where it is); from the second question on with this
+/// code.
 async fn broker(told: Option<Address>, then: ErrorCode) -> Address {
     use crate::fake;
     use protocol::{MetadataResponse, metadata::response::MetadataResponseBroker};
@@ -94,7 +95,8 @@ async fn broker(told: Option<Address>, then: ErrorCode) -> Address {
     .await
 }
 
-/// A broker of a cluster of so many says all the time that `leader` has led topic `t` since `leader_epoch`.
+/// A broker of a cluster of so many says all the time that `leader` has led topic `t` since
+/// `leader_epoch`.
 async fn member<const N: usize>(
     addresses: Arc<OnceLock<[Address; N]>>,
     (leader, leader_epoch): (i32, i32),

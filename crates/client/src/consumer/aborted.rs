@@ -1,8 +1,8 @@
 //! Finds the batches of aborted transactions in a response.
 //!
-//! If only committed records are read, a broker sends everything up to the last stable offset, and names the aborted
-//! transactions in it by producer and first offset. Batches of that producer are hidden from there on, until a
-//! control batch marks the end of its transaction.
+//! If only committed records are read, a broker sends everything up to the last stable offset, and
+//! names the aborted transactions in it by producer and first offset. Batches of that producer are
+//! hidden from there on, until a control batch marks the end of its transaction.
 //!
 //! Source: KIP-98.
 use records::{ControlType, RecordBatch};
@@ -113,7 +113,8 @@ mod tests {
         RecordBatch::parse(bytes).unwrap()
     }
 
-    /// What of the log is hidden by these aborted transactions (producer, first offset), by base offset.
+    /// What of the log is hidden by these aborted transactions (producer, first offset), by base
+    /// offset.
     #[track_caller]
     fn check(aborted: &[(i64, i64)], log: &[Lies], hidden: &[i64]) {
         let mut aborted = AbortedTransactions::new(aborted.iter().copied());

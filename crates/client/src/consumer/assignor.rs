@@ -1,18 +1,20 @@
 //! Assigns the partitions of topics to the members of a classic group.
 //!
-//! In a classic group, one member is the leader and assigns partitions for all. It gets the [`Subscription`] of each
-//! member, takes the partitions from the metadata, and calls [`Assignor::assign`].
+//! In a classic group, one member is the leader and assigns partitions for all. It gets the
+//! [`Subscription`] of each member, takes the partitions from the metadata, and calls
+//! [`Assignor::assign`].
 //!
-//! - Each partition of a subscribed topic goes to exactly one member. [`Assignor::CooperativeSticky`] can hold it
-//!   back for one round.
+//! - Each partition of a subscribed topic goes to exactly one member.
+//!   [`Assignor::CooperativeSticky`] can hold it back for one round.
 //! - Members get only topics to which they subscribe.
-//! - Equal input gives equal results, in any order. Where the results of the Java assignors depend on the order of
-//!   hash maps, these depend on the order of member ids.
+//! - Equal input gives equal results, in any order. Where the results of the Java assignors depend
+//!   on the order of hash maps, these depend on the order of member ids.
 //!
-//! Programs cannot add assignors of their own. In the protocol `consumer` (KIP-848), the broker assigns partitions.
+//! Programs cannot add assignors of their own. In the protocol `consumer` (KIP-848), the broker
+//! assigns partitions.
 //!
-//! Sources: KIP-54 (sticky), KIP-345 (static members keep their place), KIP-429 (cooperative), KIP-792 (generation in
-//! the subscription), KIP-881 (racks).
+//! Sources: KIP-54 (sticky), KIP-345 (static members keep their place), KIP-429 (cooperative),
+//! KIP-792 (generation in the subscription), KIP-881 (racks).
 mod range;
 mod round_robin;
 mod sticky;
@@ -38,13 +40,15 @@ pub const PROTOCOL_TYPE: &str = "consumer";
 /// How partitions are assigned. The names are those of `partition.assignment.strategy`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Assignor {
-    /// Divides each topic into ranges. Topics with the same number of partitions are divided in the same way.
+    /// Divides each topic into ranges. Topics with the same number of partitions are divided in the
+    /// same way.
     Range,
     /// Gives the partitions to one member after the other.
     RoundRobin,
     /// Balances the partitions, and then lets members keep as many as possible.
     Sticky,
-    /// As `Sticky`, but members continue to read during a rebalance. A partition that moves is free for one round.
+    /// As `Sticky`, but members continue to read during a rebalance. A partition that moves is free
+    /// for one round.
     CooperativeSticky,
 }
 
@@ -68,7 +72,8 @@ pub struct Member {
     pub subscription: Subscription,
 }
 
-/// The racks with a replica of a partition. Replicas that are offline count, because they will probably return.
+/// The racks with a replica of a partition. Replicas that are offline count, because they will
+/// probably return.
 pub type Racks = BTreeSet<Arc<str>>;
 
 /// The partitions of each topic, by index. Topics without a subscriber are allowed.
@@ -120,8 +125,8 @@ impl Assignor {
         }
     }
 
-    /// Returns the assignor's data for [`Subscription::user_data`]. `generation` and `owned` are those of the last
-    /// assignment. Before the first one, they are -1 and empty.
+    /// Returns the assignor's data for [`Subscription::user_data`]. `generation` and `owned` are
+    /// those of the last assignment. Before the first one, they are -1 and empty.
     pub fn user_data(
         self,
         generation: i32,
@@ -182,8 +187,8 @@ impl FromStr for Assignor {
 }
 
 impl RebalanceProtocol {
-    /// Returns the protocol of a member with these assignors. It is cooperative only if all of them are, because the
-    /// group can choose any.
+    /// Returns the protocol of a member with these assignors. It is cooperative only if all of them
+    /// are, because the group can choose any.
     pub fn of(assignors: &[Assignor]) -> Self {
         let is_cooperative =
             |assignor: &Assignor| assignor.rebalance_protocol() == Self::Cooperative;
@@ -221,8 +226,8 @@ impl Member {
             .filter(|rack| !rack.is_empty())
     }
 
-    /// Returns the order of the member. Static members come first, by instance id. So a restart, which changes the
-    /// member id, changes nothing.
+    /// Returns the order of the member. Static members come first, by instance id. So a restart,
+    /// which changes the member id, changes nothing.
     fn place(&self) -> (bool, Option<&str>, &str) {
         (
             self.instance_id.is_none(),
@@ -288,7 +293,8 @@ fn index(partition: usize) -> i32 {
     i32::try_from(partition).expect("a topic has fewer partitions than an int32 counts")
 }
 
-/// Whether racks can make a difference: some partition is not in all racks, and some member is in one of them.
+/// Whether racks can make a difference: some partition is not in all racks, and some member is in
+/// one of them.
 fn racks_matter<'a>(members: impl Iterator<Item = &'a Member>, partitions: &[&Racks]) -> bool {
     let all: BTreeSet<&str> = partitions
         .iter()

@@ -1,11 +1,11 @@
 //! Commits and reads offsets under the present identity of the member.
 //!
-//! If a partition is committed twice, the later commit must count, whichever reaches the connection first. So commits
-//! have numbers. When one is sent, it leaves out partitions of later ones. From then on, the connection keeps their
-//! order.
+//! If a partition is committed twice, the later commit must count, whichever reaches the connection
+//! first. So commits have numbers. When one is sent, it leaves out partitions of later ones. From
+//! then on, the connection keeps their order.
 //!
-//! A repeated commit may belong to a newer generation of the group. It leaves out partitions that this member has
-//! given up since, because another one may have committed more by then.
+//! A repeated commit may belong to a newer generation of the group. It leaves out partitions that
+//! this member has given up since, because another one may have committed more by then.
 use super::{
     coordinator::Coordinator,
     member::MemberStatus,
@@ -25,7 +25,8 @@ use tokio::sync::watch;
 
 pub(super) type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
 
-/// The ids of topics, if they are known. With them, a commit cannot count for another topic of the same name.
+/// The ids of topics, if they are known. With them, a commit cannot count for another topic of the
+/// same name.
 pub(super) type TopicIds = BTreeMap<Arc<str>, TopicId>;
 
 /// The commits of a consumer in their order, and their results.
@@ -37,7 +38,8 @@ struct CommitHistory {
     last: u64,
     /// The last commit of each partition.
     of: BTreeMap<TopicPartition, LastCommit>,
-    /// What the group has stored, and since when we know that. Has no partition whose last commit is in progress.
+    /// What the group has stored, and since when we know that. Has no partition whose last commit
+    /// is in progress.
     stored: BTreeMap<TopicPartition, (CommittedOffset, Instant)>,
 }
 
@@ -79,7 +81,8 @@ impl CommitSequence {
         }
     }
 
-    /// Whether the group has stored this offset. The commit or look-up must not be older than `longest`.
+    /// Whether the group has stored this offset. The commit or look-up must not be older than
+    /// `longest`.
     pub(super) fn has(
         &self,
         at: &TopicPartition,
@@ -126,8 +129,8 @@ pub(super) struct PendingCommit {
 }
 
 impl PendingCommit {
-    /// Sends the offsets that the present member may commit and that no later commit replaces. No other commit is
-    /// sent at the same time.
+    /// Sends the offsets that the present member may commit and that no later commit replaces. No
+    /// other commit is sent at the same time.
     pub(super) fn send<T>(&mut self, member: &Identity, send: impl FnOnce(&Offsets) -> T) -> T {
         // Partitions that a member gives up go to others only in a later generation.
         let is_same = *member == self.member;
@@ -193,8 +196,9 @@ impl Committer {
             .unwrap_or_default()
     }
 
-    /// Returns the identity for commits. Without a generation it is an error. The broker would not check the member
-    /// in an empty group, and otherwise would delay the commit until a join has ended.
+    /// Returns the identity for commits. Without a generation it is an error. The broker would not
+    /// check the member in an empty group, and otherwise would delay the commit until a join has
+    /// ended.
     pub(super) fn commits_as(&self) -> Result<Identity, Error> {
         let Some(view) = &self.view else {
             return Ok(Identity::default());
@@ -212,8 +216,8 @@ impl Committer {
         ))
     }
 
-    /// Makes one attempt. It is for commits that nobody waits for: at a second attempt, another member may own the
-    /// partitions.
+    /// Makes one attempt. It is for commits that nobody waits for: at a second attempt, another
+    /// member may own the partitions.
     pub(super) async fn commit_once(
         &self,
         identity: &Identity,
@@ -225,7 +229,8 @@ impl Committer {
             .inspect_err(|error| self.note(error))
     }
 
-    /// Commits, and repeats what is not stored yet. Errors with one of the codes in `unless` are returned at once.
+    /// Commits, and repeats what is not stored yet. Errors with one of the codes in `unless` are
+    /// returned at once.
     pub(super) async fn commit(
         &self,
         wanted: &mut PendingCommit,
@@ -241,8 +246,8 @@ impl Committer {
         Ok(())
     }
 
-    /// Returns the offsets that the group has committed. The coordinator may have given this member a new identity,
-    /// which the next heartbeat shows.
+    /// Returns the offsets that the group has committed. The coordinator may have given this member
+    /// a new identity, which the next heartbeat shows.
     pub(super) fn committed<'a>(
         &'a self,
         partitions: &'a Partitions,
@@ -283,8 +288,8 @@ impl Committer {
     }
 }
 
-/// Waits before another attempt. Errors with one of the `passing` codes can be repeated too, because the member gets
-/// a newer epoch with its next heartbeat (KIP-848).
+/// Waits before another attempt. Errors with one of the `passing` codes can be repeated too,
+/// because the member gets a newer epoch with its next heartbeat (KIP-848).
 async fn again(retry: &mut Retry, error: Error, passing: &[ErrorCode]) -> Result<(), Error> {
     if error.code().is_some_and(|code| passing.contains(&code)) {
         let passing = Error::Awaited {

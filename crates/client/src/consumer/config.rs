@@ -15,22 +15,25 @@ pub struct Config {
     pub group_instance_id: Option<String>,
     /// The protocol of the group (`group.protocol`).
     pub group_protocol: GroupProtocol,
-    /// How partitions are assigned in a classic group. The group uses the first one that all members have
-    /// (`partition.assignment.strategy`).
+    /// How partitions are assigned in a classic group. The group uses the first one that all
+    /// members have (`partition.assignment.strategy`).
     pub assignors: Vec<Assignor>,
-    /// The broker's assignor for the protocol `consumer`. `None` lets the broker choose (`group.remote.assignor`).
+    /// The broker's assignor for the protocol `consumer`. `None` lets the broker choose
+    /// (`group.remote.assignor`).
     pub remote_assignor: Option<String>,
-    /// A classic group removes this member if it sends no heartbeat for this long (`session.timeout.ms`).
+    /// A classic group removes this member if it sends no heartbeat for this long
+    /// (`session.timeout.ms`).
     pub session_timeout: Duration,
     /// Time between two heartbeats to a classic group (`heartbeat.interval.ms`).
     pub heartbeat_interval: Duration,
     /// Longest time between two polls. After that, the group gives the partitions to other members
     /// (`max.poll.interval.ms`).
     pub max_poll_interval: Duration,
-    /// How often offsets are committed automatically. Zero commits with each poll. With `None`, your program commits
-    /// them (`enable.auto.commit`, `auto.commit.interval.ms`).
+    /// How often offsets are committed automatically. Zero commits with each poll. With `None`,
+    /// your program commits them (`enable.auto.commit`, `auto.commit.interval.ms`).
     pub auto_commit_interval: Option<Duration>,
-    /// Whether subscribing to an unknown topic creates it, if the broker allows that (`allow.auto.create.topics`).
+    /// Whether subscribing to an unknown topic creates it, if the broker allows that
+    /// (`allow.auto.create.topics`).
     pub allow_auto_create_topics: bool,
     /// Rack or zone of this consumer. It can then read from a nearby replica (`client.rack`).
     pub rack: Option<String>,
@@ -44,7 +47,8 @@ pub struct Config {
     pub max_partition_bytes: i32,
     /// Whether the checksum of each batch is verified (`check.crcs`).
     pub check_crcs: bool,
-    /// How many bytes are fetched ahead of the program. With 0, the next fetch begins when all records were taken.
+    /// How many bytes are fetched ahead of the program. With 0, the next fetch begins when all
+    /// records were taken.
     pub prefetch: usize,
     /// Largest size of a batch after decompression, in bytes.
     pub max_inflated: usize,
@@ -64,7 +68,8 @@ pub enum GroupProtocol {
     Consumer,
 }
 
-/// What to do if there is no committed offset, or if the offset is not in the log (`auto.offset.reset`).
+/// What to do if there is no committed offset, or if the offset is not in the log
+/// (`auto.offset.reset`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnOutOfRange {
     /// Return an error, so that the program decides.
@@ -73,7 +78,8 @@ pub enum OnOutOfRange {
     Earliest,
     /// Begin with the next record that is written.
     Latest,
-    /// Begin with the first record that is not older than this, or at the end if there is none (KIP-1106).
+    /// Begin with the first record that is not older than this, or at the end if there is none
+    /// (KIP-1106).
     ByDuration(Duration),
 }
 
@@ -125,8 +131,9 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Returns the largest response: at most a quarter of [`Config::prefetch`]. So a response from many partitions
-    /// does not exceed that by much, and records are read while they are still in the processor's cache.
+    /// Returns the largest response: at most a quarter of [`Config::prefetch`]. So a response from
+    /// many partitions does not exceed that by much, and records are read while they are still in
+    /// the processor's cache.
     pub(super) fn max_response_bytes(&self) -> i32 {
         let share = i32::try_from(self.prefetch / 4).unwrap_or(i32::MAX);
         self.max_bytes.min(share.max(self.max_partition_bytes))

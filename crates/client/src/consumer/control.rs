@@ -9,7 +9,8 @@ use base::{CollectOrdered, NodeId};
 use std::{collections::BTreeMap, time::Duration};
 
 impl Consumer {
-    /// Returns the assigned partitions. After a rebalance, they change when the listener has returned.
+    /// Returns the assigned partitions. After a rebalance, they change when the listener has
+    /// returned.
     pub fn assignment(&self) -> Vec<TopicPartition> {
         let state = self.state();
         let group = state
@@ -25,8 +26,9 @@ impl Consumer {
         self.state().fetcher.consumed(at)
     }
 
-    /// Applies `auto.offset.reset` only to partitions without a committed offset. A position that is not in the log then gives
-    /// [`Error::OffsetOutOfRange`] or [`Error::LogTruncated`], and its partition waits for a seek.
+    /// Applies `auto.offset.reset` only to partitions without a committed offset. A position that
+    /// is not in the log then gives [`Error::OffsetOutOfRange`] or [`Error::LogTruncated`], and its
+    /// partition waits for a seek.
     pub fn report_gaps(&mut self) {
         self.state().reports_gaps = true;
     }
@@ -40,8 +42,9 @@ impl Consumer {
             .collect_map()
     }
 
-    /// Returns how many offsets the consumer is behind the end, according to the last response. If only committed
-    /// records are read, the end is the last stable offset, and otherwise the high watermark.
+    /// Returns how many offsets the consumer is behind the end, according to the last response. If
+    /// only committed records are read, the end is the last stable offset, and otherwise the high
+    /// watermark.
     pub fn current_lag(&self, at: &TopicPartition) -> Option<i64> {
         let state = self.state();
         let ends = state.fetcher.ends(at)?;
@@ -55,14 +58,15 @@ impl Consumer {
         )
     }
 
-    /// Returns the replica that a partition is read from because it is nearer (`client.rack`, KIP-392). `None` if
-    /// that is the leader.
+    /// Returns the replica that a partition is read from because it is nearer (`client.rack`,
+    /// KIP-392). `None` if that is the leader.
     pub fn preferred_replica(&self, at: &TopicPartition) -> Option<NodeId> {
         self.state().fetcher.preferred(at)
     }
 
-    /// Continues reading a partition at this position. Records that were already fetched are dropped. If the position
-    /// has a leader epoch, the consumer first checks that the log still has it.
+    /// Continues reading a partition at this position. Records that were already fetched are
+    /// dropped. If the position has a leader epoch, the consumer first checks that the log still
+    /// has it.
     pub fn seek(&mut self, at: &TopicPartition, to: impl Into<Position>) -> Result<(), Error> {
         if self.state().seek(at, to.into()) {
             Ok(())
@@ -71,8 +75,8 @@ impl Consumer {
         }
     }
 
-    /// Continues reading partitions at a start whose offset must be looked up first. If this call is dropped, no
-    /// position changes.
+    /// Continues reading partitions at a start whose offset must be looked up first. If this call
+    /// is dropped, no position changes.
     pub async fn seek_to(
         &mut self,
         partitions: &[TopicPartition],
@@ -99,11 +103,12 @@ impl Consumer {
         })
     }
 
-    /// Returns no more records from these partitions until [`Consumer::resume`]. Records that were already fetched
-    /// are kept.
+    /// Returns no more records from these partitions until [`Consumer::resume`]. Records that were
+    /// already fetched are kept.
     ///
-    /// If such a partition has a backlog, fetches wait at most 10 ms during the next two seconds, so that it goes on soon
-    /// after it is resumed. That does not apply if `fetch.min.bytes` is above 1.
+    /// If such a partition has a backlog, fetches wait at most 10 ms during the next two seconds,
+    /// so that it goes on soon after it is resumed. That does not apply if `fetch.min.bytes` is
+    /// above 1.
     pub fn pause(&mut self, partitions: &[TopicPartition]) -> Result<(), Error> {
         self.set_paused(partitions, true)
     }
@@ -118,10 +123,12 @@ impl Consumer {
         self.state().fetcher.paused().cloned().collect()
     }
 
-    /// Lets fetches wait up to `max_wait` for records after some seconds without any, so that an idle consumer sends few
-    /// requests. Records still arrive at once. Changing the partitions or positions then costs a new connection.
+    /// Lets fetches wait up to `max_wait` for records after some seconds without any, so that an
+    /// idle consumer sends few requests. Records still arrive at once. Changing the partitions or
+    /// positions then costs a new connection.
     ///
-    /// The wait is at most a third of the request timeout. It has no effect if `fetch.min.bytes` is above 1.
+    /// The wait is at most a third of the request timeout. It has no effect if `fetch.min.bytes` is
+    /// above 1.
     pub fn set_idle_max_wait(&mut self, max_wait: Duration) {
         let mut state = self.state();
         let max_wait = max_wait.min(state.cluster.config().request_timeout / 3);

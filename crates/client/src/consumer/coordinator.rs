@@ -1,4 +1,5 @@
-//! Sends the requests of a consumer to the coordinator of its group: memberships and committed offsets.
+//! Sends the requests of a consumer to the coordinator of its group: memberships and committed
+//! offsets.
 use super::{
     Position,
     assignor::{self, Assignment, Assignor, PROTOCOL_TYPE},

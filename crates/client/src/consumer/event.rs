@@ -1,16 +1,16 @@
 //! Returns records and changes of the partitions in one sequence.
 //!
-//! A listener is for programs that keep their own state apart from the consumer. A program whose loop polls the
-//! consumer and also owns what works on the partitions needs no shared state: it gets each change as a value, carries
-//! it out, and asks for the next one.
+//! A listener is for programs that keep their own state apart from the consumer. A program whose
+//! loop polls the consumer and also owns what works on the partitions needs no shared state: it
+//! gets each change as a value, carries it out, and asks for the next one.
 use super::{Consumer, FetchedBatch, WaitCondition, membership::Change, state::State};
 use crate::{Error, TopicPartition};
 use std::time::Duration;
 
 /// What a consumer has for the program.
 ///
-/// Each change is returned once. It takes effect when the program calls the consumer again for records or events.
-/// [`super::RebalanceListener`] says when a list can be empty or complete.
+/// Each change is returned once. It takes effect when the program calls the consumer again for
+/// records or events. [`super::RebalanceListener`] says when a list can be empty or complete.
 #[derive(Debug)]
 #[expect(
     clippy::large_enum_variant,
@@ -19,10 +19,11 @@ use std::time::Duration;
 pub enum Event {
     /// A batch of records from one partition.
     Records(FetchedBatch),
-    /// These partitions were added. They have no position yet, so you can `seek` to one. Otherwise the consumer begins
-    /// at the committed offset.
+    /// These partitions were added. They have no position yet, so you can `seek` to one. Otherwise
+    /// the consumer begins at the committed offset.
     Assigned(Vec<TopicPartition>),
-    /// These partitions will go to other members. Until the next call, offsets can be committed for them.
+    /// These partitions will go to other members. Until the next call, offsets can be committed for
+    /// them.
     Revoked(Vec<TopicPartition>),
     /// These partitions are gone. Another member may already own them, so commits for them fail.
     Lost(Vec<TopicPartition>),
@@ -42,9 +43,10 @@ impl Consumer {
     /// Waits for the next batch of records or change of the partitions. `None` at the end, as for
     /// [`Consumer::stream`].
     ///
-    /// If this call is dropped, nothing is lost, so it can be a branch of a `select!`. A program with a
-    /// [`super::RebalanceListener`] gets no changes here, because the listener is told. [`Consumer::unsubscribe`] and
-    /// [`Consumer::close`] give up all partitions without an event, and so do other calls that read.
+    /// If this call is dropped, nothing is lost, so it can be a branch of a `select!`. A program
+    /// with a [`super::RebalanceListener`] gets no changes here, because the listener is told.
+    /// [`Consumer::unsubscribe`] and [`Consumer::close`] give up all partitions without an event,
+    /// and so do other calls that read.
     ///
     /// ```no_run
     /// # use mainstem_client::{Consumer, Error, TopicPartition, consumer::FetchedBatch};

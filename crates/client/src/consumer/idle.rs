@@ -1,7 +1,8 @@
 //! Lets the fetches of a consumer without records wait longer, so that it sends few requests.
 //!
-//! A broker answers a waiting fetch as soon as it has records, so the wait delays none of them. But it holds back all other
-//! requests of its connection. So a long fetch is given up, with its connection, when anything else is wanted.
+//! A broker answers a waiting fetch as soon as it has records, so the wait delays none of them. But
+//! it holds back all other requests of its connection. So a long fetch is given up, with its
+//! connection, when anything else is wanted.
 use base::NodeId;
 use std::{
     collections::BTreeMap,

@@ -1,7 +1,7 @@
 //! Calls of the program's rebalance listener.
 //!
-//! A listener can wait, and so take longer than a poll. Its call is kept between polls and continues with the next
-//! one. Each change is reported once.
+//! A listener can wait, and so take longer than a poll. Its call is kept between polls and
+//! continues with the next one. Each change is reported once.
 use super::{Consumer, membership::Change};
 use crate::TopicPartition;
 use std::{
@@ -13,19 +13,19 @@ use std::{
 
 /// Is told which partitions come and go in a rebalance.
 ///
-/// Each change is reported once. The listener can use the consumer to commit, seek or pause. A poll in it works with
-/// the partitions of that moment.
+/// Each change is reported once. The listener can use the consumer to commit, seek or pause. A poll
+/// in it works with the partitions of that moment.
 ///
-/// With the classic protocol and an eager assignor, a member first loses all partitions, and then gets all of its new
-/// ones. Otherwise only changes are reported.
+/// With the classic protocol and an eager assignor, a member first loses all partitions, and then
+/// gets all of its new ones. Otherwise only changes are reported.
 ///
-/// The listener makes progress only while the program polls the consumer. The program gets no records before it has
-/// returned.
+/// The listener makes progress only while the program polls the consumer. The program gets no
+/// records before it has returned.
 pub trait RebalanceListener: Send {
     /// These partitions were added.
     ///
-    /// They have no position yet. You can `seek` to one. Otherwise the consumer begins at the committed offset. The list
-    /// is empty if a rebalance brought no new partitions.
+    /// They have no position yet. You can `seek` to one. Otherwise the consumer begins at the
+    /// committed offset. The list is empty if a rebalance brought no new partitions.
     fn assigned<'a>(
         &'a mut self,
         consumer: &'a mut Consumer,
@@ -35,8 +35,8 @@ pub trait RebalanceListener: Send {
         Box::pin(async {})
     }
 
-    /// These partitions will go to other members. They do so when this has returned, so offsets can still be
-    /// committed.
+    /// These partitions will go to other members. They do so when this has returned, so offsets can
+    /// still be committed.
     fn revoked<'a>(
         &'a mut self,
         consumer: &'a mut Consumer,
@@ -58,7 +58,8 @@ pub trait RebalanceListener: Send {
     }
 }
 
-/// The future that a method of [`RebalanceListener`] returns. The rebalance continues when it is ready.
+/// The future that a method of [`RebalanceListener`] returns. The rebalance continues when it is
+/// ready.
 pub type ListenerFuture<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 pub(super) struct Listener(Box<dyn RebalanceListener>);

@@ -1,7 +1,7 @@
 //! The task of a member. It keeps the membership alive between polls.
 //!
-//! The consumer passes its wishes as a [`DesiredState`], and gets changes as a [`MemberStatus`]. The time of the last poll is a
-//! shared number, so polls are cheap.
+//! The consumer passes its wishes as a [`DesiredState`], and gets changes as a [`MemberStatus`].
+//! The time of the last poll is a shared number, so polls are cheap.
 use super::{
     assignor::{self, Assignment, Assignor},
     coordinator::Coordinator,
@@ -47,7 +47,8 @@ pub(super) struct DesiredState {
     pub(super) reads: TopicSelection,
     /// Counts the calls that changed `reads`.
     pub(super) subscribed: u64,
-    /// Counts the calls that ended a subscription. The task may see this only after the next subscription has begun.
+    /// Counts the calls that ended a subscription. The task may see this only after the next
+    /// subscription has begun.
     pub(super) ended: u64,
     /// Counts the calls that asked for a rebalance.
     pub(super) rebalances: u64,
@@ -69,7 +70,8 @@ pub(super) struct MemberStatus {
     pub(super) is_stable: bool,
     /// See [`Membership::joined`].
     pub(super) joined: Identity,
-    /// Whether the member has left the group because the program did not poll, and waits for the next poll.
+    /// Whether the member has left the group because the program did not poll, and waits for the
+    /// next poll.
     pub(super) waits_for_poll: bool,
     /// Why the member cannot continue, and the number of the subscription.
     pub(super) failed: Option<(u64, MemberError)>,
@@ -434,7 +436,8 @@ impl Member {
 
     fn take_topics(&mut self, now: Instant, responses: &[TopicAnswer]) {
         match &mut self.membership {
-            // The responses themselves count: the client may have begun anew since, and know no topic.
+            // The responses themselves count: the client may have begun anew since, and know no
+            // topic.
             Membership::Classic(classic) => classic.topics_are(|topic| {
                 let (_, response) = responses.iter().find(|(name, _)| **name == *topic)?;
                 match response {

@@ -1,12 +1,13 @@
-//! Membership in a consumer group: which partitions this consumer has, and which requests it sends to the
-//! coordinator.
+//! Membership in a consumer group: which partitions this consumer has, and which requests it sends
+//! to the coordinator.
 //!
-//! Each of the two protocols has a state machine: [`classic`] and [`modern`]. Both have at most one request in
-//! progress. Both describe changes of partitions as a [`Change`], which the consumer carries out while it polls. So a
-//! program keeps its partitions between two polls, and can still commit what it has read.
+//! Each of the two protocols has a state machine: [`classic`] and [`modern`]. Both have at most one
+//! request in progress. Both describe changes of partitions as a [`Change`], which the consumer
+//! carries out while it polls. So a program keeps its partitions between two polls, and can still
+//! commit what it has read.
 //!
-//! A consumer that does not poll for `max.poll.interval.ms` leaves the group, so that others get its partitions. It
-//! joins again with its next poll.
+//! A consumer that does not poll for `max.poll.interval.ms` leaves the group, so that others get
+//! its partitions. It joins again with its next poll.
 //!
 //! `member` has the clock and the connections, and finds the names of topics whose id is known.
 pub(super) mod classic;
@@ -27,7 +28,8 @@ pub(super) type Partitions = BTreeSet<TopicPartition>;
 /// A change of the consumer's partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Change {
-    /// These go to another member when this change is done. Until then, their offsets can be committed.
+    /// These go to another member when this change is done. Until then, their offsets can be
+    /// committed.
     Revoke(Partitions),
     /// These may already belong to another member.
     Lose(Partitions),
@@ -68,8 +70,8 @@ impl Ownership {
         }
     }
 
-    /// Gives up all partitions, because others may already have them. Other changes are dropped, unless the listener
-    /// was already told of the first one.
+    /// Gives up all partitions, because others may already have them. Other changes are dropped,
+    /// unless the listener was already told of the first one.
     fn lose(&mut self) {
         if let Some(Change::Assign(partitions)) = self.changes.front() {
             self.owned.extend(partitions.iter().cloned());
@@ -120,7 +122,8 @@ impl Polls {
     fn warn(&self) {
         tracing::warn!(
             max_poll_interval = ?self.longest,
-            "the consumer has not polled for longer than `max.poll.interval.ms`; it leaves its group until it polls again"
+            "the consumer has not polled for longer than `max.poll.interval.ms`; it leaves its \
+             group until it polls again"
         );
     }
 }
@@ -160,7 +163,8 @@ impl Membership {
         match self {
             Self::Classic(classic) => match subscription {
                 Subscription::Topics(topics) => classic.subscribe(topics),
-                // The caller has matched the pattern before, because the coordinator cannot do that.
+                // The caller has matched the pattern before, because the coordinator cannot do
+                // that.
                 Subscription::Nothing | Subscription::Pattern(_) => {}
             },
             Self::Modern(modern) => modern.subscribe(subscription),
@@ -198,8 +202,8 @@ impl Membership {
         }
     }
 
-    /// Returns the number of the open request. A request from [`Membership::next`] is cancelled if this has another
-    /// number or none.
+    /// Returns the number of the open request. A request from [`Membership::next`] is cancelled if
+    /// this has another number or none.
     pub(super) fn in_flight_request(&self) -> Option<u64> {
         match self {
             Self::Classic(classic) => classic.in_flight_request(),
@@ -256,8 +260,8 @@ impl Membership {
         }
     }
 
-    /// Returns the last identity in the group. It stays after the group has removed the member, so that a transaction
-    /// with it is refused (KIP-447).
+    /// Returns the last identity in the group. It stays after the group has removed the member, so
+    /// that a transaction with it is refused (KIP-447).
     pub(super) fn joined(&self) -> &Identity {
         match self {
             Self::Classic(classic) => classic.joined(),

@@ -17,8 +17,8 @@ pub enum Start {
     Offset(i64),
     /// This number of records before the end. If there are fewer, at the beginning.
     BeforeLatest(i64),
-    /// At the first record with this timestamp or a later one, in milliseconds since 1970. At the end if there is
-    /// none.
+    /// At the first record with this timestamp or a later one, in milliseconds since 1970. At the
+    /// end if there is none.
     Timestamp(i64),
 }
 
@@ -27,8 +27,8 @@ pub enum Start {
 pub enum End {
     /// Keep waiting for new records.
     Never,
-    /// At its present end. If only committed records are read, that is the last stable offset, and otherwise the high
-    /// watermark.
+    /// At its present end. If only committed records are read, that is the last stable offset, and
+    /// otherwise the high watermark.
     Latest,
 }
 

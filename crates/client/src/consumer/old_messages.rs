@@ -39,7 +39,8 @@ impl OldMessages {
             magic, next_offset, ..
         } = self;
         format!(
-            "they have the format of Kafka before 0.11 (magic {magic}), which this client cannot read; newer records begin at offset {next_offset}"
+            "they have the format of Kafka before 0.11 (magic {magic}), which this client cannot \
+             read; newer records begin at offset {next_offset}"
         )
     }
 }

@@ -1,7 +1,7 @@
 //! Ends a fetch from a silent broker as soon as one of its partitions has another leader.
 //!
-//! A frozen broker keeps its connections open, and the cluster replaces it long before the request times out. Metadata is
-//! requested only while a response is overdue.
+//! A frozen broker keeps its connections open, and the cluster replaces it long before the request
+//! times out. Metadata is requested only while a response is overdue.
 use super::fetcher::Target;
 use crate::{Cluster, Error, OnUnknownTopic};
 use base::NodeId;
@@ -11,7 +11,8 @@ use tokio::time::sleep;
 /// How late a response must be, and the pause between two requests for metadata from then on.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns a retriable error when a fetch that may wait for `max_wait` is overdue, and another broker can serve it.
+/// Returns a retriable error when a fetch that may wait for `max_wait` is overdue, and another
+/// broker can serve it.
 pub(super) async fn until_leader_changes(
     cluster: &Cluster,
     node: NodeId,
@@ -41,7 +42,8 @@ pub(super) async fn until_leader_changes(
     }
 }
 
-/// Asks about all known topics, so that a producer with the same metadata also leaves the silent broker.
+/// Asks about all known topics, so that a producer with the same metadata also leaves the silent
+/// broker.
 async fn refresh(cluster: &Cluster) {
     let metadata = cluster.metadata();
     if metadata.brokers.len() < 2 {

@@ -1,7 +1,7 @@
 use records::BatchHeader;
 
-/// A position in the log of a partition. With the leader epoch, the consumer notices if the log was truncated before
-/// it (KIP-320).
+/// A position in the log of a partition. With the leader epoch, the consumer notices if the log was
+/// truncated before it (KIP-320).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     /// The offset of the next record.
@@ -34,8 +34,8 @@ pub(super) fn known(leader_epoch: i32) -> Option<i32> {
     (leader_epoch >= 0).then_some(leader_epoch)
 }
 
-/// A leader's response about the end of a leader epoch in its log. If it does not have the epoch, it answers about the
-/// one before.
+/// A leader's response about the end of a leader epoch in its log. If it does not have the epoch,
+/// it answers about the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct EpochEnd {
     pub(super) leader_epoch: i32,

@@ -1,9 +1,11 @@
-//! The fetch session with a broker. The broker remembers the partitions, so that requests name only changes.
+//! The fetch session with a broker. The broker remembers the partitions, so that requests name only
+//! changes.
 //!
-//! A full fetch with epoch 0 opens a session, and the broker gives it an id. Each further fetch has the next epoch.
-//! It names only the partitions that are new, moved or removed, and the response has only partitions with news. After
-//! any error, the next fetch is a full one. It names the old id, so that the broker drops that session. A broker may
-//! have no room for a session, or may be too old for them. Then every fetch is a full one.
+//! A full fetch with epoch 0 opens a session, and the broker gives it an id. Each further fetch has
+//! the next epoch. It names only the partitions that are new, moved or removed, and the response
+//! has only partitions with news. After any error, the next fetch is a full one. It names the old
+//! id, so that the broker drops that session. A broker may have no room for a session, or may be
+//! too old for them. Then every fetch is a full one.
 //!
 //! A session has one request at a time.
 //!
@@ -145,8 +147,8 @@ impl Session {
             self.begin_anew();
         } else if session_id == NO_SESSION || (is_full && named.len() < self.partitions.len()) {
             self.lose();
-            // If a new session has fewer partitions than were asked for, the broker would never answer about the
-            // others.
+            // If a new session has fewer partitions than were asked for, the broker would never
+            // answer about the others.
             self.id = session_id;
         } else if is_full {
             (self.id, self.epoch) = (session_id, 1);
@@ -159,7 +161,8 @@ impl Session {
         }
     }
 
-    /// Makes the next fetch a full one. The broker refused the session, or may not have received a request.
+    /// Makes the next fetch a full one. The broker refused the session, or may not have received a
+    /// request.
     pub(super) fn begin_anew(&mut self) {
         self.epoch = OPENS;
     }

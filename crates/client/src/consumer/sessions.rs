@@ -4,8 +4,8 @@ use base::NodeId;
 use protocol::FetchRequest;
 use std::collections::BTreeMap;
 
-/// The fetch sessions with all brokers. A session is taken out while a request uses it. When this is dropped, it
-/// tries to close the sessions at the brokers.
+/// The fetch sessions with all brokers. A session is taken out while a request uses it. When this
+/// is dropped, it tries to close the sessions at the brokers.
 #[derive(Debug)]
 pub(super) struct Sessions {
     cluster: Cluster,

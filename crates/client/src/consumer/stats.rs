@@ -1,7 +1,8 @@
 use super::Consumer;
 use std::time::Duration;
 
-/// What a consumer has done since it was created. Call [`Consumer::stats`] again after some time for rates.
+/// What a consumer has done since it was created. Call [`Consumer::stats`] again after some time
+/// for rates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Records of the batches that were returned, or from which records were returned.
@@ -14,14 +15,15 @@ pub struct Stats {
     pub fetches: u64,
     /// Fetch requests that have failed.
     pub failed_fetches: u64,
-    /// The time between each fetch and its response, added up. Brokers hold a response back until they have records.
+    /// The time between each fetch and its response, added up. Brokers hold a response back until
+    /// they have records.
     pub fetch_latency: Duration,
     /// The maximum time from a fetch request to its response.
     pub longest_fetch_latency: Duration,
     /// How long brokers have slowed the consumer down because of quotas.
     pub throttled: Duration,
-    /// How far the consumer is behind the end of a partition, for the partition where that is most. See
-    /// [`Consumer::current_lag`]. `None` if no partition was fetched yet.
+    /// How far the consumer is behind the end of a partition, for the partition where that is most.
+    /// See [`Consumer::current_lag`]. `None` if no partition was fetched yet.
     pub most_lag: Option<i64>,
     /// Commits that were stored.
     pub commits: u64,

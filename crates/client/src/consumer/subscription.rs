@@ -21,8 +21,8 @@ use std::{
 impl Consumer {
     /// Reads these topics as a member of the group. It replaces an earlier subscription.
     ///
-    /// If the program has no permission for one of the topics, a poll fails once, and the consumer continues with the
-    /// others.
+    /// If the program has no permission for one of the topics, a poll fails once, and the consumer
+    /// continues with the others.
     pub fn subscribe<T: Into<Arc<str>>>(
         &mut self,
         topics: impl IntoIterator<Item = T>,
@@ -31,10 +31,11 @@ impl Consumer {
         self.state().read(TopicSelection::Topics(topics))
     }
 
-    /// Reads all topics whose whole name matches a pattern, including topics that are created later.
+    /// Reads all topics whose whole name matches a pattern, including topics that are created
+    /// later.
     ///
-    /// In the classic protocol, this client matches the pattern, like Java, and leaves out internal topics. In the
-    /// protocol `consumer`, the broker matches it, with the syntax of RE2.
+    /// In the classic protocol, this client matches the pattern, like Java, and leaves out internal
+    /// topics. In the protocol `consumer`, the broker matches it, with the syntax of RE2.
     pub fn subscribe_pattern(&mut self, pattern: &str) -> Result<(), Error> {
         let reads = match self.config().group_protocol {
             GroupProtocol::Consumer => TopicSelection::Pattern(pattern.into()),
@@ -45,7 +46,8 @@ impl Consumer {
         self.state().read(reads)
     }
 
-    /// Gives up all partitions and leaves the group. If this call is dropped, the next polls finish it.
+    /// Gives up all partitions and leaves the group. If this call is dropped, the next polls finish
+    /// it.
     pub async fn unsubscribe(&mut self) -> Result<(), Error> {
         if self.is_of_listener {
             // A listener is being told of a change, and is not told of another one.
@@ -67,34 +69,36 @@ impl Consumer {
         }
     }
 
-    /// Asks the group for a rebalance. It has an effect only in the classic protocol, and is needed if the member
-    /// gives the assignor new information (KIP-568).
+    /// Asks the group for a rebalance. It has an effect only in the classic protocol, and is needed
+    /// if the member gives the assignor new information (KIP-568).
     pub fn enforce_rebalance(&mut self) {
         if let Some(group) = &self.state().group {
             group.enforce_rebalance();
         }
     }
 
-    /// Returns the identity of this member, for a transaction that commits its offsets (KIP-447). `None` without a
-    /// group.
+    /// Returns the identity of this member, for a transaction that commits its offsets (KIP-447).
+    /// `None` without a group.
     ///
-    /// If the group has removed the member meanwhile, the transaction fails, because others may already read the
-    /// partitions.
+    /// If the group has removed the member meanwhile, the transaction fails, because others may
+    /// already read the partitions.
     pub fn group_metadata(&self) -> Option<GroupMetadata> {
         self.state().group.as_ref().map(Group::metadata)
     }
 
-    /// Commits the positions of all assigned partitions, and waits for the response. If this call is dropped, the
-    /// commit continues.
+    /// Commits the positions of all assigned partitions, and waits for the response. If this call
+    /// is dropped, the commit continues.
     pub async fn commit(&mut self) -> Result<(), Error> {
         let commit = self.state().commit_consumed()?;
         commit.result().await
     }
 
-    /// Commits these offsets, and waits for the response. The offset is that of the next record to read.
+    /// Commits these offsets, and waits for the response. The offset is that of the next record to
+    /// read.
     ///
-    /// It fails if this member is no longer in the group, or if the group rebalances. Then another member reads on
-    /// from the last committed offset. If this call is dropped, the commit continues.
+    /// It fails if this member is no longer in the group, or if the group rebalances. Then another
+    /// member reads on from the last committed offset. If this call is dropped, the commit
+    /// continues.
     pub async fn commit_offsets(
         &mut self,
         offsets: &BTreeMap<TopicPartition, CommittedOffset>,
@@ -103,13 +107,14 @@ impl Consumer {
         commit.result().await
     }
 
-    /// Commits as [`Consumer::commit`], but does not wait. It makes one attempt, and only logs a failure. Later
-    /// commits always count.
+    /// Commits as [`Consumer::commit`], but does not wait. It makes one attempt, and only logs a
+    /// failure. Later commits always count.
     pub fn commit_soon(&mut self) {
         self.state().commit_soon(Instant::now());
     }
 
-    /// Returns the offsets that the group has committed for these partitions. It can be dropped at any time.
+    /// Returns the offsets that the group has committed for these partitions. It can be dropped at
+    /// any time.
     pub async fn committed(
         &mut self,
         partitions: impl IntoIterator<Item = TopicPartition>,
@@ -121,18 +126,18 @@ impl Consumer {
 
     /// Closes the consumer within `timeout`.
     ///
-    /// It waits for pending commits, commits the positions if `enable.auto.commit` is on, gives up all partitions and
-    /// leaves the group. A consumer that is only dropped leaves the group without committing, and so does one whose
-    /// `close` is dropped.
+    /// It waits for pending commits, commits the positions if `enable.auto.commit` is on, gives up
+    /// all partitions and leaves the group. A consumer that is only dropped leaves the group
+    /// without committing, and so does one whose `close` is dropped.
     ///
-    /// A static member (`group.instance.id`) keeps its partitions until its session ends. [`Consumer::close_with`] lets
-    /// you choose.
+    /// A static member (`group.instance.id`) keeps its partitions until its session ends.
+    /// [`Consumer::close_with`] lets you choose.
     pub async fn close(mut self, timeout: Duration) -> Result<(), Error> {
         self.end(timeout).await
     }
 
-    /// Closes the consumer as [`Consumer::close`], and either leaves the group or not (KIP-1092). A program that starts
-    /// again soon can stay, so that the group moves no partitions meanwhile.
+    /// Closes the consumer as [`Consumer::close`], and either leaves the group or not (KIP-1092). A
+    /// program that starts again soon can stay, so that the group moves no partitions meanwhile.
     ///
     /// ```no_run
     /// # async fn run(consumer: mainstem_client::Consumer) -> Result<(), mainstem_client::Error> {
@@ -203,8 +208,8 @@ impl Consumer {
         self.listener_call = Some(ListenerCall::new(listener, own, change));
     }
 
-    /// Finishes the change that the program was told of, or lets a call of the listener continue. Returns `false` if
-    /// that has not returned by the deadline.
+    /// Finishes the change that the program was told of, or lets a call of the listener continue.
+    /// Returns `false` if that has not returned by the deadline.
     pub(super) fn finish_notification(&mut self, deadline: Instant) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             if std::mem::take(&mut self.is_program_notified) {
@@ -224,7 +229,8 @@ impl Consumer {
         })
     }
 
-    /// Gives up the partitions of a subscription that ends. Returns `false` if that is not done by the deadline.
+    /// Gives up the partitions of a subscription that ends. Returns `false` if that is not done by
+    /// the deadline.
     fn finish_leaving(&mut self, deadline: Instant) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             while self.finish_notification(deadline).await {

@@ -44,12 +44,15 @@ struct Script {
     replies: VecDeque<Reply>,
     /// Partition 0 has it, the other has 0.
     leader_epoch: i32,
-    /// Partition 0 from each of these offsets on, up to the next: the responses to fetches there, of which the last one stays.
+    /// Partition 0 from each of these offsets on, up to the next: the responses to fetches there,
+    /// of which the last one stays.
     log: BTreeMap<i64, VecDeque<Bytes>>,
-    /// What is wrong with the topic in the next answers of metadata, and with partition 0 in those of offsets.
+    /// What is wrong with the topic in the next answers of metadata, and with partition 0 in those
+    /// of offsets.
     topic_errors: VecDeque<ErrorCode>,
     offset_errors: VecDeque<ErrorCode>,
-    /// The ends of partition 0, as they are told one after the other. The last one stays. Then partition 1 is empty.
+    /// The ends of partition 0, as they are told one after the other. The last one stays. Then
+    /// partition 1 is empty.
     ends: VecDeque<i64>,
 }
 
@@ -649,7 +652,8 @@ async fn an_offset_to_begin_with_may_be_any_in_the_log() {
     }
 }
 
-/// Where a partition begins is asked for until somebody knows, with a pause before each question but the first.
+/// Where a partition begins is asked for until somebody knows, with a pause before each question
+/// but the first.
 #[tokio::test]
 async fn a_beginning_is_asked_for_until_it_is_known() {
     const PAUSE: Duration = Duration::from_millis(50);

@@ -1,5 +1,6 @@
-//! Pure: decides when a member of a classic group joins, syncs, sends heartbeats and leaves. Any kind of group works so:
-//! consumers, the workers of Kafka Connect, schema registries that elect a leader.
+//! Pure: decides when a member of a classic group joins, syncs, sends heartbeats and leaves. Any
+//! kind of group works so: consumers, the workers of Kafka Connect, schema registries that elect a
+//! leader.
 //!
 //! ```text
 //!   away ──enter──► outside ──join──► joining ──as leader──► assigning ──► syncing ──► stable
@@ -7,15 +8,16 @@
 //!                      └── rebalance in progress; the caller asks for it; unknown member ┘
 //! ```
 //!
-//! The coordinator makes one member the leader, which decides what each member gets. What that is, the bytes do not say
-//! here. A member joins when its caller says that it is ready, because it may first have to give up what it has.
-//! Heartbeats continue until then.
+//! The coordinator makes one member the leader, which decides what each member gets. What that is,
+//! the bytes do not say here. A member joins when its caller says that it is ready, because it may
+//! first have to give up what it has. Heartbeats continue until then.
 //!
-//! The coordinator reserves an id for a member with the response to its first join, and holds the next round back until
-//! that id joins or its session ends. So a member that leaves meanwhile waits for that response, and leaves with the id.
+//! The coordinator reserves an id for a member with the response to its first join, and holds the
+//! next round back until that id joins or its session ends. So a member that leaves meanwhile waits
+//! for that response, and leaves with the id.
 //!
-//! Sources: KIP-62 (heartbeats apart from the program), KIP-345 (static members), KIP-394 (an id before joining), KIP-800
-//! (reasons), KIP-814 (a static leader that returns).
+//! Sources: KIP-62 (heartbeats apart from the program), KIP-345 (static members), KIP-394 (an id
+//! before joining), KIP-800 (reasons), KIP-814 (a static leader that returns).
 use super::retry::{Failure, Identity, InFlightRequest, Leave, NextStep, RetryBackoff, failure};
 use crate::{Backoff, Error};
 use bytes::Bytes;
@@ -174,7 +176,8 @@ impl Classic {
             _ if !leaves => State::Away,
             State::Away => State::Away,
             _ if !self.member_id.is_empty() => State::Leaving,
-            // A static member gets its id only with the round. The coordinator finds it by its instance id.
+            // A static member gets its id only with the round. The coordinator finds it by its
+            // instance id.
             State::Joining if is_static => State::Leaving,
             State::Joining => State::AwaitingId,
             _ => State::Away,
@@ -189,7 +192,8 @@ impl Classic {
         }
     }
 
-    /// Ends the wait of a leaving member for its id. Call it while no join is on the network that will return one.
+    /// Ends the wait of a leaving member for its id. Call it while no join is on the network that
+    /// will return one.
     pub(crate) fn expect_no_id(&mut self) {
         if self.state == State::AwaitingId {
             self.finish_leaving();
@@ -280,9 +284,11 @@ impl Classic {
         Some(request)
     }
 
-    /// Makes the next heartbeat due at a multiple of a quarter of the interval since `origin`, and never later than it was.
+    /// Makes the next heartbeat due at a multiple of a quarter of the interval since `origin`, and
+    /// never later than it was.
     ///
-    /// Members with the same origin then wake up together, which costs a program with many of them much less.
+    /// Members with the same origin then wake up together, which costs a program with many of them
+    /// much less.
     pub(crate) fn align_heartbeat(&mut self, origin: Instant) {
         let step = (self.settings.heartbeat_interval / 4).as_nanos().max(1);
         let excess = self
@@ -306,7 +312,8 @@ impl Classic {
         }
     }
 
-    /// Takes a response, which is of no use unless this returns true. Then call the method for what was answered.
+    /// Takes a response, which is of no use unless this returns true. Then call the method for what
+    /// was answered.
     pub(crate) fn is_awaited(&mut self, number: u64) -> bool {
         self.in_flight_request.close_if(number)
     }
@@ -357,7 +364,8 @@ impl Classic {
         self.timeout.succeeded();
     }
 
-    /// Records that the coordinator was told that the member leaves. If it did not receive that, the session times out.
+    /// Records that the coordinator was told that the member leaves. If it did not receive that,
+    /// the session times out.
     pub(crate) fn has_left(&mut self) {
         if self.state == State::Leaving {
             self.finish_leaving();

@@ -1,5 +1,5 @@
-//! Sends requests to the coordinator of a group. It looks for the coordinator when it is first needed, and again after
-//! an error that says it has moved.
+//! Sends requests to the coordinator of a group. It looks for the coordinator when it is first
+//! needed, and again after an error that says it has moved.
 use super::{
     classic::{Assignments, JoinParameters, JoinedMember, Round},
     retry::Identity,
@@ -62,8 +62,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns a handle for the same coordinator with the connections of `cluster`. Neither waits for requests of the
-    /// other.
+    /// Returns a handle for the same coordinator with the connections of `cluster`. Neither waits
+    /// for requests of the other.
     pub(crate) fn over(&self, cluster: &Cluster) -> Self {
         Self {
             cluster: cluster.clone(),
@@ -85,8 +85,8 @@ impl Coordinator {
             .expect("nothing panics while it holds this lock")
     }
 
-    /// Forgets the coordinator, because it is not one or cannot be reached. The broker that named it may have old
-    /// metadata.
+    /// Forgets the coordinator, because it is not one or cannot be reached. The broker that named
+    /// it may have old metadata.
     pub(crate) fn forget(&self) {
         self.found().take();
         self.cluster.mark_stale();
@@ -99,7 +99,8 @@ impl Coordinator {
         }
     }
 
-    /// Whether the last join was sent, and to a coordinator that responds at once with an id for the member (KIP-394).
+    /// Whether the last join was sent, and to a coordinator that responds at once with an id for
+    /// the member (KIP-394).
     pub(crate) fn owes_member_id(&self) -> bool {
         self.owes_member_id.load(Ordering::Relaxed)
     }
@@ -134,8 +135,8 @@ impl Coordinator {
         self.terms.instance_id.as_deref().map(Into::into)
     }
 
-    /// Joins with these protocols and what the member says in each of them. The broker responds when all members have
-    /// joined.
+    /// Joins with these protocols and what the member says in each of them. The broker responds
+    /// when all members have joined.
     pub(crate) async fn join(
         &self,
         joining: &JoinParameters,
@@ -195,8 +196,8 @@ impl Coordinator {
         }))
     }
 
-    /// Returns what the leader gave to this member. That is empty if the leader has left it out. `assignments` is empty
-    /// except for the leader.
+    /// Returns what the leader gave to this member. That is empty if the leader has left it out.
+    /// `assignments` is empty except for the leader.
     pub(crate) async fn sync(
         &self,
         round: &Round,
@@ -241,8 +242,8 @@ impl Coordinator {
         let connection = self.connection().await?;
         let version = connection.version_of::<HeartbeatRequest>(i16::MAX)?;
 
-        // Nothing else uses this connection meanwhile. If the coordinator is silent for longer, look for another one
-        // while the session still lasts.
+        // Nothing else uses this connection meanwhile. If the coordinator is silent for longer,
+        // look for another one while the session still lasts.
         let in_time = self.terms.session_timeout / 3 * 2;
         let response = connection
             .send(&request, version)?
@@ -252,7 +253,8 @@ impl Coordinator {
         self.check(response.error_code, None)
     }
 
-    /// Sends heartbeats while the leader decides what the members get. Errors appear in the next request as well.
+    /// Sends heartbeats while the leader decides what the members get. Errors appear in the next
+    /// request as well.
     pub(crate) async fn stay_alive(&self, round: &Round) -> std::convert::Infallible {
         let identity = Identity {
             generation: round.generation,

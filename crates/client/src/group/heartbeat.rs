@@ -1,5 +1,5 @@
-//! Pure: the membership in a group whose coordinator assigns the work. Consumers (KIP-848), share consumers (KIP-932) and
-//! Streams applications (KIP-1071) all have it.
+//! Pure: the membership in a group whose coordinator assigns the work. Consumers (KIP-848), share
+//! consumers (KIP-932) and Streams applications (KIP-1071) all have it.
 //!
 //! ```text
 //!   outside ──join──► joining ──accepted──► stable ──leave──► leaving ──any response──► outside
@@ -7,8 +7,9 @@
 //!                        └────── fenced ──────┘
 //! ```
 //!
-//! This module keeps the member epoch, has at most one heartbeat in flight, and decides when the next one is due and what a
-//! failure means. What a heartbeat reports and what an assignment is belongs to each protocol.
+//! This module keeps the member epoch, has at most one heartbeat in flight, and decides when the
+//! next one is due and what a failure means. What a heartbeat reports and what an assignment is
+//! belongs to each protocol.
 use super::{Failure, InFlightRequest, NextStep, RetryBackoff, failure};
 use crate::{Backoff, Error};
 use protocol::ErrorCode;

@@ -1,4 +1,5 @@
-//! Pure: how group members send requests to their coordinator: one at a time, with a backoff after failures.
+//! Pure: how group members send requests to their coordinator: one at a time, with a backoff after
+//! failures.
 use crate::{Backoff, Error};
 use protocol::ErrorCode;
 use std::time::Instant;
@@ -25,8 +26,8 @@ impl Default for Identity {
 pub enum Leave {
     /// It leaves permanently, even if it is static. Others get its partitions at once.
     Yes,
-    /// It stays until its session ends. A static member that comes back before that has the same partitions, and the
-    /// group does not rebalance. A dynamic one comes back with another id.
+    /// It stays until its session ends. A static member that comes back before that has the same
+    /// partitions, and the group does not rebalance. A dynamic one comes back with another id.
     No,
 }
 

@@ -1,15 +1,17 @@
 //! Tells a member for how long its group certainly counts it.
 //!
-//! The coordinator removes a member at the earliest one session timeout after its last heartbeat. So a heartbeat that was
-//! accepted is a lease, counted from the time at which it was *sent*. A program that was paused or cut off for longer
-//! knows by its own clock that others may have its work, before any response says so.
+//! The coordinator removes a member at the earliest one session timeout after its last heartbeat.
+//! So a heartbeat that was accepted is a lease, counted from the time at which it was *sent*. A
+//! program that was paused or cut off for longer knows by its own clock that others may have its
+//! work, before any response says so.
 use crate::FOREVER;
 use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::watch;
 
 /// Whether the group certainly still counts a member. Clones follow the same member.
 ///
-/// See [`Member::session`](super::Member::session) and [`Producer::send_only_during`](crate::Producer::send_only_during).
+/// See [`Member::session`](super::Member::session) and
+/// [`Producer::send_only_during`](crate::Producer::send_only_during).
 #[derive(Clone, Debug)]
 pub struct Session(watch::Receiver<Option<Expiry>>);
 
@@ -17,7 +19,8 @@ pub struct Session(watch::Receiver<Option<Expiry>>);
 #[derive(Debug)]
 pub(super) struct Lease(watch::Sender<Option<Expiry>>);
 
-/// The end of a lease by both clocks. The monotonic one stands still while the machine is suspended.
+/// The end of a lease by both clocks. The monotonic one stands still while the machine is
+/// suspended.
 #[derive(Clone, Copy, Debug)]
 struct Expiry {
     monotonic: Instant,
@@ -35,8 +38,8 @@ impl Expiry {
 }
 
 impl Session {
-    /// Whether the member has joined, and the coordinator has accepted a heartbeat that was sent less than a session
-    /// timeout ago.
+    /// Whether the member has joined, and the coordinator has accepted a heartbeat that was sent
+    /// less than a session timeout ago.
     pub fn is_alive(&self) -> bool {
         self.0.borrow().is_some_and(Expiry::is_ahead)
     }

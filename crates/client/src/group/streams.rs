@@ -1,11 +1,11 @@
 //! A member of a group of Kafka Streams, in which the broker assigns tasks (KIP-1071).
 //!
-//! A task is a part of the topology, a subtopology, for one partition. The program gets the tasks that it shall have,
-//! changes to them, and asks for the next event. That tells the broker that it has given up the tasks that go to other
-//! members.
+//! A task is a part of the topology, a subtopology, for one partition. The program gets the tasks
+//! that it shall have, changes to them, and asks for the next event. That tells the broker that it
+//! has given up the tasks that go to other members.
 //!
-//! `machine` decides when heartbeats are sent and what they say. This module has the program's side and the task with
-//! the requests.
+//! `machine` decides when heartbeats are sent and what they say. This module has the program's side
+//! and the task with the requests.
 //!
 //! Not here: static members and patterns of source topics.
 mod machine;
@@ -39,8 +39,8 @@ use tokio::{
 pub struct StreamsConfig {
     /// The name of the group (`application.id`).
     pub group_id: String,
-    /// Members of the same process have the same text here, and share their state directory. The broker does not give
-    /// them the same task twice.
+    /// Members of the same process have the same text here, and share their state directory. The
+    /// broker does not give them the same task twice.
     pub process_id: String,
     /// What the application reads and writes.
     pub topology: Topology,
@@ -78,7 +78,8 @@ pub struct Topology {
     pub subtopologies: Vec<Subtopology>,
 }
 
-/// A part of a topology that can run by itself. The broker creates the internal topics that it names.
+/// A part of a topology that can run by itself. The broker creates the internal topics that it
+/// names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subtopology {
     /// Identifies the sub-topology within its topology.
@@ -98,16 +99,19 @@ pub struct Subtopology {
 /// What happens to a member of a streams group.
 #[derive(Clone, Debug)]
 pub enum StreamsEvent {
-    /// These are all tasks that the member shall have. Before you call [`StreamsMember::next`] again, commit and give up
-    /// the others, because other members get them then.
+    /// These are all tasks that the member shall have. Before you call [`StreamsMember::next`]
+    /// again, commit and give up the others, because other members get them then.
     Tasks(StreamsTasks),
-    /// The group has removed this member, and others may already have its tasks. It joins again with the next call.
+    /// The group has removed this member, and others may already have its tasks. It joins again
+    /// with the next call.
     Lost,
-    /// Why the group cannot work fully, or empty when it can again. The group assigns no tasks while topics are missing.
+    /// Why the group cannot work fully, or empty when it can again. The group assigns no tasks
+    /// while topics are missing.
     Statuses(Vec<StreamsStatus>),
     /// Which partitions each member with an endpoint has.
     Endpoints(Vec<EndpointPartitions>),
-    /// The broker refuses heartbeats, for example because the permission for a topic is missing. The member keeps trying.
+    /// The broker refuses heartbeats, for example because the permission for a topic is missing.
+    /// The member keeps trying.
     Refused(Error),
     /// The member cannot work with the group, and has no tasks any more. The next call tries again.
     Failed(Error),
@@ -166,7 +170,8 @@ pub struct EndpointPartitions {
     pub standby: Vec<TopicPartition>,
 }
 
-/// How far a member has the state of a task. The broker moves a task to a member whose state is nearly up to date.
+/// How far a member has the state of a task. The broker moves a task to a member whose state is
+/// nearly up to date.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskProgress {
     /// The id of the subtopology.
@@ -179,13 +184,14 @@ pub struct TaskProgress {
     pub end_offset_sum: Option<i64>,
 }
 
-/// The broker names only the heartbeat interval, and not the session timeout. Kafka's default limits keep the session
-/// timeout at this many intervals or more.
+/// The broker names only the heartbeat interval, and not the session timeout. Kafka's default
+/// limits keep the session timeout at this many intervals or more.
 const INTERVALS_IN_A_SESSION: u32 = 3;
 
 /// A member of a streams group. It leaves the group when it is dropped.
 ///
-/// Heartbeats come from a separate thread, so the group keeps this member while the program does other work.
+/// Heartbeats come from a separate thread, so the group keeps this member while the program does
+/// other work.
 ///
 /// ```no_run
 /// # async fn run(cluster: mainstem_client::Cluster) {
@@ -230,9 +236,10 @@ impl StreamsMember {
         Self::start(cluster, config, None)
     }
 
-    /// As [`StreamsMember::join`], and the first heartbeat already says which state the member has. So its first
-    /// assignment can have the tasks of that state, and warm-up tasks for others. The program must then keep calling
-    /// [`StreamsMember::report_progress`], or these never become active.
+    /// As [`StreamsMember::join`], and the first heartbeat already says which state the member has.
+    /// So its first assignment can have the tasks of that state, and warm-up tasks for others. The
+    /// program must then keep calling [`StreamsMember::report_progress`], or these never become
+    /// active.
     pub fn join_with_progress(
         cluster: &Cluster,
         config: StreamsConfig,
@@ -289,8 +296,8 @@ impl StreamsMember {
         }
     }
 
-    /// Waits until something happens to this member. If this call is dropped, nothing is lost, so it can be a branch
-    /// of a `select!`.
+    /// Waits until something happens to this member. If this call is dropped, nothing is lost, so
+    /// it can be a branch of a `select!`.
     pub async fn next(&mut self) -> StreamsEvent {
         if let Some(number) = self.pending_change.take() {
             let _ = self.commands.send(Command::CarriedOut(number));
@@ -303,8 +310,9 @@ impl StreamsMember {
         event
     }
 
-    /// Returns the present identity of this member, for [`Admin::commit_as`](crate::Admin::commit_as) and for
-    /// transactions. The epoch grows with each change of the group.
+    /// Returns the present identity of this member, for
+    /// [`Admin::commit_as`](crate::Admin::commit_as) and for transactions. The epoch grows with
+    /// each change of the group.
     pub fn metadata(&self) -> GroupMetadata {
         let Identity {
             generation,
@@ -318,14 +326,15 @@ impl StreamsMember {
         }
     }
 
-    /// Returns the session, which tells at any time whether other members may have taken over. It lasts for three
-    /// heartbeat intervals after each heartbeat, because the broker does not name its session timeout.
+    /// Returns the session, which tells at any time whether other members may have taken over. It
+    /// lasts for three heartbeat intervals after each heartbeat, because the broker does not name
+    /// its session timeout.
     pub fn session(&self) -> Session {
         self.session.clone()
     }
 
-    /// Says with the following heartbeats how far the member has the state of tasks. Brokers before Kafka 4.4 are not
-    /// told.
+    /// Says with the following heartbeats how far the member has the state of tasks. Brokers before
+    /// Kafka 4.4 are not told.
     pub fn report_progress(&self, tasks: Vec<TaskProgress>) {
         self.progress.send_replace(Some(tasks));
     }
@@ -335,7 +344,8 @@ impl StreamsMember {
         let _ = self.commands.send(Command::ShutDownApplication);
     }
 
-    /// Leaves the group, and waits until the coordinator knows. If this call is dropped, the member still leaves.
+    /// Leaves the group, and waits until the coordinator knows. If this call is dropped, the member
+    /// still leaves.
     pub async fn leave(self) {
         let Self {
             commands,

@@ -1,7 +1,8 @@
-//! The task of a [`super::Member`]. It keeps the membership alive while the program does other work.
+//! The task of a [`super::Member`]. It keeps the membership alive while the program does other
+//! work.
 //!
-//! What only the program can say is asked for with a channel for the response. If the response is no longer needed, the
-//! channel is closed.
+//! What only the program can say is asked for with a channel for the response. If the response is
+//! no longer needed, the channel is closed.
 use super::{
     JoinedMember, Round,
     classic::{self, Assignments, Classic, JoinParameters, Settings},
@@ -308,7 +309,8 @@ impl Task {
         }
     }
 
-    /// Extends the lease if the response shows that the coordinator has counted the request as a heartbeat.
+    /// Extends the lease if the response shows that the coordinator has counted the request as a
+    /// heartbeat.
     fn renew(
         &mut self,
         sent: Instant,

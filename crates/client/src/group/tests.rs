@@ -1,4 +1,5 @@
-//! The state machine of a member, played by hand. `tests/rebalances/members.rs` has members on a real broker.
+//! The state machine of a member, played by hand. `tests/rebalances/members.rs` has members on a
+//! real broker.
 use super::{
     Identity, JoinedMember, Leave, NextStep,
     classic::{Classic, JoinParameters, MemberRequest, Round, Settings},

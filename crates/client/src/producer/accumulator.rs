@@ -1,28 +1,34 @@
-//! Decides which records form a batch, which batches go into the next request, and what a response means.
+//! Decides which records form a batch, which batches go into the next request, and what a response
+//! means.
 //!
-//! Records go into the open batch of their partition. A batch can be sent when it is full, has waited long enough, or
-//! is flushed. A request has at most one batch of each partition, and a broker has at most `max_in_flight` requests
-//! at a time. The caller owns a batch while it is in flight, and returns it with the broker's response.
+//! Records go into the open batch of their partition. A batch can be sent when it is full, has
+//! waited long enough, or is flushed. A request has at most one batch of each partition, and a
+//! broker has at most `max_in_flight` requests at a time. The caller owns a batch while it is in
+//! flight, and returns it with the broker's response.
 //!
-//! An idempotent producer gives each batch a sequence number when it is first sent, and repeats it with the same
-//! number.
+//! An idempotent producer gives each batch a sequence number when it is first sent, and repeats it
+//! with the same number.
 //!
-//! - If a sequence number is lost, because a batch was refused or the broker has forgotten the producer, a new epoch
-//!   begins (KIP-360). Each partition first finishes its batches with old numbers. Then it numbers the others from
-//!   zero.
-//! - If a batch expires, it is not known whether the broker has it. The responses to later batches show that. A batch
-//!   that the broker may have never gets another number.
-//! - The first batch of a producer goes alone, because a broker that does not know the producer accepts any number as
-//!   the first.
+//! - If a sequence number is lost, because a batch was refused or the broker has forgotten the
+//!   producer, a new epoch begins (KIP-360). Each partition first finishes its batches with old
+//!   numbers. Then it numbers the others from zero.
+//! - If a batch expires, it is not known whether the broker has it. The responses to later batches
+//!   show that. A batch that the broker may have never gets another number.
+//! - The first batch of a producer goes alone, because a broker that does not know the producer
+//!   accepts any number as the first.
 //!
-//! A batch that expires in flight fails at once for its callers. It keeps its place until the response arrives.
+//! A batch that expires in flight fails at once for its callers. It keeps its place until the
+//! response arrives.
 //!
-//! Each round looks only at busy partitions, which have a batch without an outcome. So idle partitions cost nothing.
+//! Each round looks only at busy partitions, which have a batch without an outcome. So idle
+//! partitions cost nothing.
 //!
-//! `drain` decides what goes into requests, and `outcomes` what responses and time mean for a batch.
+//! `drain` decides what goes into requests, and `outcomes` what responses and time mean for a
+//! batch.
 //!
-//! Clocks, connections, metadata requests and the program's own partitioner are not used here. The caller compresses
-//! batches, outside the lock for this module. Sources: KIP-98, KIP-360, KIP-794, KIP-480.
+//! Clocks, connections, metadata requests and the program's own partitioner are not used here. The
+//! caller compresses batches, outside the lock for this module. Sources: KIP-98, KIP-360, KIP-794,
+//! KIP-480.
 mod drain;
 mod outcomes;
 
@@ -49,8 +55,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The client stops refreshing the metadata of topics that were not written to for this time (Kafka's default of
-/// `metadata.max.idle.ms`).
+/// The client stops refreshing the metadata of topics that were not written to for this time
+/// (Kafka's default of `metadata.max.idle.ms`).
 const MAX_IDLE: Duration = Duration::from_secs(300);
 
 #[derive(Debug)]
@@ -64,8 +70,8 @@ pub(super) struct Accumulator {
     topics: Vec<TopicQueues>,
     by_name: HashMap<Arc<str>, usize>,
     last_topic: usize,
-    /// The partitions that have a batch without an outcome. Each round begins with another one. Idle partitions are
-    /// removed in the next round.
+    /// The partitions that have a batch without an outcome. Each round begins with another one.
+    /// Idle partitions are removed in the next round.
     busy: Vec<(usize, usize)>,
     turn: usize,
     requests: HashMap<NodeId, usize>,
@@ -272,7 +278,8 @@ impl Accumulator {
         self.memory.leave(entry);
     }
 
-    /// Copies a record into the open batch of its partition. Calls `now` only if a new batch begins.
+    /// Copies a record into the open batch of its partition. Calls `now` only if a new batch
+    /// begins.
     pub(super) fn append(
         &mut self,
         now: impl FnOnce() -> Instant,
@@ -418,8 +425,8 @@ impl Accumulator {
         self.busy_queues().all(PartitionQueue::is_idle)
     }
 
-    /// Accepts no more records, and fails those that are not in flight. If a transaction is open, the producer
-    /// continues until `until` to abort it.
+    /// Accepts no more records, and fails those that are not in flight. If a transaction is open,
+    /// the producer continues until `until` to abort it.
     pub(super) fn close(&mut self, until: Instant) {
         let undelivered = !self.is_idle();
         self.fail_all(&Error::Closed);
@@ -463,7 +470,8 @@ impl Accumulator {
         Ok(promise)
     }
 
-    /// Returns the next request for the transaction. Drops the batches that are no longer to be sent.
+    /// Returns the next request for the transaction. Drops the batches that are no longer to be
+    /// sent.
     pub(super) fn next_coordinator_request(&mut self, now: Instant) -> Option<CoordinatorRequest> {
         let transactions = self.transactions.as_mut()?;
         if self.closes_at.is_some() {

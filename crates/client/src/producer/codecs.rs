@@ -6,7 +6,8 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-/// The compression of each topic. Clones share it. See [`Producer::use_topic_codecs`](super::Producer::use_topic_codecs).
+/// The compression of each topic. Clones share it. See
+/// [`Producer::use_topic_codecs`](super::Producer::use_topic_codecs).
 #[derive(Clone, Debug, Default)]
 pub struct TopicCodecs(Arc<Mutex<HashMap<Arc<str>, Compression>>>);
 

@@ -10,8 +10,9 @@ use std::time::Duration;
 pub struct Config {
     /// Who must have a record before it counts as delivered (`acks`).
     pub acks: Acks,
-    /// Whether each record is written once and in order, even if requests are repeated (`enable.idempotence`). It
-    /// needs [`Acks::All`]. Without it, a repeated request can write duplicates.
+    /// Whether each record is written once and in order, even if requests are repeated
+    /// (`enable.idempotence`). It needs [`Acks::All`]. Without it, a repeated request can write
+    /// duplicates.
     pub idempotent: bool,
     /// A batch is sent when it has this many bytes, before compression (`batch.size`).
     pub batch_size: usize,
@@ -19,35 +20,37 @@ pub struct Config {
     pub linger: Duration,
     /// Compression of batches (`compression.type`).
     pub compression: Codec,
-    /// Memory for records that are not delivered yet, in bytes. [`crate::Producer::send`] waits when it is used up
-    /// (`buffer.memory`).
+    /// Memory for records that are not delivered yet, in bytes. [`crate::Producer::send`] waits
+    /// when it is used up (`buffer.memory`).
     pub buffer_memory: usize,
     /// How long `send` may wait for metadata and memory (`max.block.ms`).
     pub max_block: Duration,
-    /// How long a record may take from `send` until it is delivered. Then it fails (`delivery.timeout.ms`).
-    /// [`Duration::MAX`] means no limit.
+    /// How long a record may take from `send` until it is delivered. Then it fails
+    /// (`delivery.timeout.ms`). [`Duration::MAX`] means no limit.
     pub delivery_timeout: Duration,
-    /// How often a failed batch is sent again, within `delivery_timeout` (`retries`). 0 has the effect of
-    /// `idempotent: false`.
+    /// How often a failed batch is sent again, within `delivery_timeout` (`retries`). 0 has the
+    /// effect of `idempotent: false`.
     pub retries: u32,
     /// Largest request in bytes. No record can be larger (`max.request.size`).
     pub max_request_size: usize,
     /// Whether records without a key go more often to partitions with fewer waiting batches
     /// (`partitioner.adaptive.partitioning.enable`).
     pub adaptive_partitioning: bool,
-    /// If a broker accepts nothing for this long, records without a key go to partitions of other brokers
-    /// (`partitioner.availability.timeout.ms`). `None` is Kafka's 0 and never avoids a broker.
+    /// If a broker accepts nothing for this long, records without a key go to partitions of other
+    /// brokers (`partitioner.availability.timeout.ms`). `None` is Kafka's 0 and never avoids a
+    /// broker.
     pub availability_timeout: Option<Duration>,
-    /// Name of this producer for transactions (`transactional.id`). See [`crate::Producer::init_transactions`]. A
-    /// newer producer with the same id stops this one.
+    /// Name of this producer for transactions (`transactional.id`). See
+    /// [`crate::Producer::init_transactions`]. A newer producer with the same id stops this one.
     pub transactional_id: Option<String>,
     /// How long a transaction may take. Then its coordinator aborts it (`transaction.timeout.ms`).
     pub transaction_timeout: Duration,
-    /// How the partition of a record is chosen if the record does not name one (`partitioner.class`; in librdkafka
-    /// `partitioner`).
+    /// How the partition of a record is chosen if the record does not name one
+    /// (`partitioner.class`; in librdkafka `partitioner`).
     pub partitioner: Partitioner,
-    /// Largest number of requests without a response for each broker (`max.in.flight.requests.per.connection`). An idempotent
-    /// producer can have 5, because brokers remember 5 of its batches.
+    /// Largest number of requests without a response for each broker
+    /// (`max.in.flight.requests.per.connection`). An idempotent producer can have 5, because
+    /// brokers remember 5 of its batches.
     pub max_in_flight: usize,
 }
 
@@ -238,7 +241,8 @@ const PARTITIONERS: [(&str, Partitioner); 8] = [
     ("fnv1a_random", Partitioner::Fnv1aRandom),
 ];
 
-/// Sets the level if `of` is the chosen compression. -1 is the default, unless the codec has a level -1.
+/// Sets the level if `of` is the chosen compression. -1 is the default, unless the codec has a
+/// level -1.
 fn set_level(config: &mut Config, of: Compression, level: i32) {
     if config.compression.compression() != of {
         return;

@@ -18,7 +18,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
-/// The last version of AddPartitionsToTxn for clients, and the last one of EndTxn in the first protocol.
+/// The last version of AddPartitionsToTxn for clients, and the last one of EndTxn in the first
+/// protocol.
 const LAST_ADD_PARTITIONS: i16 = 3;
 const LAST_FIRST_PROTOCOL: i16 = 4;
 /// From version 6 on, TxnOffsetCommit names topics by id, which the program may not know.
@@ -87,7 +88,8 @@ impl RequestContext {
         }
     }
 
-    /// Returns a connection to a coordinator. It may be a new broker that is not in the metadata yet.
+    /// Returns a connection to a coordinator. It may be a new broker that is not in the metadata
+    /// yet.
     async fn node(&self, id: NodeId) -> Result<Connection, Error> {
         if !self.cluster.metadata().brokers.contains_key(&id) {
             self.cluster.refresh(&[], OnUnknownTopic::Fail).await?;

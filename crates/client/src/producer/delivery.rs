@@ -2,8 +2,8 @@ use crate::Error;
 use std::sync::Arc;
 use tokio::sync::SetOnce;
 
-/// The result of [`Producer::send`](crate::Producer::send). It tells whether the record was delivered. You can drop
-/// it if you do not need to know.
+/// The result of [`Producer::send`](crate::Producer::send). It tells whether the record was
+/// delivered. You can drop it if you do not need to know.
 #[derive(Clone, Debug)]
 pub struct Delivery {
     batch: Arc<BatchDelivery>,
@@ -60,8 +60,8 @@ pub(super) fn fulfil(promise: &Promise, outcome: Result<(), Error>) {
 }
 
 impl Delivery {
-    /// Waits until the record is delivered or has failed. If this call is dropped, the record is still sent, and you
-    /// can call it again.
+    /// Waits until the record is delivered or has failed. If this call is dropped, the record is
+    /// still sent, and you can call it again.
     pub async fn wait(&self) -> Result<RecordMetadata, Error> {
         let mut batch = &self.batch;
         let mut index = self.index;

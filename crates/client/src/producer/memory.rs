@@ -1,9 +1,11 @@
 //! Distributes the memory for records in the order of requests.
 //!
-//! If there is not enough memory, a caller takes a place in a queue. Free memory goes to the first place until that
-//! has enough, and then to the next. So a large record gets its turn, even if many small ones are sent.
+//! If there is not enough memory, a caller takes a place in a queue. Free memory goes to the first
+//! place until that has enough, and then to the next. So a large record gets its turn, even if many
+//! small ones are sent.
 //!
-//! Nobody is woken before an eighth of the memory is free, so that a fast sender is woken for many records at once.
+//! Nobody is woken before an eighth of the memory is free, so that a fast sender is woken for many
+//! records at once.
 //!
 //! This module has no clock. A caller that has waited for too long [leaves](Room::leave).
 use std::{collections::VecDeque, sync::Arc};
@@ -54,8 +56,8 @@ impl MemoryPool {
         self.queue.len()
     }
 
-    /// Whether a record of this size can be taken now. With a place, it must have its turn. Without one, the queue
-    /// must be empty.
+    /// Whether a record of this size can be taken now. With a place, it must have its turn. Without
+    /// one, the queue must be empty.
     pub(super) fn admits(&self, size: usize, entry: Option<u64>) -> bool {
         match entry {
             Some(number) => self
@@ -66,7 +68,8 @@ impl MemoryPool {
         }
     }
 
-    /// Whether there is enough memory. A record that is larger than all memory is taken if there is no other.
+    /// Whether there is enough memory. A record that is larger than all memory is taken if there is
+    /// no other.
     fn fits(&self, size: usize) -> bool {
         let taken = self.used + self.promised;
         taken == 0 || taken + size <= self.limit

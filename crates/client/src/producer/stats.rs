@@ -1,7 +1,7 @@
 use std::time::Duration;
 
-/// What a producer has done since it was created. Call [`Producer::stats`](super::Producer::stats) again after some time
-/// for rates.
+/// What a producer has done since it was created. Call [`Producer::stats`](super::Producer::stats)
+/// again after some time for rates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Records that were delivered.

@@ -6,18 +6,19 @@
 //!                                         └───────────────────────────────────────────┘
 //! ```
 //!
-//! A [`Transaction`] borrows its producer, so there is only one at a time. An [`OwnedTransaction`] has its producer,
-//! and returns it at the end, so that a program can keep an open transaction in a struct. Both are aborted if they are
-//! dropped or if their commit fails. The next [`TransactionalProducer::begin`] waits for the end of the abort. If the
-//! producer is dropped too, a task finishes the abort. It has the time of one request. [`TransactionalProducer::close`]
+//! A [`Transaction`] borrows its producer, so there is only one at a time. An [`OwnedTransaction`]
+//! has its producer, and returns it at the end, so that a program can keep an open transaction in a
+//! struct. Both are aborted if they are dropped or if their commit fails. The next
+//! [`TransactionalProducer::begin`] waits for the end of the abort. If the producer is dropped too,
+//! a task finishes the abort. It has the time of one request. [`TransactionalProducer::close`]
 //! waits for it.
 use super::{Delivery, Producer, Record, Shared, Stats, delivery::Promise};
 use crate::{Error, GroupMetadata, TopicPartition, admin::CommittedOffset, future::BoxFuture};
 use base::CollectOrdered;
 use std::{sync::Arc, time::Duration};
 
-/// A producer for transactions. Consumers that read committed records see either all records of a transaction or
-/// none.
+/// A producer for transactions. Consumers that read committed records see either all records of a
+/// transaction or none.
 ///
 /// ```no_run
 /// # async fn example(cluster: mainstem_client::Cluster) -> Result<(), mainstem_client::Error> {
@@ -45,8 +46,8 @@ pub struct Transaction<'p> {
     open: TransactionGuard,
 }
 
-/// An open transaction that has its producer, for programs that keep it across calls. It is aborted if you drop it
-/// without [`OwnedTransaction::commit`].
+/// An open transaction that has its producer, for programs that keep it across calls. It is aborted
+/// if you drop it without [`OwnedTransaction::commit`].
 ///
 /// ```no_run
 /// # use mainstem_client::{Error, producer::{OwnedTransaction, Record, TransactionalProducer}};
@@ -87,9 +88,9 @@ struct TransactionGuard {
 impl Producer {
     /// Prepares the producer for transactions.
     ///
-    /// Earlier producers with the same [`super::Config::transactional_id`] can no longer write, and their open
-    /// transaction is aborted. It waits at most for [`super::Config::max_block`]. If this call is dropped, the
-    /// producer is closed, and earlier ones may already be stopped.
+    /// Earlier producers with the same [`super::Config::transactional_id`] can no longer write, and
+    /// their open transaction is aborted. It waits at most for [`super::Config::max_block`]. If
+    /// this call is dropped, the producer is closed, and earlier ones may already be stopped.
     pub async fn init_transactions(self) -> Result<TransactionalProducer, Error> {
         let promise = Promise::default();
         let id = self
@@ -179,9 +180,10 @@ impl Producer {
 impl TransactionalProducer {
     /// Begins a transaction. It first waits until the last one has ended.
     ///
-    /// - [`Error::TransactionUnconfirmed`]: the last transaction has not ended yet. Call `begin` again.
-    /// - [`Error::TransactionAborted`]: a commit that was dropped has failed, and its transaction was aborted. Call
-    ///   `begin` again.
+    /// - [`Error::TransactionUnconfirmed`]: the last transaction has not ended yet. Call `begin`
+    ///   again.
+    /// - [`Error::TransactionAborted`]: a commit that was dropped has failed, and its transaction
+    ///   was aborted. Call `begin` again.
     /// - Any other error is final. Create a new producer.
     ///
     /// If this call is dropped, no transaction is open, and you can call it again.
@@ -193,8 +195,8 @@ impl TransactionalProducer {
         })
     }
 
-    /// Begins a transaction that has the producer until it ends. It works like [`TransactionalProducer::begin`], and an
-    /// error comes with the producer.
+    /// Begins a transaction that has the producer until it ends. It works like
+    /// [`TransactionalProducer::begin`], and an error comes with the producer.
     ///
     /// If this call is dropped, the producer is closed.
     pub async fn begin_owned(self) -> Result<OwnedTransaction, (Self, Error)> {
@@ -240,8 +242,8 @@ impl TransactionalProducer {
 
     /// Closes the producer. It waits at most `timeout` for the end of the last transaction.
     ///
-    /// Returns the same errors as [`TransactionalProducer::begin`]. If this call is dropped, the effect is that of
-    /// dropping the producer.
+    /// Returns the same errors as [`TransactionalProducer::begin`]. If this call is dropped, the
+    /// effect is that of dropping the producer.
     pub async fn close(mut self, timeout: Duration) -> Result<(), Error> {
         match tokio::time::timeout(timeout, self.begin()).await {
             Ok(begun) => begun.map(drop),
@@ -258,17 +260,18 @@ impl TransactionalProducer {
 impl Transaction<'_> {
     /// Sends a record as part of the transaction. It works like [`Producer::send`].
     ///
-    /// If the record is refused, the transaction can only be aborted, so that no commit leaves out a record. If this
-    /// call is dropped, the record is not in the transaction, and you can still commit.
+    /// If the record is refused, the transaction can only be aborted, so that no commit leaves out
+    /// a record. If this call is dropped, the record is not in the transaction, and you can still
+    /// commit.
     pub async fn send(&self, record: Record<'_>) -> Result<Delivery, Error> {
         self.producer.send_in_transaction(record).await
     }
 
-    /// Sends records as part of the transaction without waiting, and returns how many. It works like
-    /// [`Producer::try_send_all`].
+    /// Sends records as part of the transaction without waiting, and returns how many. It works
+    /// like [`Producer::try_send_all`].
     ///
-    /// Pass the first record that is left to [`Transaction::send`]. If a record is refused, the transaction can only be
-    /// aborted.
+    /// Pass the first record that is left to [`Transaction::send`]. If a record is refused, the
+    /// transaction can only be aborted.
     ///
     /// ```no_run
     /// # use mainstem_client::{Error, producer::{Record, Transaction}};
@@ -290,17 +293,18 @@ impl Transaction<'_> {
         self.producer.stats()
     }
 
-    /// Sends all queued records, and waits until each is delivered or has failed. A failure shows in the record's
-    /// [`Delivery`], and in the next send or commit.
+    /// Sends all queued records, and waits until each is delivered or has failed. A failure shows
+    /// in the record's [`Delivery`], and in the next send or commit.
     pub async fn flush(&self) {
         let _ = self.producer.flush().await;
     }
 
-    /// Commits offsets of a consumer group as part of the transaction. Queued records are sent meanwhile.
+    /// Commits offsets of a consumer group as part of the transaction. Queued records are sent
+    /// meanwhile.
     ///
-    /// Pass the result of [`Consumer::group_metadata`](crate::Consumer::group_metadata) as `group`. If another member
-    /// has taken over the partitions, the commit fails. If this call is dropped, the offsets are still committed with
-    /// the transaction.
+    /// Pass the result of [`Consumer::group_metadata`](crate::Consumer::group_metadata) as `group`.
+    /// If another member has taken over the partitions, the commit fails. If this call is dropped,
+    /// the offsets are still committed with the transaction.
     pub async fn send_offsets(
         &self,
         offsets: impl IntoIterator<Item = (TopicPartition, CommittedOffset)>,
@@ -311,19 +315,19 @@ impl Transaction<'_> {
 
     /// Sends all records and commits the transaction.
     ///
-    /// - [`Error::TransactionAborted`]: none of the records will be visible, for example because one was not
-    ///   delivered. You can begin another transaction.
-    /// - [`Error::TransactionUnconfirmed`]: it is not known yet whether the transaction was committed. The next
-    ///   [`TransactionalProducer::begin`] waits for the result.
+    /// - [`Error::TransactionAborted`]: none of the records will be visible, for example because
+    ///   one was not delivered. You can begin another transaction.
+    /// - [`Error::TransactionUnconfirmed`]: it is not known yet whether the transaction was
+    ///   committed. The next [`TransactionalProducer::begin`] waits for the result.
     ///
-    /// If this call is dropped, the commit continues as long as the producer exists. If it is dropped before it was
-    /// polled, the transaction is aborted.
+    /// If this call is dropped, the commit continues as long as the producer exists. If it is
+    /// dropped before it was polled, the transaction is aborted.
     pub async fn commit(mut self) -> Result<(), Error> {
         self.producer.end(&mut self.open, true).await
     }
 
-    /// Aborts the transaction. None of its records will be visible to consumers that read committed records. If this
-    /// call is dropped, the abort continues.
+    /// Aborts the transaction. None of its records will be visible to consumers that read committed
+    /// records. If this call is dropped, the abort continues.
     pub async fn abort(mut self) -> Result<(), Error> {
         self.producer.end(&mut self.open, false).await
     }
@@ -359,16 +363,17 @@ impl OwnedTransaction {
         self.producer.producer.send_offsets(offsets, group).await
     }
 
-    /// Sends all records and commits the transaction. Returns the producer and the result, which is that of
-    /// [`Transaction::commit`].
+    /// Sends all records and commits the transaction. Returns the producer and the result, which is
+    /// that of [`Transaction::commit`].
     ///
-    /// If this call is dropped, the producer is closed, and the transaction may have been committed or not.
+    /// If this call is dropped, the producer is closed, and the transaction may have been committed
+    /// or not.
     pub async fn commit(self) -> (TransactionalProducer, Result<(), Error>) {
         self.end(true).await
     }
 
-    /// Aborts the transaction. None of its records will be visible to consumers that read committed records. Returns
-    /// the producer and the result.
+    /// Aborts the transaction. None of its records will be visible to consumers that read committed
+    /// records. Returns the producer and the result.
     pub async fn abort(self) -> (TransactionalProducer, Result<(), Error>) {
         self.end(false).await
     }

@@ -1,4 +1,5 @@
-//! Decides which request a transactional producer sends to its coordinators next, and what the responses mean.
+//! Decides which request a transactional producer sends to its coordinators next, and what the
+//! responses mean.
 //!
 //! ```text
 //!   initializing ──► ready ◄──────────────┐
@@ -13,24 +14,28 @@
 //!                   aborting ◄─┘
 //! ```
 //!
-//! It sends one request at a time, in this order: find the coordinator, get a producer id, add partitions and offsets, end
-//! the transaction. The end waits until no batch is left.
+//! It sends one request at a time, in this order: find the coordinator, get a producer id, add
+//! partitions and offsets, end the transaction. The end waits until no batch is left.
 //!
-//! There are two protocols. The cluster's feature `transaction.version` decides between them. It can change between two
-//! transactions, but not within one.
+//! There are two protocols. The cluster's feature `transaction.version` decides between them. It
+//! can change between two transactions, but not within one.
 //!
-//! - In the first protocol, the coordinator must know a partition before a batch is sent there, and a group before its
-//!   offsets are committed. If the response to such a request was lost, it is repeated before an abort. After a failure,
-//!   InitProducerId starts a new epoch, so that late requests of the old one have no effect.
-//! - In the second protocol (KIP-890), brokers add partitions and groups themselves, and the end of each transaction
-//!   starts a new epoch.
+//! - In the first protocol, the coordinator must know a partition before a batch is sent there, and
+//!   a group before its offsets are committed. If the response to such a request was lost, it is
+//!   repeated before an abort. After a failure, InitProducerId starts a new epoch, so that late
+//!   requests of the old one have no effect.
+//! - In the second protocol (KIP-890), brokers add partitions and groups themselves, and the end of
+//!   each transaction starts a new epoch.
 //!
-//! A transaction that has failed can be aborted. A producer that has failed cannot continue: another one has replaced it,
-//! it has no permission, or the coordinator sends errors that it should never send (KIP-1050).
+//! A transaction that has failed can be aborted. A producer that has failed cannot continue:
+//! another one has replaced it, it has no permission, or the coordinator sends errors that it
+//! should never send (KIP-1050).
 //!
-//! Connections, versions of requests and batches are not handled here. Two-phase commit (KIP-939) is left out on purpose.
+//! Connections, versions of requests and batches are not handled here. Two-phase commit (KIP-939)
+//! is left out on purpose.
 //!
-//! Sources: KIP-98, KIP-360 (epoch after an abort), KIP-447 (group metadata), KIP-588 (timed-out transactions), KIP-890.
+//! Sources: KIP-98, KIP-360 (epoch after an abort), KIP-447 (group metadata), KIP-588 (timed-out
+//! transactions), KIP-890.
 use super::{
     batch::Identity,
     delivery::{Promise, fulfil},
@@ -43,8 +48,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The longest pause before the first partition of a transaction is added again, while the last transaction is still
-/// being finished.
+/// The longest pause before the first partition of a transaction is added again, while the last
+/// transaction is still being finished.
 const CONCURRENT_PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
@@ -60,8 +65,8 @@ pub(super) struct Transactions {
     group_coordinators: BTreeMap<String, NodeId>,
     /// How many transactions have begun.
     number: u64,
-    /// Partitions with records that the coordinator does not know yet. In `pending_partitions` are those that it is
-    /// being told of, in `partitions` those that it knows.
+    /// Partitions with records that the coordinator does not know yet. In `pending_partitions` are
+    /// those that it is being told of, in `partitions` those that it knows.
     new_partitions: BTreeSet<TopicPartition>,
     pending_partitions: BTreeSet<TopicPartition>,
     partitions: BTreeSet<TopicPartition>,
@@ -75,7 +80,8 @@ pub(super) struct Transactions {
     /// Whether the transaction has ended and only the new epoch is missing.
     ended: bool,
     waiting: Option<Promise>,
-    /// Why a transaction failed that was aborted after its handle was dropped. The next `begin` reports it.
+    /// Why a transaction failed that was aborted after its handle was dropped. The next `begin`
+    /// reports it.
     unreported: Option<Error>,
     is_asking: bool,
     failures: u32,
@@ -156,7 +162,8 @@ impl CoordinatorRequest {
 pub(super) enum CoordinatorResponse {
     Coordinator(NodeId),
     Identity(Identity),
-    /// The response to [`CoordinatorRequest::AddPartitions`] and [`CoordinatorRequest::CommitOffsets`].
+    /// The response to [`CoordinatorRequest::AddPartitions`] and
+    /// [`CoordinatorRequest::CommitOffsets`].
     Partitions(Vec<(TopicPartition, ErrorCode)>),
     OffsetsAdded,
     /// With the identity for the next transaction, in the second protocol.
@@ -251,7 +258,8 @@ impl Transactions {
         }
     }
 
-    /// Whether a batch can be sent to this partition. In the first protocol, the coordinator must know it first.
+    /// Whether a batch can be sent to this partition. In the first protocol, the coordinator must
+    /// know it first.
     pub(super) fn may_send(&self, at: &TopicPartition) -> bool {
         !self.is_fatal() && self.partitions.contains(at)
     }
@@ -300,8 +308,8 @@ impl Transactions {
         Ok(promise)
     }
 
-    /// Aborts a failed transaction whose commit was dropped. Returns whether there was one. Call it only if no handle
-    /// for the transaction is left.
+    /// Aborts a failed transaction whose commit was dropped. Returns whether there was one. Call it
+    /// only if no handle for the transaction is left.
     pub(super) fn abort_unheld(&mut self) -> bool {
         let State::Abortable(error) = &self.state else {
             return false;
@@ -353,16 +361,16 @@ impl Transactions {
         self.fail(verdict, error.clone());
     }
 
-    /// Records that a record was refused. The transaction can no longer be committed, because a record would be
-    /// missing.
+    /// Records that a record was refused. The transaction can no longer be committed, because a
+    /// record would be missing.
     pub(super) fn record_refused(&mut self, error: &Error) {
         if matches!(self.state, State::Open) {
             self.fail(Verdict::Abortable, error.clone());
         }
     }
 
-    /// The producer was dropped. Aborts an open transaction. Also aborts one that is being committed if it has
-    /// `undelivered` batches, because they will not be sent.
+    /// The producer was dropped. Aborts an open transaction. Also aborts one that is being
+    /// committed if it has `undelivered` batches, because they will not be sent.
     pub(super) fn close(&mut self, undelivered: bool) {
         if matches!(self.state, State::Committing) && undelivered {
             self.fail(Verdict::Abortable, Error::Closed);
@@ -384,7 +392,8 @@ impl Transactions {
         self.fail(Verdict::Fatal, error.clone());
     }
 
-    /// Returns the next request, if one can be sent. `undelivered` says whether there are batches without an outcome.
+    /// Returns the next request, if one can be sent. `undelivered` says whether there are batches
+    /// without an outcome.
     pub(super) fn next(&mut self, now: Instant, undelivered: bool) -> Option<CoordinatorRequest> {
         if self.is_asking || self.is_fatal() || self.blocked_until.is_some_and(|until| until > now)
         {
@@ -425,7 +434,8 @@ impl Transactions {
                     .then(|| self.end_request(node, identity, true))
                     .flatten()
             }
-            // The coordinator refuses to end a transaction that it does not know. So repeat the addition first.
+            // The coordinator refuses to end a transaction that it does not know. So repeat the
+            // addition first.
             State::Aborting if !undelivered => {
                 match self.in_doubt.clone().filter(|_| !self.started) {
                     Some(Addition::Partitions(added)) => {
@@ -463,15 +473,15 @@ impl Transactions {
         }
     }
 
-    /// Whether the next transaction is the first one in the second protocol. It needs a new epoch. The coordinator
-    /// ends a transaction before the partitions learn of it. Until then, they would take records with the same epoch
-    /// for a part of the old one.
+    /// Whether the next transaction is the first one in the second protocol. It needs a new epoch.
+    /// The coordinator ends a transaction before the partitions learn of it. Until then, they would
+    /// take records with the same epoch for a part of the old one.
     fn changes_protocol(&self) -> bool {
         self.cluster.second_protocol && !self.second
     }
 
-    /// Returns the request that ends the transaction, or the one for the new epoch after it. A transaction that the
-    /// coordinator does not know needs no end.
+    /// Returns the request that ends the transaction, or the one for the new epoch after it. A
+    /// transaction that the coordinator does not know needs no end.
     fn end_request(
         &mut self,
         node: NodeId,
@@ -731,8 +741,8 @@ impl Transactions {
     }
 }
 
-/// Returns the most important error of a response: one that ends the transaction comes before one that only delays
-/// it.
+/// Returns the most important error of a response: one that ends the transaction comes before one
+/// that only delays it.
 fn first_refusal(
     requested: &[TopicPartition],
     responses: &[(TopicPartition, ErrorCode)],

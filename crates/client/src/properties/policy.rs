@@ -1,11 +1,13 @@
 //! What each kind of client does with each setting of Kafka's Java clients and of librdkafka.
 //!
-//! The obeyed settings come from the tables that read them. Those of TLS and SASL come from the crate `transport`.
+//! The obeyed settings come from the tables that read them. Those of TLS and SASL come from the
+//! crate `transport`.
 use crate::{config, consumer, producer, setting::keys, share};
 use ::config::policy::Policy;
 use std::sync::LazyLock;
 
-/// Returns the policy of [`Properties::apply`](super::Properties::apply): for the settings of connections.
+/// Returns the policy of [`Properties::apply`](super::Properties::apply): for the settings of
+/// connections.
 pub fn admin_policy() -> &'static Policy {
     static POLICY: LazyLock<Policy> = LazyLock::new(|| {
         // Of two rules for a key, the later one wins.
@@ -52,7 +54,8 @@ pub fn consumer_policy() -> &'static Policy {
     &POLICY
 }
 
-/// Returns the policy of [`Properties::apply_to_share_consumer`](super::Properties::apply_to_share_consumer).
+/// Returns the policy of
+/// [`Properties::apply_to_share_consumer`](super::Properties::apply_to_share_consumer).
 pub fn share_consumer_policy() -> &'static Policy {
     static POLICY: LazyLock<Policy> = LazyLock::new(|| record_policy().obey(keys(share::SETTINGS)));
     &POLICY

@@ -204,7 +204,8 @@ fn faults_name_key_value_and_bounds() {
         ),
         (
             "queue.buffering.max.ms=x",
-            "`queue.buffering.max.ms` cannot be `x`: expected a number from 0 to 2147483647, in milliseconds",
+            "`queue.buffering.max.ms` cannot be `x`: expected a number from 0 to 2147483647, in \
+             milliseconds",
         ),
         (
             "acks=2",
@@ -224,12 +225,13 @@ fn faults_name_key_value_and_bounds() {
         ),
         (
             "bootstrap.servers=,",
-            "`bootstrap.servers` cannot be `,`: expected addresses of the form HOST:PORT, with commas \
-             between them",
+            "`bootstrap.servers` cannot be `,`: expected addresses of the form HOST:PORT, with \
+             commas between them",
         ),
         (
             "linger.ms=1\nqueue.buffering.max.ms=2",
-            "`linger.ms` and `queue.buffering.max.ms` are names of the same setting, but have different values",
+            "`linger.ms` and `queue.buffering.max.ms` are names of the same setting, but have \
+             different values",
         ),
         (
             "enable.idempotence=yes",
@@ -438,8 +440,8 @@ fn a_setting_that_changes_results_is_refused_by_the_clients_that_it_is_for() {
 
     assert_eq!(
         producer("interceptor.classes=a.B").unwrap_err().to_string(),
-        "`interceptor.classes` cannot be `a.B`: expected its default, because interceptors are Java classes, which \
-         cannot be loaded; remove it"
+        "`interceptor.classes` cannot be `a.B`: expected its default, because interceptors are \
+         Java classes, which cannot be loaded; remove it"
     );
 }
 

@@ -1,8 +1,9 @@
 //! The records of a partition that the program holds, and their acknowledgements.
 //!
-//! A broker locks ranges of offsets for a consumer. Some offsets have no record, because of compaction or markers of
-//! transactions. They are acknowledged as gaps. Acknowledgements are sent as ranges. So memory depends on the records
-//! that arrived, and not on the ranges that a broker names.
+//! A broker locks ranges of offsets for a consumer. Some offsets have no record, because of
+//! compaction or markers of transactions. They are acknowledged as gaps. Acknowledgements are sent
+//! as ranges. So memory depends on the records that arrived, and not on the ranges that a broker
+//! names.
 //!
 //! Sources: KIP-932, KIP-1222 (renewal).
 use base::CollectOrdered;
@@ -105,8 +106,8 @@ pub(super) struct InFlight {
 }
 
 impl InFlight {
-    /// `acquired` must be [disjoint]. `present` has the offsets of readable records, and `unreadable` the ranges of
-    /// unreadable batches, in order and including their last offset.
+    /// `acquired` must be [disjoint]. `present` has the offsets of readable records, and
+    /// `unreadable` the ranges of unreadable batches, in order and including their last offset.
     pub(super) fn new(
         acquired: &[AcquiredRange],
         present: impl IntoIterator<Item = i64>,
@@ -170,7 +171,8 @@ impl InFlight {
         self.records.is_empty() && self.untold.is_empty()
     }
 
-    /// Returns the acknowledgements to send, in the order of offsets. Only renewed records are kept.
+    /// Returns the acknowledgements to send, in the order of offsets. Only renewed records are
+    /// kept.
     pub(super) fn take(&mut self) -> Vec<Run> {
         let mut runs = std::mem::take(&mut self.untold);
         let mut renewed = 0;
@@ -198,7 +200,8 @@ impl InFlight {
     }
 }
 
-/// Acknowledges offsets without a record. Unreadable ones are rejected, because nobody can read them.
+/// Acknowledges offsets without a record. Unreadable ones are rejected, because nobody can read
+/// them.
 fn push_missing(runs: &mut Vec<Run>, first: i64, last: i64, unreadable: &[(i64, i64)]) {
     let mut next = first;
     let reaches = unreadable.partition_point(|&(_, to)| to < first);
@@ -241,8 +244,8 @@ fn push_missing(runs: &mut Vec<Run>, first: i64, last: i64, unreadable: &[(i64, 
     }
 }
 
-/// Adds later ranges to those that wait to be sent. The result is in order and without overlaps, or a broker would
-/// refuse it. The last acknowledgement of an offset counts.
+/// Adds later ranges to those that wait to be sent. The result is in order and without overlaps, or
+/// a broker would refuse it. The last acknowledgement of an offset counts.
 pub(super) fn merge(runs: &mut Vec<Run>, later: Vec<Run>) {
     let mut merged = Vec::with_capacity(runs.len() + later.len());
     for run in runs.drain(..) {

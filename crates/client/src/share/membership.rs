@@ -2,11 +2,12 @@
 //!
 //! `group::heartbeat` has the epochs, fencing and leaving.
 //!
-//! A heartbeat has all fields when the member joins, or if the last one may not have arrived. Otherwise it has only changes.
-//! Partitions need not be given up before others get them: records are locked one by one, so many members can read the same
-//! partition.
+//! A heartbeat has all fields when the member joins, or if the last one may not have arrived.
+//! Otherwise it has only changes. Partitions need not be given up before others get them: records
+//! are locked one by one, so many members can read the same partition.
 //!
-//! There is no `max.poll.interval.ms`. A member that does not poll fetches nothing, and its locks end by themselves.
+//! There is no `max.poll.interval.ms`. A member that does not poll fetches nothing, and its locks
+//! end by themselves.
 //!
 //! Source: KIP-932.
 use crate::{
@@ -93,8 +94,8 @@ impl Membership {
         })
     }
 
-    /// Returns when to call [`Membership::next`] again, after the call at `now`. `None` means at once, unless the member
-    /// is outside the group.
+    /// Returns when to call [`Membership::next`] again, after the call at `now`. `None` means at
+    /// once, unless the member is outside the group.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
         self.heartbeats.wake_at(now)
     }

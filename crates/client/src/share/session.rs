@@ -1,9 +1,10 @@
-//! The share session with a broker. The broker remembers the partitions, so that requests name only changes.
+//! The share session with a broker. The broker remembers the partitions, so that requests name only
+//! changes.
 //!
-//! A fetch with epoch 0 opens a session. Each further request has the next epoch, and -1 closes the session. A
-//! session has one request at a time. If a broker refuses the session or does not respond, the next fetch opens a new
-//! one. Locks end with their session. So acknowledgements of a lost session are lost too, and their records are
-//! delivered again.
+//! A fetch with epoch 0 opens a session. Each further request has the next epoch, and -1 closes the
+//! session. A session has one request at a time. If a broker refuses the session or does not
+//! respond, the next fetch opens a new one. Locks end with their session. So acknowledgements of a
+//! lost session are lost too, and their records are delivered again.
 //!
 //! Source: KIP-932.
 use base::TopicId;
@@ -65,7 +66,8 @@ impl Session {
         };
     }
 
-    /// Starts a new session next time. The broker does not know this one, or may not have received a request.
+    /// Starts a new session next time. The broker does not know this one, or may not have received
+    /// a request.
     pub(super) fn reset(&mut self) {
         *self = Self::default();
     }

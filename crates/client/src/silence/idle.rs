@@ -1,7 +1,9 @@
-//! Watches a broker while fetches wait for seconds, because those would be overdue long after a failover.
+//! Watches a broker while fetches wait for seconds, because those would be overdue long after a
+//! failover.
 //!
-//! One task probes the broker, and asks witnesses only if it does not respond. All clients of the process share that task, because
-//! a SQL server can have thousands of idle queries, each with its own client.
+//! One task probes the broker, and asks witnesses only if it does not respond. All clients of the
+//! process share that task, because a SQL server can have thousands of idle queries, each with its
+//! own client.
 use super::{OVERDUE_AFTER, SilenceDetector};
 use crate::{Broker, Metadata, future::boxed};
 use base::NodeId;
@@ -29,7 +31,8 @@ pub(super) async fn until_gone(detector: &Arc<SilenceDetector>, id: NodeId, know
     if !known.brokers.contains_key(&id) {
         return pending().await;
     }
-    // A watch ends with the client or the runtime that began it. Another client then begins the next.
+    // A watch ends with the client or the runtime that began it. Another client then begins the
+    // next.
     let mut remaining = subscribe(detector, id, known);
     while remaining.changed().await.is_err() {
         sleep(OVERDUE_AFTER).await;

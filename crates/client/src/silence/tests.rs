@@ -251,7 +251,8 @@ fn one_witness_is_asked_per_interval_and_another_if_it_fails_or_is_silent() {
     }
 }
 
-/// Returns metadata with these brokers, and the in-sync replicas of partitions that are on brokers 1 and 2.
+/// Returns metadata with these brokers, and the in-sync replicas of partitions that are on brokers
+/// 1 and 2.
 fn metadata(brokers: &[i32], in_sync: &[Vec<i32>]) -> Metadata {
     let brokers = brokers
         .iter()

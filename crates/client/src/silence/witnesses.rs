@@ -42,7 +42,8 @@ fn replicated_on(topic: &Topic, id: NodeId) -> impl Iterator<Item = &Partition> 
         .filter(move |it| it.replicas.contains(&id) && it.isr.iter().any(|other| *other != id))
 }
 
-/// Returns the time between probes. It grows, because a rebalance or a quota can delay a response for minutes.
+/// Returns the time between probes. It grows, because a rebalance or a quota can delay a response
+/// for minutes.
 pub(super) fn interval(overdue_for: Duration) -> Duration {
     (overdue_for / 20).clamp(Duration::from_millis(150), Duration::from_secs(1))
 }
@@ -70,7 +71,8 @@ impl Witnesses {
         }
     }
 
-    /// Returns the one of these brokers that must be asked now. That is always the same one while it responds in time.
+    /// Returns the one of these brokers that must be asked now. That is always the same one while
+    /// it responds in time.
     pub(super) fn begin_probe(
         &mut self,
         now: Instant,
@@ -94,7 +96,8 @@ impl Witnesses {
         None
     }
 
-    /// Records the response of a witness. One that does not name itself is fenced or starting, and proves nothing.
+    /// Records the response of a witness. One that does not name itself is fenced or starting, and
+    /// proves nothing.
     pub(super) fn end_probe(&mut self, witness: NodeId, response: Option<Metadata>) {
         if let Some((_, probe)) = self.probes.get_mut(&witness) {
             *probe = response
@@ -112,8 +115,8 @@ impl Witnesses {
         }
     }
 
-    /// Whether two witnesses miss the broker, or one doubts it and it does not respond to a probe either. One witness alone may have
-    /// old metadata.
+    /// Whether two witnesses miss the broker, or one doubts it and it does not respond to a probe
+    /// either. One witness alone may have old metadata.
     pub(super) fn is_gone(&self, now: Instant, id: NodeId, since: Instant) -> bool {
         let is_silent = matches!(
             self.probes.get(&id),

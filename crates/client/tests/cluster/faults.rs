@@ -1,5 +1,5 @@
-//! Transactions through a network that delays, cuts and drops: what is committed is there once and in order, and nothing of
-//! what is not.
+//! Transactions through a network that delays, cuts and drops: what is committed is there once and
+//! in order, and nothing of what is not.
 use crate::{basics::topic, environment, transactions::producer};
 use client::{
     Address, Cluster, Config, Consumer, Error, Producer,

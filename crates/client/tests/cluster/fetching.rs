@@ -231,7 +231,8 @@ async fn a_poll_takes_over_from_a_stream_within_a_batch() {
     assert_eq!(consumer.position(&at).unwrap().offset, 20);
 }
 
-/// Many partitions of which few have news at a time: what a broker is not told again must still be answered about.
+/// Many partitions of which few have news at a time: what a broker is not told again must still be
+/// answered about.
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn a_session_of_many_partitions_misses_nothing() {

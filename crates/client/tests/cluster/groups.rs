@@ -1,4 +1,5 @@
-//! Consumer groups of both protocols: sharing, rebalances, committed offsets, static members, patterns.
+//! Consumer groups of both protocols: sharing, rebalances, committed offsets, static members,
+//! patterns.
 use crate::environment;
 use client::{
     Admin, Cluster, Consumer, Error, ErrorCode, Producer, TopicPartition,
@@ -107,7 +108,8 @@ pub(crate) fn sorted(mut read: Vec<String>) -> Vec<i32> {
     numbers
 }
 
-/// Two members share four partitions, one leaves, and nothing is lost or, as all is committed on the way, read twice.
+/// Two members share four partitions, one leaves, and nothing is lost or, as all is committed on
+/// the way, read twice.
 async fn sharing(config: impl Fn(&str) -> Config) {
     let cluster = environment::cluster().await;
     let topic = topic(&cluster, "shared", 4).await;
@@ -887,7 +889,8 @@ mod modern {
         made_again(CONSUMER).await;
     }
 
-    /// While the first member is busy it gets a partition and has to give it back: in the end it owns what it owned before.
+    /// While the first member is busy it gets a partition and has to give it back: in the end it
+    /// owns what it owned before.
     #[tokio::test]
     #[ignore = "needs a cluster; run by cargo xtask interop client"]
     async fn what_a_busy_member_gives_back_is_free_when_it_polls() {

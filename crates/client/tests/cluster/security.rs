@@ -6,7 +6,8 @@ use crate::{
 use client::{Cluster, Config, Error, ErrorCode, Properties, sasl, tls};
 use std::time::{Duration, Instant};
 
-/// Of a listener of this name; more settings are lines of a file, in which `CERTIFICATES` is a folder.
+/// Of a listener of this name; more settings are lines of a file, in which `CERTIFICATES` is a
+/// folder.
 fn config(listener: &str, settings: &str) -> Config {
     let address = variable(&format!("MAINSTEM_TEST_{listener}"));
     let folder = variable("MAINSTEM_TEST_CERTIFICATES");

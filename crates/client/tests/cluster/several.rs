@@ -1,7 +1,8 @@
 //! What must hold while leaders and coordinators move and brokers die, or say nothing any more.
 //!
-//! Three nodes, each broker and controller, numbered from 1, in racks `a`, `b` and `c`. A test kills,
-//! stops, starts, freezes and thaws them through the suite's control socket; the suite restores all before the next one.
+//! Three nodes, each broker and controller, numbered from 1, in racks `a`, `b` and `c`. A test
+//! kills, stops, starts, freezes and thaws them through the suite's control socket; the suite
+//! restores all before the next one.
 mod admin;
 mod consumers;
 mod groups;
@@ -27,7 +28,8 @@ use tokio::{
     net::TcpStream,
 };
 
-/// How long anything may take here: a death is noticed after seconds, and a broker takes seconds to come back.
+/// How long anything may take here: a death is noticed after seconds, and a broker takes seconds to
+/// come back.
 const LIMIT: Duration = Duration::from_secs(60);
 const STEP: Duration = Duration::from_millis(50);
 const NODES: [i32; 3] = [1, 2, 3];

@@ -14,7 +14,8 @@ use std::{
 const SOON: Duration = Duration::from_secs(60);
 const MOMENT: Duration = Duration::from_millis(200);
 
-/// A topic with `0` to `count - 1` in it, and a share group of the same name that reads it from its beginning.
+/// A topic with `0` to `count - 1` in it, and a share group of the same name that reads it from its
+/// beginning.
 async fn filled(cluster: &Cluster, name: &str, partitions: i32, count: u32) -> String {
     let topic = NewTopic {
         name: environment::unique(name),

@@ -41,7 +41,8 @@ pub(crate) async fn send(transaction: &Transaction<'_>, topic: &str, values: &[&
     }
 }
 
-/// The values of partition 0 that are committed, once the last stable offset has come to the high watermark.
+/// The values of partition 0 that are committed, once the last stable offset has come to the high
+/// watermark.
 pub(crate) async fn committed(cluster: &Cluster, topic: &str) -> Vec<String> {
     const LAST_BY_NAME: i16 = 12;
     let leader = cluster.leader(topic, 0).await.unwrap();
@@ -79,7 +80,8 @@ pub(crate) async fn committed(cluster: &Cluster, topic: &str) -> Vec<String> {
     let mut values = Vec::new();
     for batch in Batches::new(answer.records.unwrap_or_default().into_bytes()) {
         let batch = batch.unwrap();
-        // Each producer of these tests has an epoch, or an end, between one of its transactions and the next.
+        // Each producer of these tests has an epoch, or an end, between one of its transactions and
+        // the next.
         let of = aborted
             .iter()
             .filter(|one| one.producer_id == batch.producer_id.0);
@@ -402,8 +404,8 @@ async fn offsets_are_committed_with_the_records() {
     assert_eq!(group_offset(&cluster, &topic, &at).await, Some(3));
 }
 
-/// What the group has committed, once nothing of it is uncertain. Asked by partition: of a group as a whole a broker
-/// leaves out what is uncertain and was never committed before.
+/// What the group has committed, once nothing of it is uncertain. Asked by partition: of a group as
+/// a whole a broker leaves out what is uncertain and was never committed before.
 pub(crate) async fn group_offset(
     cluster: &Cluster,
     group: &str,
@@ -501,7 +503,8 @@ async fn set_transaction_version(cluster: &Cluster, version_level: i16) {
     }
 }
 
-/// A connection tells the level of when it was opened, and a broker learns of a new one a moment after the controller.
+/// A connection tells the level of when it was opened, and a broker learns of a new one a moment
+/// after the controller.
 async fn connect_at_transaction_version(level: i16) -> Cluster {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
@@ -516,7 +519,8 @@ async fn connect_at_transaction_version(level: i16) -> Cluster {
     }
 }
 
-/// The first protocol, the change to the second between two transactions of a producer, and the second.
+/// The first protocol, the change to the second between two transactions of a producer, and the
+/// second.
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn both_protocols_work_and_a_producer_changes_between_them() {
@@ -530,7 +534,8 @@ async fn both_protocols_work_and_a_producer_changes_between_them() {
     see_what_is_committed(&second, "second").await;
 }
 
-/// Transactions of two producers among each other and plain records, and what a consumer sees of them.
+/// Transactions of two producers among each other and plain records, and what a consumer sees of
+/// them.
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn a_consumer_sees_what_is_committed() {

@@ -7,7 +7,8 @@ const BOOTSTRAP: &str = "BOOTSTRAP";
 mod program {
     include!("../../examples/first.rs");
 
-    /// Runs in a process of its own, which the next test starts: it prints, and takes the address from its environment.
+    /// Runs in a process of its own, which the next test starts: it prints, and takes the address
+    /// from its environment.
     #[test]
     #[ignore = "the_first_example_reads_what_it_wrote starts it"]
     fn runs() {

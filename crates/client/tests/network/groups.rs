@@ -1,4 +1,5 @@
-//! Members of a group in a bad network: somebody reads each record, and each member reads a partition in its order.
+//! Members of a group in a bad network: somebody reads each record, and each member reads a
+//! partition in its order.
 use crate::{
     Network, STORM,
     log::{Number, missing, number, value},

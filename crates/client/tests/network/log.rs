@@ -41,8 +41,8 @@ impl fmt::Display for Faults {
     }
 }
 
-/// Compares what was acknowledged, by partition and offset, with what the partitions have. Records that were not
-/// acknowledged may be there once.
+/// Compares what was acknowledged, by partition and offset, with what the partitions have. Records
+/// that were not acknowledged may be there once.
 pub(crate) fn compare(
     acknowledged: &BTreeMap<Number, (i32, i64)>,
     partitions: &[Vec<(i64, Number)>],

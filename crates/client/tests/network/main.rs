@@ -1,7 +1,8 @@
-//! The client and our broker, in this process, with a network between them that delays, cuts and drops.
+//! The client and our broker, in this process, with a network between them that delays, cuts and
+//! drops.
 //!
-//! No test depends on how fast the machine is. What happens at random follows from a seed, which is printed; set
-//! `MAINSTEM_TEST_SEED` to have the same faults again.
+//! No test depends on how fast the machine is. What happens at random follows from a seed, which is
+//! printed; set `MAINSTEM_TEST_SEED` to have the same faults again.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 extern crate mainstem_client as client;

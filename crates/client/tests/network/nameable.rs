@@ -1,4 +1,5 @@
-//! What a program is given it must be able to write down, without naming a crate that ours stands on.
+//! What a program is given it must be able to write down, without naming a crate that ours stands
+//! on.
 use client::{
     ByteCount, Bytes, Cluster, Config, Connection, ErrorCode, LeaderEpoch, NodeId, Offset, Pending,
     PendingWrite, ProducerEpoch, ProducerId, TopicId, protocol, sasl, wire,

@@ -1,4 +1,5 @@
-//! Idempotent producers in a bad network: each acknowledged record is there once, in order, where it was said to be.
+//! Idempotent producers in a bad network: each acknowledged record is there once, in order, where
+//! it was said to be.
 use crate::{
     Network, STORM,
     log::{Number, compare, number, value},

@@ -1,5 +1,5 @@
-//! Groups while the network is slow, silent or breaks, and while their programs are busy: on a broker in this process,
-//! behind a proxy that does harm on purpose.
+//! Groups while the network is slow, silent or breaks, and while their programs are busy: on a
+//! broker in this process, behind a proxy that does harm on purpose.
 
 mod busy;
 mod early_leave;
@@ -148,7 +148,8 @@ async fn poll(member: &mut Consumer) -> Vec<i32> {
         .collect()
 }
 
-/// What a listener heard: partitions by number. It commits before partitions go, which is a round trip.
+/// What a listener heard: partitions by number. It commits before partitions go, which is a round
+/// trip.
 #[derive(Clone, Default)]
 struct Log(Arc<Mutex<Vec<String>>>);
 

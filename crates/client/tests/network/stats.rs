@@ -83,7 +83,8 @@ async fn a_producer_counts_what_it_delivers_repeats_and_gives_up() {
     let producer = Producer::new(&cluster, config);
     producer.send(RECORD).await.unwrap();
     soon(producer.flush()).await.unwrap_err();
-    // The record may have expired while it was in flight. Then it counts when its request has failed.
+    // The record may have expired while it was in flight. Then it counts when its request has
+    // failed.
     until("a failure", async || producer.stats().failed_records == 1).await;
     assert_eq!(producer.stats().records, 0);
 }

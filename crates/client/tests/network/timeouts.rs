@@ -25,7 +25,8 @@ fn slow(network: &Network) -> Arc<AtomicU64> {
     connections
 }
 
-/// Sends that may wait for less than a round trip come to their end all the same, and cost others no connection.
+/// Sends that may wait for less than a round trip come to their end all the same, and cost others
+/// no connection.
 #[tokio::test]
 async fn a_producer_that_may_not_wait_sends_and_harms_nobody() {
     let network = Network::new("t", 1);

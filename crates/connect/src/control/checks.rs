@@ -35,7 +35,8 @@ struct Validation {
     secrets: Secrets,
 }
 
-/// Compiles the transformations and predicates that have SQL. A module that is unavailable now is tried again by the task.
+/// Compiles the transformations and predicates that have SQL. A module that is unavailable now is
+/// tried again by the task.
 fn sql_findings(catalogue: &Catalogue, settings: &Settings) -> Vec<Finding> {
     let finding = |(key, class): (&String, &String)| {
         let prefix = key.strip_suffix("type")?;
@@ -56,7 +57,8 @@ fn sql_findings(catalogue: &Catalogue, settings: &Settings) -> Vec<Finding> {
 }
 
 impl Connect {
-    /// Returns what is wrong with a configuration. If nothing is, the connector tries to reach its other system.
+    /// Returns what is wrong with a configuration. If nothing is, the connector tries to reach its
+    /// other system.
     pub async fn validate(&self, settings: &Settings) -> Result<ConfigInfos, Problem> {
         let Validation {
             mut infos,
@@ -121,7 +123,8 @@ impl Connect {
         Ok(previewed)
     }
 
-    /// Puts known passwords into a configuration that a worker has shown and that somebody wants to try.
+    /// Puts known passwords into a configuration that a worker has shown and that somebody wants to
+    /// try.
     async fn restored(&self, settings: &Settings) -> Settings {
         let mut settings = settings.clone();
         let name = settings.get("name").map_or("", String::as_str);
@@ -171,7 +174,8 @@ impl Connect {
         }
 
         for key in secrets::unknown(definition.as_ref(), &resolved) {
-            let error = "the password is `[hidden]`, which stands for a known one, but no connector of this name has one; write the password";
+            let error = "the password is `[hidden]`, which stands for a known one, but no connector of \
+                 this name has one; write the password";
             infos.add_error(key, error.to_owned());
         }
 
@@ -233,7 +237,8 @@ impl Connect {
             .or_insert_with(|| name.to_owned());
         if own != name {
             let text = format!(
-                "Connector name configuration ({own}) doesn't match connector name in the URL ({name})"
+                "Connector name configuration ({own}) doesn't match connector name in the URL \
+                 ({name})"
             );
             return Err(Problem::Invalid(text));
         }
@@ -249,7 +254,8 @@ impl Connect {
             let masks = Box::pin(async move { preview::misspelled_masks(&shared, &tried).await });
             // A system that is unavailable now is tried again by the task.
             for Finding { key, message } in isolated(masks).await.unwrap_or_default() {
-                let advice = "Otherwise it goes out in clear. If only some records have it, choose them with a predicate";
+                let advice = "Otherwise it goes out in clear. If only some records have it, choose them \
+                     with a predicate";
                 infos.add_error(&key, secrets.hide(&format!("{message} {advice}")));
             }
         }

@@ -60,12 +60,14 @@ pub struct Connect {
 }
 
 impl Connect {
-    /// Starts a worker on the current tokio runtime. `settings` are those of Kafka's `worker.properties`. With `group.id`, it
-    /// shares its work with the other workers of this group.
+    /// Starts a worker on the current tokio runtime. `settings` are those of Kafka's
+    /// `worker.properties`. With `group.id`, it shares its work with the other workers of this
+    /// group.
     ///
     /// In standalone mode, it connects to its cluster when the first connector starts.
     ///
-    /// It logs the settings that have no effect, and fails for those that [`review_settings`] refuses.
+    /// It logs the settings that have no effect, and fails for those that [`review_settings`]
+    /// refuses.
     pub fn start(catalogue: Catalogue, settings: &Settings) -> Result<Self> {
         for notice in review_settings(&catalogue, settings).unwrap_or_default() {
             tracing::warn!("{notice}");
@@ -89,7 +91,8 @@ impl Connect {
         let security = security::open(&config, clients.connection_config().ok())?;
         let library = clients.connection_config().ok().map(wasm::open);
 
-        // A SQL server in this process shares the limits, so a default must not replace its setting.
+        // A SQL server in this process shares the limits, so a default must not replace its
+        // setting.
         let given = |key: &str| {
             settings
                 .contains_key(key)
@@ -200,7 +203,8 @@ impl Connect {
         }
     }
 
-    /// Returns as soon as the worker knows why it cannot join its group. A worker that can join never returns.
+    /// Returns as soon as the worker knows why it cannot join its group. A worker that can join
+    /// never returns.
     pub(crate) async fn cannot_join(&self) -> String {
         if let Some(group) = &self.group
             && let Ok(group_view) = group
@@ -262,7 +266,8 @@ impl Connect {
         found.ok_or_else(|| Refusal::UnknownConnector(name.to_owned()).into())
     }
 
-    /// Carries out a request. Returns the connector as it is right after it; one that was deleted is gone.
+    /// Carries out a request. Returns the connector as it is right after it; one that was deleted
+    /// is gone.
     pub async fn request(&self, request: Request) -> Result<Option<Connector>, Problem> {
         Ok(ask(&self.messages, |sender| Message::Request(request, sender)).await??)
     }
@@ -324,7 +329,8 @@ impl Connect {
         Ok((self.settled(name).await?, is_new))
     }
 
-    /// Like [`Connect::put`], but gives a connector that this worker cannot run to the one in `mainstem.java.worker.url`.
+    /// Like [`Connect::put`], but gives a connector that this worker cannot run to the one in
+    /// `mainstem.java.worker.url`.
     pub async fn put_or_forward(&self, name: &str, settings: Settings) -> Result<(), Problem> {
         let is_foreign =
             java::is_needed(self.catalogue(), &settings) && self.connector(name).await.is_err();

@@ -1,4 +1,5 @@
-//! Restarts the failed tasks of the Java worker, and pauses a connector there whose owner has lost a right.
+//! Restarts the failed tasks of the Java worker, and pauses a connector there whose owner has lost
+//! a right.
 //!
 //! Each worker of a group watches, for its statuses and metrics. Only the leader acts.
 

@@ -145,7 +145,9 @@ impl Connect {
         let connector = self.connector(name).await?;
         if connector.target != Target::Stopped {
             let text = format!(
-                "Connectors must be in the STOPPED state before their offsets can be modified. This can be done for the specified connector by issuing a 'PUT' request to the '/connectors/{name}/stop' endpoint"
+                "Connectors must be in the STOPPED state before their offsets can be modified. \
+                 This can be done for the specified connector by issuing a 'PUT' request to the \
+                 '/connectors/{name}/stop' endpoint"
             );
             return Err(Problem::Invalid(text));
         }
@@ -170,7 +172,8 @@ impl Connect {
         in_time(Box::pin(Losses::new(&*self.shared.offsets, name).forget())).await
     }
 
-    /// Accepts the losses that have stopped a connector, and restarts its tasks. Returns what was lost.
+    /// Accepts the losses that have stopped a connector, and restarts its tasks. Returns what was
+    /// lost.
     ///
     /// Fails with [`Problem::Invalid`] if there is none: nobody can accept a loss in advance.
     pub async fn accept_loss(&self, name: &str) -> Result<Vec<String>, Problem> {
@@ -356,7 +359,8 @@ impl Connect {
     }
 }
 
-/// Limits how long a request waits for the topic of source offsets, which can have open transactions.
+/// Limits how long a request waits for the topic of source offsets, which can have open
+/// transactions.
 async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Problem> {
     let late = |_| {
         Problem::Failed(
@@ -369,7 +373,8 @@ async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, P
         .map_err(|error| failed(&error))
 }
 
-/// Reads `{"kafka_topic", "kafka_partition"}` and `{"kafka_offset"}`. Numbers can be written as texts.
+/// Reads `{"kafka_topic", "kafka_partition"}` and `{"kafka_offset"}`. Numbers can be written as
+/// texts.
 fn topic_position(position: &Position) -> Result<(TopicPartition, Option<i64>), Problem> {
     let invalid = |text: &str| Problem::Invalid(text.to_owned());
     let number = |value: &serde_json::Value| {
@@ -381,7 +386,8 @@ fn topic_position(position: &Position) -> Result<(TopicPartition, Option<i64>), 
     let field = |name: &str| partition.and_then(|partition| partition.get(name));
     let (Some(topic), Some(index)) = (field("kafka_topic"), field("kafka_partition")) else {
         return Err(invalid(
-            "The partition for a sink connector offset must contain the keys 'kafka_topic' and 'kafka_partition'",
+            "The partition for a sink connector offset must contain the keys 'kafka_topic' and \
+             'kafka_partition'",
         ));
     };
 
@@ -399,7 +405,8 @@ fn topic_position(position: &Position) -> Result<(TopicPartition, Option<i64>), 
     };
     let Some(offset) = offset.get("kafka_offset") else {
         return Err(invalid(
-            "The offset for a sink connector should either be null or contain the key 'kafka_offset'",
+            "The offset for a sink connector should either be null or contain the key \
+             'kafka_offset'",
         ));
     };
 
@@ -408,7 +415,8 @@ fn topic_position(position: &Position) -> Result<(TopicPartition, Option<i64>), 
             .as_str()
             .map_or_else(|| offset.to_string(), str::to_owned);
         return Err(Problem::Invalid(format!(
-            "Failed to parse the following Kafka offset value in the provided offsets: '{shown}'. Offset values for sink connectors need to be integers."
+            "Failed to parse the following Kafka offset value in the provided offsets: \
+             '{shown}'. Offset values for sink connectors need to be integers."
         )));
     };
     Ok((TopicPartition::new(topic, index), Some(offset)))

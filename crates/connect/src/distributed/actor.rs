@@ -204,7 +204,8 @@ struct Actor {
     planned: BTreeSet<Part>,
     /// Divisions of work on their way to the leader, by connector.
     submissions: HashMap<String, JoinHandle<()>>,
-    /// Whom to tell when no other worker runs a task of a connector any longer. Dropping the sender tells it.
+    /// Whom to tell when no other worker runs a task of a connector any longer. Dropping the sender
+    /// tells it.
     awaited: Vec<(String, watch::Sender<()>)>,
     /// All connectors as the topics describe them.
     view: Herder,

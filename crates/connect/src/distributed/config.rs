@@ -40,7 +40,8 @@ pub(crate) struct GroupTopic {
 }
 
 impl GroupTopic {
-    /// Returns the worker's setting for the replication factor. A connector's own topic has that of the worker's offsets.
+    /// Returns the worker's setting for the replication factor. A connector's own topic has that of
+    /// the worker's offsets.
     pub(super) fn replication_key(&self) -> String {
         self.key
             .replace("offsets.", "offset.")

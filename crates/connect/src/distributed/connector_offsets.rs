@@ -1,7 +1,8 @@
 //! The source offsets of one connector, which can have a topic of its own (KIP-618).
 //!
-//! A connector has one if it sets `offsets.storage.topic`, or if it writes transactions to another cluster than the worker's. An offset
-//! in its own topic wins over one in the worker's. Offsets are copied to the worker's topic, so the setting can be added and removed.
+//! A connector has one if it sets `offsets.storage.topic`, or if it writes transactions to another
+//! cluster than the worker's. An offset in its own topic wins over one in the worker's. Offsets are
+//! copied to the worker's topic, so the setting can be added and removed.
 
 use super::{
     config::GroupTopic,
@@ -23,7 +24,8 @@ use client::{Admin, producer::OwnedTransaction};
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
-/// Returns where a connector's offsets are read and written outside of transactions. `settings` have no references left.
+/// Returns where a connector's offsets are read and written outside of transactions. `settings`
+/// have no references left.
 pub(crate) async fn store(
     shared: &WorkerContext,
     group: &GroupLink,
@@ -111,8 +113,8 @@ impl OffsetStore for LayeredOffsets {
     }
 }
 
-/// Writes the deletions among the changes, and returns the others. They come first, because an offset that stayed in the worker's topic
-/// would count again.
+/// Writes the deletions among the changes, and returns the others. They come first, because an
+/// offset that stayed in the worker's topic would count again.
 async fn delete_in_worker(
     worker: &dyn OffsetStore,
     connector: &str,
@@ -128,7 +130,8 @@ async fn delete_in_worker(
     Ok(others)
 }
 
-/// Copies offsets to the worker's topic. They are safe in the connector's own, so a failure is only logged.
+/// Copies offsets to the worker's topic. They are safe in the connector's own, so a failure is only
+/// logged.
 async fn copy(worker: &dyn OffsetStore, connector: &str, changes: Changes, limit: Duration) {
     let error = match timeout(limit, worker.write(connector, changes)).await {
         Ok(Ok(())) => return,

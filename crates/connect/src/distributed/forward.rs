@@ -1,6 +1,7 @@
 //! Requests from worker to worker: what only the leader can do, or the worker that runs a task.
 //!
-//! A client can ask any worker. This one passes the request on, as Kafka Connect's do, at most twice.
+//! A client can ask any worker. This one passes the request on, as Kafka Connect's do, at most
+//! twice.
 
 use super::{part::Part, state::configs::SessionKey};
 use crate::{Error, Result, herder::TaskId, settings::group::HMAC};
@@ -114,7 +115,8 @@ pub(crate) enum SignatureError {
     #[error("Internal request missing required signature")]
     Missing,
     #[error(
-        "This worker is still starting up and has not been able to read a session key from the config topic yet"
+        "This worker is still starting up and has not been able to read a session key from the \
+         config topic yet"
     )]
     NoKey,
     #[error("Internal request contained invalid signature.")]

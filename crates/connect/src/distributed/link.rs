@@ -1,14 +1,18 @@
 //! How tasks and requests reach the group of their worker.
 //!
-//! It also makes sure that no task of an earlier generation can write when an exactly-once source task starts (KIP-618).
+//! It also makes sure that no task of an earlier generation can write when an exactly-once source
+//! task starts (KIP-618).
 //!
-//! A generation is one set of task settings of a connector. The next one can give a source partition to another task, whose
-//! transactional id differs. So the leader fences the ids of all earlier tasks, and then writes a task count record.
+//! A generation is one set of task settings of a connector. The next one can give a source
+//! partition to another task, whose transactional id differs. So the leader fences the ids of all
+//! earlier tasks, and then writes a task count record.
 //!
-//! A task starts in four steps: it has the leader fence, initializes its producer, checks that its generation is still the newest,
-//! and reads its offsets. If a newer generation comes after the check, the fencing for that one finds the task's producer.
+//! A task starts in four steps: it has the leader fence, initializes its producer, checks that its
+//! generation is still the newest, and reads its offsets. If a newer generation comes after the
+//! check, the fencing for that one finds the task's producer.
 //!
-//! The leader fences outside of the actor, so that a connector whose cluster is unavailable holds up no other.
+//! The leader fences outside of the actor, so that a connector whose cluster is unavailable holds
+//! up no other.
 
 use super::{
     config::{GroupConfig, RETRY_BACKOFF},
@@ -121,8 +125,8 @@ impl GroupLink {
         .await?
     }
 
-    /// Returns the producer of a task that is the only one to write its source partitions. A task that was replaced waits here until
-    /// the worker stops it.
+    /// Returns the producer of a task that is the only one to write its source partitions. A task
+    /// that was replaced waits here until the worker stops it.
     pub(crate) async fn start_producer(
         &self,
         shared: &Arc<WorkerContext>,
@@ -241,7 +245,8 @@ impl GroupLink {
         .await?
     }
 
-    /// Uses the connection of the tasks' producers, which is sure to reach their cluster and to have the permission for their ids.
+    /// Uses the connection of the tasks' producers, which is sure to reach their cluster and to
+    /// have the permission for their ids.
     async fn fence_producers(&self, shared: &Arc<WorkerContext>, round: &Round) -> Result<()> {
         let settings = shared.resolve(&round.settings).await?;
         let admin = Admin::new(&shared.clients.producer_cluster(&settings).await?);

@@ -1,11 +1,13 @@
-//! Pure: what the workers of a group agree on, read from the three topics in which Kafka Connect keeps it.
+//! Pure: what the workers of a group agree on, read from the three topics in which Kafka Connect
+//! keeps it.
 //!
-//! One topic has the configurations ([`configs`]), one the statuses ([`statuses`]), one the source offsets
-//! ([`offsets`]). All are compacted. Keys and values are those of Kafka Connect 4.4.0, so workers of both kinds can share
-//! them, and either kind goes on with what the other wrote.
+//! One topic has the configurations ([`configs`]), one the statuses ([`statuses`]), one the source
+//! offsets ([`offsets`]). All are compacted. Keys and values are those of Kafka Connect 4.4.0, so
+//! workers of both kinds can share them, and either kind goes on with what the other wrote.
 //!
-//! Each part takes the records of its topic in their order. A record that cannot be understood changes nothing: it is a
-//! [`BrokenRecord`] that the caller can log, and all other records count as before.
+//! Each part takes the records of its topic in their order. A record that cannot be understood
+//! changes nothing: it is a [`BrokenRecord`] that the caller can log, and all other records count
+//! as before.
 pub mod configs;
 pub mod offsets;
 pub mod statuses;

@@ -46,7 +46,8 @@ pub(crate) async fn prepare(admin: &Admin, topic: &GroupTopic) -> Result<()> {
         .and_then(|entries| entries.into_iter().next()?.value);
     if policy.as_deref().is_some_and(|policy| policy != "compact") {
         return Err(Error::new(format!(
-            "the topic {name} for `{key}` must have `cleanup.policy=compact`, or it forgets what the workers need"
+            "the topic {name} for `{key}` must have `cleanup.policy=compact`, or it forgets what \
+             the workers need"
         )));
     }
 
@@ -70,7 +71,8 @@ pub(crate) async fn prepare(admin: &Admin, topic: &GroupTopic) -> Result<()> {
             topic = name,
             replicas,
             configured,
-            "the topic exists with fewer replicas than `{factor}`; `mainstem cluster replicate {name} -r {configured}` adds them"
+            "the topic exists with fewer replicas than `{factor}`; `mainstem cluster replicate \
+             {name} -r {configured}` adds them"
         );
     }
 
@@ -131,13 +133,14 @@ pub(super) fn committed() -> consumer::Config {
     }
 }
 
-/// Takes the records of a topic. With one type for that, the client's code for reading is compiled once.
+/// Takes the records of a topic. With one type for that, the client's code for reading is compiled
+/// once.
 pub(super) type RecordHandler<'a> = &'a mut (dyn FnMut(ConsumedRecord) + Send);
 
 /// Reads the committed records up to the high watermark, and so waits for open transactions.
 ///
-/// The last stable offset is not enough. Committed records can be behind another producer's open transaction, or behind their own
-/// until its markers are written.
+/// The last stable offset is not enough. Committed records can be behind another producer's open
+/// transaction, or behind their own until its markers are written.
 pub(super) async fn read_to_end(
     cluster: &Cluster,
     replay: &mut Replay,

@@ -1,7 +1,9 @@
-//! The loop of an exactly-once source task: its records and their source offsets are written in the same transaction (KIP-618).
+//! The loop of an exactly-once source task: its records and their source offsets are written in the
+//! same transaction (KIP-618).
 //!
-//! The task reads its offsets only after its producer has fenced the earlier ones. So it resumes behind the last transaction that was
-//! committed, and no earlier task can commit another. Any failure ends the task and aborts its transaction.
+//! The task reads its offsets only after its producer has fenced the earlier ones. So it resumes
+//! behind the last transaction that was committed, and no earlier task can commit another. Any
+//! failure ends the task and aborts its transaction.
 //!
 //! Not in the transaction: dead letters, which are written before the commit and can be repeated.
 
@@ -145,7 +147,8 @@ async fn run(
     outcome
 }
 
-/// A producer that begins a transaction when there is something to write. After a failure it can have neither part.
+/// A producer that begins a transaction when there is something to write. After a failure it can
+/// have neither part.
 struct Writer {
     idle: Option<TransactionalProducer>,
     open: Option<OwnedTransaction>,
@@ -281,7 +284,8 @@ impl Sender {
         context.into_ends(records.len())
     }
 
-    /// Returns the command to follow. A pause begins only between two transactions, because an open one would time out.
+    /// Returns the command to follow. A pause begins only between two transactions, because an open
+    /// one would time out.
     fn command(&mut self) -> Command {
         if self.is_pause_requested() && !self.boundaries.is_empty() {
             Command::Run
@@ -312,7 +316,8 @@ impl Sender {
         }
     }
 
-    /// Waits for something, and commits meanwhile if the interval ends. `None` if the task must stop first.
+    /// Waits for something, and commits meanwhile if the interval ends. `None` if the task must
+    /// stop first.
     async fn meanwhile<T>(&mut self, wait: impl Future<Output = T>) -> Result<Option<T>> {
         let mut wait = std::pin::pin!(wait);
         let mut commands = self.context.commands.clone();
@@ -392,7 +397,8 @@ impl Sender {
         self.end_poll().await
     }
 
-    /// Adds a record to the transaction. Returns its delivery and size, unless it was dropped or skipped.
+    /// Adds a record to the transaction. Returns its delivery and size, unless it was dropped or
+    /// skipped.
     async fn send(&mut self, record: SourceRecord) -> Result<Option<(Delivery, usize)>> {
         let SourceRecord {
             record,
@@ -405,7 +411,8 @@ impl Sender {
             Preparation::Ready(record) => {
                 if *record.topic == *self.offsets.topic() {
                     return Err(Error::new(
-                        "Source tasks may not produce to their own offsets topics when exactly-once support is enabled",
+                        "Source tasks may not produce to their own offsets topics when \
+                         exactly-once support is enabled",
                     ));
                 }
 
@@ -543,10 +550,18 @@ impl Sender {
 fn failed(error: client::Error) -> Error {
     match error {
         client::Error::TransactionAborted { cause: Some(cause) } => failed(*cause),
-        error if matches!(error.code(), Some(ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH)) => Error::new(
-            "the task's producer was fenced; if its transactions take long, raise `producer.override.transaction.timeout.ms`",
-        )
-        .because(error),
+        error
+            if matches!(
+                error.code(),
+                Some(ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH)
+            ) =>
+        {
+            Error::new(
+                "the task's producer was fenced; if its transactions take long, raise \
+             `producer.override.transaction.timeout.ms`",
+            )
+            .because(error)
+        }
         error => not_sent(&error).error,
     }
 }

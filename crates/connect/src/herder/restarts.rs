@@ -1,7 +1,7 @@
 //! When a failed connector or task starts again.
 //!
-//! Kafka Connect leaves it failed. Here it starts again after a pause, so a database that was unavailable for a minute needs nobody.
-//! `errors.restart.delay.ms=-1` turns that off.
+//! Kafka Connect leaves it failed. Here it starts again after a pause, so a database that was
+//! unavailable for a minute needs nobody. `errors.restart.delay.ms=-1` turns that off.
 
 use crate::{Error, config_def::Config};
 use std::time::{Duration, Instant};
@@ -28,8 +28,8 @@ impl Restarts {
         }
     }
 
-    /// Counts a failure, and returns the pause before the next start. A task that ran longer than the longest pause had
-    /// recovered, so it begins with the shortest one again.
+    /// Counts a failure, and returns the pause before the next start. A task that ran longer than
+    /// the longest pause had recovered, so it begins with the shortest one again.
     pub fn failed_after(&mut self, ran: Duration) -> Option<Duration> {
         let first = self.first_delay?;
         self.failures = if ran > self.max_delay {

@@ -1,8 +1,9 @@
 //! Pure: the plug-ins that a worker has, found by the names that people write.
 //!
 //! Java finds plug-ins by class, so configurations have names such as
-//! `org.apache.kafka.connect.file.FileStreamSourceConnector`. As in Kafka Connect, the last part is enough, with or
-//! without `Connector` at its end. A misspelled name is an error that suggests the nearest one.
+//! `org.apache.kafka.connect.file.FileStreamSourceConnector`. As in Kafka Connect, the last part is
+//! enough, with or without `Connector` at its end. A misspelled name is an error that suggests the
+//! nearest one.
 #[cfg(test)]
 mod tests;
 
@@ -17,9 +18,11 @@ pub use connect_api::plugin::{ConnectorPlugin, Kind, Plugin, TaskPlugin};
 use serde::Serialize;
 
 /// What people can do about a class that the worker does not have.
-const NO_JAVA: &str = " This worker loads no Java classes. To use one, run Apache Kafka's worker (its `bin/connect-distributed.sh`) beside this one: \
-    with the same `bootstrap.servers`, and with a `group.id`, three storage topics and a port of its own. Put the jar into its `plugin.path`, \
-    and set `mainstem.java.worker.url` here to its address. This worker then forwards new connectors that need it.";
+const NO_JAVA: &str = " This worker loads no Java classes. To use one, run Apache Kafka's worker (its \
+     `bin/connect-distributed.sh`) beside this one: with the same `bootstrap.servers`, and with a \
+     `group.id`, three storage topics and a port of its own. Put the jar into its `plugin.path`, \
+     and set `mainstem.java.worker.url` here to its address. This worker then forwards new \
+     connectors that need it.";
 
 /// All plug-ins of a worker.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +52,8 @@ pub struct PluginInfo {
 }
 
 impl Catalogue {
-    /// Returns a catalogue with these connectors, and with all converters, transformations and predicates of Kafka.
+    /// Returns a catalogue with these connectors, and with all converters, transformations and
+    /// predicates of Kafka.
     pub fn new(connectors: Vec<ConnectorPlugin>) -> Self {
         Self {
             connectors,
@@ -159,7 +163,8 @@ impl Catalogue {
     }
 }
 
-/// Returns the end of class names that people may leave out. It is also Java's name for this type of plug-in.
+/// Returns the end of class names that people may leave out. It is also Java's name for this type
+/// of plug-in.
 fn suffix(kind: Kind) -> &'static str {
     match kind {
         Kind::Sink | Kind::Source => "Connector",
@@ -211,7 +216,8 @@ fn find<'a, P>(
             }
         };
         let message = format!(
-            "Failed to find any class that implements {word} and which name matches {name}, {advice}{NO_JAVA}"
+            "Failed to find any class that implements {word} and which name matches {name}, \
+             {advice}{NO_JAVA}"
         );
         Error::new(message)
     })

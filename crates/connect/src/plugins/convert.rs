@@ -1,6 +1,7 @@
 //! Converters: what keys, values and headers look like in a topic.
 //!
-//! They write the same bytes as Kafka's. Tests compare them with answers of Kafka's own classes; see `tests/vectors`.
+//! They write the same bytes as Kafka's. Tests compare them with answers of Kafka's own classes;
+//! see `tests/vectors`.
 
 mod json;
 pub(crate) mod literal;
@@ -199,13 +200,15 @@ impl Converter for Boolean {
             Some([1]) => true.into(),
             Some([other]) => {
                 return Err(Error::new(format!(
-                    "Failed to deserialize boolean: Unexpected byte received by BooleanDeserializer: {}",
+                    "Failed to deserialize boolean: Unexpected byte received by \
+                     BooleanDeserializer: {}",
                     other.cast_signed()
                 )));
             }
             Some(_) => {
                 return Err(Error::new(
-                    "Failed to deserialize boolean: Size of data received by BooleanDeserializer is not 1",
+                    "Failed to deserialize boolean: Size of data received by BooleanDeserializer \
+                     is not 1",
                 ));
             }
         };

@@ -1,5 +1,5 @@
-//! Pure: the file in which Kafka Connect's standalone worker keeps the offsets of sources: a `HashMap<byte[], byte[]>` in
-//! Java's serialization.
+//! Pure: the file in which Kafka Connect's standalone worker keeps the offsets of sources: a
+//! `HashMap<byte[], byte[]>` in Java's serialization.
 //!
 //! Only what Java writes for such a map is understood. The order of the entries has no meaning.
 
@@ -37,11 +37,14 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Vec<Entry>> {
         if reader.ends_early {
             let length = bytes.len();
             return Error::new(format!(
-                "the file was cut off after {length} bytes; bring back a copy, or delete it so that all sources begin anew"
+                "the file was cut off after {length} bytes; bring back a copy, or delete it so \
+                 that all sources begin anew"
             ));
         }
         let at = bytes.len() - reader.rest.len();
-        Error::new(format!("this is no file of source offsets that Kafka Connect wrote: byte {at} is unexpected"))
+        Error::new(format!(
+            "this is no file of source offsets that Kafka Connect wrote: byte {at} is unexpected"
+        ))
     })
 }
 

@@ -1,10 +1,12 @@
 //! Pure: finds fields that a transformation names and that records do not have.
 //!
-//! Kafka's transformations ignore such fields. So a field would go out in clear if somebody misspelled its name in the settings of
-//! `MaskField`. The worker logs a warning at the first record, and a check of the configuration is an error. A source is not even created
-//! if the schema of its records has a similar name.
+//! Kafka's transformations ignore such fields. So a field would go out in clear if somebody
+//! misspelled its name in the settings of `MaskField`. The worker logs a warning at the first
+//! record, and a check of the configuration is an error. A source is not even created if the schema
+//! of its records has a similar name.
 //!
-//! A field can also disappear later, as when somebody renames a column. Its values then go out in clear, and [`HiddenFields`] notices that.
+//! A field can also disappear later, as when somebody renames a column. Its values then go out in
+//! clear, and [`HiddenFields`] notices that.
 
 use crate::{config_def::nearest, connector::Finding, record::Record};
 use schema::data::{Data, Schema, Value};
@@ -232,7 +234,8 @@ impl HiddenFields {
                     new.join(", ")
                 };
                 let message = format!(
-                    "the records of {} no longer have the field {name}. If it has another name now, it goes out in clear. New fields: {new}",
+                    "the records of {} no longer have the field {name}. If it has another name \
+                     now, it goes out in clear. New fields: {new}",
                     kind.topic
                 );
                 lost.push(Finding {
@@ -247,7 +250,8 @@ impl HiddenFields {
     }
 }
 
-/// Returns the names of the fields at the top. `None` if the data has none, such as that of a tombstone.
+/// Returns the names of the fields at the top. `None` if the data has none, such as that of a
+/// tombstone.
 fn fields(data: &Data) -> Option<Vec<&str>> {
     match (&data.schema, &data.value) {
         (Some(schema), Value::Struct(_)) => {

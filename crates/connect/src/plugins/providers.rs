@@ -1,8 +1,9 @@
-//! Configuration providers: values such as `${file:/run/secrets/db.properties:password}` that are looked up when a
-//! connector starts, so that its configuration has no secrets (KIP-297, KIP-421).
+//! Configuration providers: values such as `${file:/run/secrets/db.properties:password}` that are
+//! looked up when a connector starts, so that its configuration has no secrets (KIP-297, KIP-421).
 //!
-//! There are those of Kafka: `FileConfigProvider` reads a key of a `.properties` file, `DirectoryConfigProvider` a whole file
-//! of a folder, and `EnvVarConfigProvider` an environment variable.
+//! There are those of Kafka: `FileConfigProvider` reads a key of a `.properties` file,
+//! `DirectoryConfigProvider` a whole file of a folder, and `EnvVarConfigProvider` an environment
+//! variable.
 #[cfg(test)]
 mod tests;
 
@@ -39,7 +40,8 @@ const CLASSES: [&str; 3] = [
     "EnvVarConfigProvider",
 ];
 
-/// Returns `settings` with their references to the config providers of a worker resolved. It can read files.
+/// Returns `settings` with their references to the config providers of a worker resolved. It can
+/// read files.
 pub fn resolve_references(worker: &Settings, settings: &Settings) -> Result<Settings> {
     Providers::new(worker)?.resolve(settings)
 }
@@ -88,8 +90,8 @@ impl Providers {
         Ok(Self(providers))
     }
 
-    /// Looks up all references in the values. Text in braces that names no provider stays as it is. It reads files, so call
-    /// it where it may block.
+    /// Looks up all references in the values. Text in braces that names no provider stays as it is.
+    /// It reads files, so call it where it may block.
     pub(crate) fn resolve(&self, settings: &Settings) -> Result<Settings> {
         let resolved = settings.iter().map(|(key, value)| {
             let value = self.resolve_value(value);

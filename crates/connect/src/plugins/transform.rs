@@ -1,7 +1,8 @@
 //! Kafka's transformations: small changes to each record, named in a connector's settings.
 //!
-//! Most exist twice, for the key and for the value of a record (`InsertField$Key`, `InsertField$Value`). They keep what
-//! they do not change: values move from the old record into the new one, and a new schema is made once for each old one.
+//! Most exist twice, for the key and for the value of a record (`InsertField$Key`,
+//! `InsertField$Value`). They keep what they do not change: values move from the old record into
+//! the new one, and a new schema is made once for each old one.
 //!
 //! Tests compare them with answers of Kafka's own classes; see `tests/vectors`.
 
@@ -141,11 +142,13 @@ fn pair<T: Transformation + 'static>(
     })
 }
 
-/// Refuses paths to nested fields where there are none. Kafka ignores that setting, so that `MaskField` masks nothing.
+/// Refuses paths to nested fields where there are none. Kafka ignores that setting, so that
+/// `MaskField` masks nothing.
 fn with_common_policy(definition: ConfigDef) -> ConfigDef {
     let mut policy = Policy::new();
     if definition.get(FIELD_SYNTAX).is_none() {
-        let reason = "this transformation has no paths to nested fields; put `Flatten` before it, or remove the setting";
+        let reason = "this transformation has no paths to nested fields; put `Flatten` before it, or \
+             remove the setting";
         policy = policy.refuse_unless(FIELD_SYNTAX, &["V1"], reason);
     }
     definition.with_policy(policy)
@@ -192,7 +195,8 @@ impl Part {
     }
 }
 
-/// Caches what a transformation derives from each schema. The cache is small, as a topic rarely mixes many.
+/// Caches what a transformation derives from each schema. The cache is small, as a topic rarely
+/// mixes many.
 struct PerSchema<P>(Vec<(Arc<Schema>, P)>);
 
 impl<P> Default for PerSchema<P> {
@@ -230,7 +234,8 @@ fn replace_null() -> Key {
     keys::flag(
         REPLACE_NULL,
         true,
-        "Whether a field that is null and has a default value gets that value. With `false` it stays null.",
+        "Whether a field that is null and has a default value gets that value. With `false` it \
+         stays null.",
     )
 }
 
@@ -238,8 +243,8 @@ fn replace_null() -> Key {
 const FIELD_SYNTAX: &str = "field.syntax.version";
 
 fn field_syntax() -> Key {
-    let doc = "How the name of a field is read. `V1`: as a top-level field. `V2`: as a path, in which dots lead into nested \
-               fields, and a name that has dots stands between backticks.";
+    let doc = "How the name of a field is read. `V1`: as a top-level field. `V2`: as a path, in which \
+         dots lead into nested fields, and a name that has dots stands between backticks.";
     keys::choice(FIELD_SYNTAX, &["V1", "V2"], doc).importance(Importance::High)
 }
 

@@ -185,7 +185,8 @@ impl Call {
     }
 }
 
-/// A handler. All have this one type, because axum compiles its services and extractors again for each.
+/// A handler. All have this one type, because axum compiles its services and extractors again for
+/// each.
 #[derive(Clone)]
 pub(super) struct Endpoint(pub(super) Arc<dyn Fn(Call) -> Step<'static, Response> + Send + Sync>);
 

@@ -1,5 +1,5 @@
-//! What workers of a group ask each other: requests of clients that another worker must carry out, how a connector
-//! has divided its work, and the fencing of its earlier tasks.
+//! What workers of a group ask each other: requests of clients that another worker must carry out,
+//! how a connector has divided its work, and the fencing of its earlier tasks.
 
 use super::api::{
     Api, ApiResult, Call, ErrorResponse, bad_request, endpoint, parameters, settings, wrong_method,
@@ -64,7 +64,8 @@ pub(super) async fn forward_request(
         }
     };
 
-    // Without its cluster, the worker knows no connectors, and would answer when the cluster is there.
+    // Without its cluster, the worker knows no connectors, and would answer when the cluster is
+    // there.
     let needs_cluster = path.first() == Some(&"connectors");
     select! {
         biased;
@@ -176,8 +177,8 @@ fn verify(
     let group = api.connect.group.as_ref().ok_or_else(wrong_method)?;
     let group_view = group.group_view.borrow();
     if !group_view.is_sessioned && api.connect.security().login.is_some() {
-        let text = "This worker has a login, so it takes only signed requests, but its group has not agreed on \
-                    `connect.protocol=sessioned`";
+        let text = "This worker has a login, so it takes only signed requests, but its group has not \
+             agreed on `connect.protocol=sessioned`";
         return Err(ErrorResponse(
             StatusCode::SERVICE_UNAVAILABLE,
             text.to_owned(),

@@ -1,6 +1,8 @@
-//! A read-only REST catalog of the Iceberg tables that this worker's connectors keep in folders and buckets.
+//! A read-only REST catalog of the Iceberg tables that this worker's connectors keep in folders and
+//! buckets.
 //!
-//! A caller sees a table if it may read all topics whose records are in it. The catalog vends no credentials.
+//! A caller sees a table if it may read all topics whose records are in it. The catalog vends no
+//! credentials.
 
 use super::api::{Api, ApiResult, Call, ErrorResponse, endpoint};
 use crate::{config_def::Settings, plugins::lookup, runtime::context::isolated};
@@ -159,7 +161,8 @@ async fn names_below(call: &Call, namespace: &str) -> Result<Vec<String>, Catalo
     Ok(names.into_iter().map(str::to_owned).collect())
 }
 
-/// Returns the caller's tables, or those with one name. A warehouse that fails does not hide the others.
+/// Returns the caller's tables, or those with one name. A warehouse that fails does not hide the
+/// others.
 async fn visible(call: &Call, only: Option<&str>) -> ApiResult<Vec<ServedTable>> {
     let connect = &call.api.connect;
     let mut configs: Vec<Settings> = connect

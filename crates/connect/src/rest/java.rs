@@ -1,6 +1,8 @@
-//! Forwards requests to the Java worker after their rights were checked, and hides passwords and records in its responses.
+//! Forwards requests to the Java worker after their rights were checked, and hides passwords and
+//! records in its responses.
 //!
-//! A connector stays on the worker that has it. Requests about a connector of this worker never wait for the other one.
+//! A connector stays on the worker that has it. Requests about a connector of this worker never
+//! wait for the other one.
 
 use super::{
     api::{ApiResult, Call, Endpoint, ErrorResponse, bad_request, endpoint},
@@ -32,7 +34,8 @@ use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use web::{Method, Operation, StatusCode, percent_encode};
 
-const SAME_NAME: &str = "the Java worker has a connector of the same name, which is not shown; delete one, and give each worker its own `group.id` and storage topics";
+const SAME_NAME: &str = "the Java worker has a connector of the same name, which is not shown; delete one, and give \
+     each worker its own `group.id` and storage topics";
 
 /// Like [`endpoint`], for a request that the Java worker gets if it has the connector in the path.
 pub(super) fn relayed<F: Future<Output: IntoResponse> + Send + 'static>(
@@ -72,7 +75,8 @@ impl Call {
     pub(super) fn java_worker(&self) -> ApiResult<Option<Arc<JavaWorker>>> {
         let java = self.api.connect.shared.java.clone();
         if java.is_some() && self.headers.contains_key(FORWARDED) {
-            let text = "this address is not Apache Kafka's worker, but one that forwards connectors itself";
+            let text = "this address is not Apache Kafka's worker, but one that forwards connectors \
+                 itself";
             return Err(ErrorResponse(StatusCode::LOOP_DETECTED, text.to_owned()));
         }
         Ok(java)
@@ -87,7 +91,8 @@ impl Call {
             .expect("only a worker with a Java worker forwards")
     }
 
-    /// Finds out which worker has a connector. Returns whether there are two workers, and neither has it.
+    /// Finds out which worker has a connector. Returns whether there are two workers, and neither
+    /// has it.
     pub(super) async fn locate(&mut self, name: &str) -> ApiResult<bool> {
         let Some(java) = self.java_worker()? else {
             return Ok(false);
@@ -102,7 +107,8 @@ impl Call {
         Ok(!self.is_forwarded)
     }
 
-    /// Chooses the worker for a configuration. A class that both lack stays here, where its error has a suggestion.
+    /// Chooses the worker for a configuration. A class that both lack stays here, where its error
+    /// has a suggestion.
     pub(super) fn choose_worker<'a>(
         &'a mut self,
         name: &'a str,
@@ -285,7 +291,8 @@ impl Call {
         Ok((status, Json(body)).into_response())
     }
 
-    /// Adds the connectors that the caller may see to a listing, with the parts that `expand` asks for.
+    /// Adds the connectors that the caller may see to a listing, with the parts that `expand` asks
+    /// for.
     pub(super) async fn list_java(&self, listing: &mut Map<String, Value>) -> ApiResult<()> {
         let Some(java) = self
             .java_worker()?
@@ -428,7 +435,8 @@ impl Mask {
         ))
     }
 
-    /// Marks the state of a connector or a task. Java does not say whether one that runs gets work done.
+    /// Marks the state of a connector or a task. Java does not say whether one that runs gets work
+    /// done.
     fn annotate(&self, state: &mut Value) {
         let health = if state["state"] == "FAILED" {
             "unhealthy"

@@ -1,4 +1,5 @@
-//! Adds, lists and removes the WebAssembly modules that transformations call. A SQL server has the same routes.
+//! Adds, lists and removes the WebAssembly modules that transformations call. A SQL server has the
+//! same routes.
 use super::api::{Api, ApiResult, Call, ErrorResponse, bad_request, endpoint};
 use axum::{Json, http::StatusCode};
 use serde_json::{Value, json};

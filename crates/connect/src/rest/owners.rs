@@ -1,7 +1,8 @@
 //! Gives each configuration its owner, and hands connectors over.
 //!
-//! Whoever configures a connector becomes its owner, so nobody works with another's rights. Only an administrator who changes a team's
-//! connector leaves it with the team, because the settings that the team has written would otherwise lose their limits.
+//! Whoever configures a connector becomes its owner, so nobody works with another's rights. Only an
+//! administrator who changes a team's connector leaves it with the team, because the settings that
+//! the team has written would otherwise lose their limits.
 
 use super::api::{ApiResult, Call, ErrorResponse, bad_request};
 use crate::{
@@ -96,7 +97,8 @@ impl Call {
         Ok(settings)
     }
 
-    /// Checks that a member of a team may have one more connector, and may take over the `known` one with its passwords and offsets.
+    /// Checks that a member of a team may have one more connector, and may take over the `known`
+    /// one with its passwords and offsets.
     async fn check_new_owner(&self, caller: &Owner, mut known: Settings) -> ApiResult<()> {
         if belongs_to(&known, caller.principal()) {
             return Ok(());
@@ -104,11 +106,16 @@ impl Call {
         if known.contains_key(TEAM_MARK) {
             set_owner(&mut known, Some(caller), true);
             if !self.admit(known).await? {
-                return Err(forbidden("The present configuration is invalid, so only its owner or an administrator can change it".to_owned()));
+                return Err(forbidden(
+                    "The present configuration is invalid, so only its owner or an administrator \
+                     can change it"
+                        .to_owned(),
+                ));
             }
         } else if !known.is_empty() {
             return Err(forbidden(format!(
-                "{} needs the right Alter on the cluster, because this connector belongs to no team; an administrator can hand it over",
+                "{} needs the right Alter on the cluster, because this connector belongs to no \
+                 team; an administrator can hand it over",
                 self.caller
             )));
         }
@@ -129,7 +136,8 @@ impl Call {
             .count();
         if count.await? + in_java >= limit {
             return Err(forbidden(format!(
-                "{caller} may own {limit} connectors, which is the worker's `mainstem.teams.max.connectors`"
+                "{caller} may own {limit} connectors, which is the worker's \
+                 `mainstem.teams.max.connectors`"
             )));
         }
         Ok(())
@@ -170,7 +178,8 @@ struct HandOver {
     owner: String,
 }
 
-/// Gives a connector to a user or a group. Its tasks start again, and keep their offsets. Kafka Connect does not have this.
+/// Gives a connector to a user or a group. Its tasks start again, and keep their offsets. Kafka
+/// Connect does not have this.
 pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
     let name = call.name.clone();
     call.locate(&name).await?;

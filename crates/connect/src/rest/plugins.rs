@@ -110,7 +110,8 @@ async fn requested(call: &mut Call) -> ApiResult<Settings> {
     let connector = settings.get("name").cloned();
     if connector.is_none() && !call.is_administrator().await? {
         let text = format!(
-            "{caller} needs the right Alter on the cluster for a configuration without a `name`; add one"
+            "{caller} needs the right Alter on the cluster for a configuration without a `name`; \
+             add one"
         );
         return Err(ErrorResponse(StatusCode::FORBIDDEN, text));
     }
@@ -152,7 +153,8 @@ async fn requested(call: &mut Call) -> ApiResult<Settings> {
 /// The maximum number of records in a preview.
 const MAX_PREVIEW_RECORDS: usize = 1000;
 
-/// Returns the first records that the connector would move, `count` of them or ten, with warnings. Kafka Connect does not have this.
+/// Returns the first records that the connector would move, `count` of them or ten, with warnings.
+/// Kafka Connect does not have this.
 async fn preview(mut call: Call) -> ApiResult<Json<Value>> {
     let settings = requested(&mut call).await?;
     if call.is_forwarded {

@@ -1,4 +1,5 @@
-//! Keeps records out of a status. Any error or warning can quote one, also that of another system, so all are hidden alike.
+//! Keeps records out of a status. Any error or warning can quote one, also that of another system,
+//! so all are hidden alike.
 
 use super::api::{ApiResult, Call};
 use crate::{
@@ -13,7 +14,8 @@ use crate::{
 use serde_json::Value;
 use web::Operation;
 
-const HIDDEN: &str = "[hidden: this can quote a record, so it needs Read on the topics of a sink, or else the owner or an administrator]";
+const HIDDEN: &str = "[hidden: this can quote a record, so it needs Read on the topics of a sink, or else the \
+     owner or an administrator]";
 
 impl Call {
     /// Returns a response about a connector as the caller may see it.

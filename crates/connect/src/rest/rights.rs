@@ -1,7 +1,7 @@
 //! Pure: what a caller needs to use a connector.
 //!
-//! Kafka's ACLs have no type of resource for connectors, so a connector is the group `connect-NAME`. That is also the consumer
-//! group of a sink.
+//! Kafka's ACLs have no type of resource for connectors, so a connector is the group
+//! `connect-NAME`. That is also the consumer group of a sink.
 
 pub(super) use crate::runtime::admission::on_connector;
 use web::{Need, Operation};

@@ -1,6 +1,7 @@
 //! Judges all that a configuration shows of a connector's needs, before any of its work is done.
 //!
-//! The topics of a source and those behind `topics.regex` are known only later. The loops of the tasks ask the guard for them.
+//! The topics of a source and those behind `topics.regex` are known only later. The loops of the
+//! tasks ask the guard for them.
 
 use super::{
     clients,
@@ -22,12 +23,14 @@ use connect_api::resources::{self, Resource};
 use std::sync::Arc;
 use web::{Operation, Right};
 
-/// Kafka's ACLs have no type of resource for connectors, so a connector is the group `connect-NAME`.
+/// Kafka's ACLs have no type of resource for connectors, so a connector is the group
+/// `connect-NAME`.
 pub(crate) fn on_connector(operation: Operation, name: &str) -> Right {
     operation.on_group(format!("connect-{name}"))
 }
 
-/// Returns the guard for a configuration as it was written, if its owner may run it. It creates the connector, which can panic.
+/// Returns the guard for a configuration as it was written, if its owner may run it. It creates the
+/// connector, which can panic.
 pub(crate) fn admit<'a>(
     shared: &'a Arc<WorkerContext>,
     written: &'a Settings,
@@ -70,7 +73,8 @@ pub(crate) fn admit<'a>(
     })
 }
 
-/// Like [`admit`], for the Java worker. Nothing limits a class there, so a team needs each as a feature.
+/// Like [`admit`], for the Java worker. Nothing limits a class there, so a team needs each as a
+/// feature.
 pub(crate) fn admit_to_java<'a>(
     shared: &'a WorkerContext,
     settings: &'a Settings,
@@ -127,7 +131,8 @@ pub(crate) fn readmit_to_java<'a>(
         };
         for topic in topics.unwrap_or_default() {
             // The name can come from a record, so it is only in the cause, which a status can hide.
-            let text = "the owner lacks a right on a topic that the connector has used; if it uses that no more, send `PUT /connectors/NAME/topics/reset`";
+            let text = "the owner lacks a right on a topic that the connector has used; if it uses that \
+                 no more, send `PUT /connectors/NAME/topics/reset`";
             guard
                 .require(operation.on_topic(topic))
                 .map_err(|error| Error::new(text).because(error))?;
@@ -213,7 +218,8 @@ fn require_common(shared: &WorkerContext, guard: &Guard, settings: &Settings) ->
         .try_for_each(resources::require_path)
 }
 
-/// With the worker's login to a registry, a converter must keep to the subjects of its topics, and show that login to no proxy.
+/// With the worker's login to a registry, a converter must keep to the subjects of its topics, and
+/// show that login to no proxy.
 fn require_registry(shared: &WorkerContext, converter: &Settings) -> Result<()> {
     let of_worker = shared
         .config

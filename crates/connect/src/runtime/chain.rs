@@ -1,5 +1,5 @@
-//! What happens to a record between a connector and a topic: transformations and converters, as the connector's settings
-//! name them. Only what somebody looks at is converted; see [`payload`].
+//! What happens to a record between a connector and a topic: transformations and converters, as the
+//! connector's settings name them. Only what somebody looks at is converted; see [`payload`].
 
 use super::failures::{Failure, Stage};
 use crate::{
@@ -300,12 +300,14 @@ impl Chain {
         std::mem::take(&mut self.warnings)
     }
 
-    /// Returns fields that `MaskField` or `ReplaceField` should hide and that records no longer have, each once.
+    /// Returns fields that `MaskField` or `ReplaceField` should hide and that records no longer
+    /// have, each once.
     pub(crate) fn take_lost(&mut self) -> Vec<Finding> {
         std::mem::take(&mut self.lost)
     }
 
-    /// Whether every field that a transformation names was found, or searched for in enough records.
+    /// Whether every field that a transformation names was found, or searched for in enough
+    /// records.
     pub(crate) fn has_searched(&self) -> bool {
         self.steps.iter().all(|step| step.names.is_done())
     }
@@ -328,7 +330,8 @@ impl Chain {
         self.masks().next().is_some()
     }
 
-    /// Returns fields that a `MaskField` names, and that the schemas of the first records have under a similar name.
+    /// Returns fields that a `MaskField` names, and that the schemas of the first records have
+    /// under a similar name.
     pub(crate) fn misspelled_masks(&self) -> Vec<Finding> {
         self.masks()
             .flat_map(|step| step.names.misspelled())
@@ -386,7 +389,8 @@ impl Chain {
         })
     }
 
-    /// Encodes a record for people who look for an error: what cannot be converted is there as text.
+    /// Encodes a record for people who look for an error: what cannot be converted is there as
+    /// text.
     pub(crate) fn encode_or_describe(&self, record: &Record) -> EncodedRecord {
         let topic = &*record.topic;
         let text = |data: &Data| (!data.value.is_null()).then(|| Bytes::from(data.to_string()));
@@ -493,8 +497,8 @@ impl Chain {
     }
 }
 
-/// Returns the class of a converter and its settings. A connector that names a converter of its own inherits none of the
-/// worker's settings for it.
+/// Returns the class of a converter and its settings. A connector that names a converter of its own
+/// inherits none of the worker's settings for it.
 fn converter(worker: &Config, settings: &Settings, kind: &str) -> (String, Settings) {
     let key = format!("{kind}.converter");
     let prefix = format!("{key}.");

@@ -1,8 +1,9 @@
 //! The clients of the worker's tasks, with the settings that belong to them.
 //!
-//! A connection setting of the worker's file counts for all clients. Those with the prefix `producer.`, `consumer.` or
-//! `admin.` come on top, and then the connector's own, with `producer.override.` and so on. The worker connects when the first
-//! connector needs it, so it can start before its cluster.
+//! A connection setting of the worker's file counts for all clients. Those with the prefix
+//! `producer.`, `consumer.` or `admin.` come on top, and then the connector's own, with
+//! `producer.override.` and so on. The worker connects when the first connector needs it, so it can
+//! start before its cluster.
 
 use super::failures::Policy;
 use crate::{
@@ -21,7 +22,8 @@ use connect_api::clients::ClientSettings;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::OnceCell;
 
-/// The size of a source's batches if it fills them within `linger.ms`, as it does while it is behind.
+/// The size of a source's batches if it fills them within `linger.ms`, as it does while it is
+/// behind.
 const SOURCE_BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Debug)]
@@ -131,7 +133,8 @@ impl Clients {
         ))
     }
 
-    /// Returns the settings of a producer that waits for its cluster as long as it takes, as Kafka Connect's do.
+    /// Returns the settings of a producer that waits for its cluster as long as it takes, as Kafka
+    /// Connect's do.
     async fn producer_config(
         &self,
         connector: &Settings,
@@ -180,7 +183,8 @@ impl Clients {
         errors: &Policy,
     ) -> Result<Producer> {
         let producer = self.producer(connector).await?;
-        // A broker refuses a whole batch for one invalid record, so a larger batch would have more records skipped.
+        // A broker refuses a whole batch for one invalid record, so a larger batch would have more
+        // records skipped.
         if !errors.skips
             && has_default_batching(&self.properties(ClientType::Producer, connector).0)
         {
@@ -189,7 +193,8 @@ impl Clients {
         Ok(producer)
     }
 
-    /// Creates a producer for transactions, which fences all earlier ones with this id. The settings can override the timeout.
+    /// Creates a producer for transactions, which fences all earlier ones with this id. The
+    /// settings can override the timeout.
     pub(crate) async fn transactional_producer(
         &self,
         connector: &Settings,
@@ -247,7 +252,8 @@ pub(crate) fn group(name: &str, connector: &Settings) -> String {
     own.unwrap_or_else(|| format!("connect-{name}"))
 }
 
-/// Whether the user has left the size and the delay of batches open, and the retries that splitting one takes.
+/// Whether the user has left the size and the delay of batches open, and the retries that splitting
+/// one takes.
 fn has_default_batching(producer: &Properties) -> bool {
     let keys = [
         "batch.size",
@@ -263,7 +269,8 @@ fn away(error: client::Error) -> Error {
     Error::retriable("cannot connect to the Kafka cluster in `bootstrap.servers`").because(error)
 }
 
-/// The review has named the settings without effect. Here they come again for each client that a common setting is not for.
+/// The review has named the settings without effect. Here they come again for each client that a
+/// common setting is not for.
 fn warn(
     applied: Result<Vec<client::properties::Warning>, client::properties::Error>,
 ) -> Result<()> {

@@ -92,7 +92,8 @@ impl WorkerContext {
         Ok(self.definition(settings)?.parse(settings)?)
     }
 
-    /// Returns the kind and the version of a connector. If this worker lacks its class, the settings tell the kind.
+    /// Returns the kind and the version of a connector. If this worker lacks its class, the
+    /// settings tell the kind.
     pub(crate) fn kind_and_version(&self, settings: &Settings) -> (Kind, String) {
         match lookup::connector(&self.catalogue, settings) {
             Ok(plugin) => (plugin.kind(), plugin.connector.version.clone()),
@@ -110,7 +111,8 @@ impl WorkerContext {
             .unwrap_or_default()
     }
 
-    /// Returns when a task starts again whose references cannot be looked up. A delay that is a reference has its default.
+    /// Returns when a task starts again whose references cannot be looked up. A delay that is a
+    /// reference has its default.
     pub(crate) fn restarts_as_written(&self, written: &Settings) -> Restarts {
         let mut own = written.clone();
         own.retain(|key, value| {

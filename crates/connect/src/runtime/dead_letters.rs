@@ -1,14 +1,16 @@
-//! The dead letter queue: records that a connector could not process, in a topic of their own (KIP-298).
+//! The dead letter queue: records that a connector could not process, in a topic of their own
+//! (KIP-298).
 //!
-//! The dead letter of a sink is the record as it was read. Kafka Connect has no dead letters of sources; ours are like those of sinks,
-//! with these differences:
+//! The dead letter of a sink is the record as it was read. Kafka Connect has no dead letters of
+//! sources; ours are like those of sinks, with these differences:
 //! - `__connect.errors.topic` is the topic that the record was for. It has no offset there.
 //! - [`SOURCE_PARTITION`] and [`SOURCE_OFFSET`] tell where the record came from.
-//! - The dead letter is the finished record only if it failed at the stage `KAFKA_PRODUCE`. At another stage, it has what the
-//!   connector read. A key or value that cannot be converted is there as text.
+//! - The dead letter is the finished record only if it failed at the stage `KAFKA_PRODUCE`. At
+//!   another stage, it has what the connector read. A key or value that cannot be converted is
+//!   there as text.
 //!
-//! A dead letter that is too large for its topic is shortened: first it loses its value, then its key, and then the record's own headers.
-//! [`LEFT_OUT`] says so.
+//! A dead letter that is too large for its topic is shortened: first it loses its value, then its
+//! key, and then the record's own headers. [`LEFT_OUT`] says so.
 
 use super::{
     chain::EncodedRecord,
@@ -45,7 +47,8 @@ pub(crate) struct DeadLetters {
     pub(crate) topic: String,
     producer: Producer,
     has_context: bool,
-    /// Whether a dead letter could not be written whose record counts as done. Then no more offsets are committed, so that it comes again.
+    /// Whether a dead letter could not be written whose record counts as done. Then no more offsets
+    /// are committed, so that it comes again.
     has_lost: AtomicBool,
 }
 
@@ -209,7 +212,8 @@ impl DeadLetters {
         }
     }
 
-    /// Sends dead letters, and waits until they are there. Their records may only be committed then.
+    /// Sends dead letters, and waits until they are there. Their records may only be committed
+    /// then.
     pub(crate) async fn send(&self, letters: Vec<DeadLetter>, metrics: &TaskMetrics) -> Result<()> {
         metrics.errors.letters.add(letters.len() as u64);
         let mut left = letters;
@@ -273,7 +277,8 @@ impl DeadLetters {
         self.producer.send(record).await
     }
 
-    /// Fails if a dead letter was lost whose record counts as done. Then offsets must not be committed.
+    /// Fails if a dead letter was lost whose record counts as done. Then offsets must not be
+    /// committed.
     pub(crate) fn check(&self) -> Result<()> {
         if self.has_lost.load(Relaxed) {
             Err(self.not_written())
@@ -300,7 +305,8 @@ fn context(
         .map(|(key, value)| (Bytes::from_static(key.as_bytes()), Some(value.into())))
 }
 
-/// Creates the topic if there is none. A small cluster cannot have the three replicas that are the default.
+/// Creates the topic if there is none. A small cluster cannot have the three replicas that are the
+/// default.
 async fn create(admin: &Admin, topic: &str, replicas: i16, is_configured: bool) -> Result<()> {
     if admin.describe_topic(topic).await.is_ok() {
         return Ok(());
@@ -320,7 +326,8 @@ async fn create(admin: &Admin, topic: &str, replicas: i16, is_configured: bool) 
         replication_factor: Some(replicas).filter(|replicas| *replicas > 0),
         ..NewTopic::default()
     };
-    let advice = "set `errors.deadletterqueue.topic.replication.factor` to the number of brokers if it is smaller";
+    let advice = "set `errors.deadletterqueue.topic.replication.factor` to the number of brokers if it is \
+         smaller";
     let failed = |error: client::Error| {
         let advice = super::topics::creation_advice(&error, advice);
         Error::new(format!(

@@ -1,7 +1,8 @@
 //! Pure: which positions of a source may be committed while later records are still under way.
 //!
-//! Records go to many partitions, so they are delivered out of order. A position is safe when all records up to it, from
-//! the same part of the source, were delivered or skipped. Records of one part never hold back those of another.
+//! Records go to many partitions, so they are delivered out of order. A position is safe when all
+//! records up to it, from the same part of the source, were delivered or skipped. Records of one
+//! part never hold back those of another.
 #[cfg(test)]
 mod tests;
 
@@ -52,7 +53,8 @@ impl<D> Default for Deliveries<D> {
 }
 
 impl<D> Deliveries<D> {
-    /// Adds the next record of its part. A record that is not sent, because a transformation dropped it, has no delivery.
+    /// Adds the next record of its part. A record that is not sent, because a transformation
+    /// dropped it, has no delivery.
     pub(crate) fn push(
         &mut self,
         partition: &SourcePartition,
@@ -85,8 +87,8 @@ impl<D> Deliveries<D> {
             .push_back(Entry { delivery, offset });
     }
 
-    /// Lets go of the records that were delivered, in order. `outcome` gets each with its origin, and returns `None` for one
-    /// that is still under way. The first failure ends it.
+    /// Lets go of the records that were delivered, in order. `outcome` gets each with its origin,
+    /// and returns `None` for one that is still under way. The first failure ends it.
     pub(crate) fn advance<E>(
         &mut self,
         mut outcome: impl FnMut(&D, &SourcePartition, Option<&SourceOffset>) -> Option<Result<(), E>>,

@@ -72,7 +72,8 @@ impl Failure {
 
 const TOLERANCE_EXCEEDED: &str = "Tolerance exceeded in error handler: ";
 
-/// Returns the stage and the plug-in from the trace of a bad record. The rest can quote the record. `None` for any other trace.
+/// Returns the stage and the plug-in from the trace of a bad record. The rest can quote the record.
+/// `None` for any other trace.
 pub(crate) fn without_record(trace: &str) -> Option<&str> {
     Some(trace.split_once(" failed for ")?.0).filter(|start| start.starts_with(TOLERANCE_EXCEEDED))
 }
@@ -103,8 +104,8 @@ impl Policy {
         }
     }
 
-    /// Returns how long to wait before an operation is repeated that has failed `attempts` times within `elapsed`. `None`
-    /// gives up.
+    /// Returns how long to wait before an operation is repeated that has failed `attempts` times
+    /// within `elapsed`. `None` gives up.
     pub(crate) fn retry_after(
         &self,
         error: &Error,
@@ -124,7 +125,8 @@ impl Policy {
     }
 }
 
-/// Returns the headers that tell about a dead letter why it is one (`errors.deadletterqueue.context.headers.enable`).
+/// Returns the headers that tell about a dead letter why it is one
+/// (`errors.deadletterqueue.context.headers.enable`).
 pub(crate) fn context_headers(
     connector: &str,
     task: usize,

@@ -1,7 +1,8 @@
 //! Keeps a connector within the rights of its owner.
 //!
-//! Tasks use the worker's login. A [`Guard`] judges each topic, group and resource as the owner's before its first use, remembers it,
-//! and judges all of them again every few seconds. A connector without an owner has a guard that allows all but writing the audit topic.
+//! Tasks use the worker's login. A [`Guard`] judges each topic, group and resource as the owner's
+//! before its first use, remembers it, and judges all of them again every few seconds. A connector
+//! without an owner has a guard that allows all but writing the audit topic.
 
 use crate::{
     Error, Result,
@@ -29,7 +30,8 @@ pub(crate) fn denial(reason: &str) -> Error {
     Error::new(format!("{DENIAL}{reason}")).unrelated_to_record()
 }
 
-/// Wraps the denial of a record's topic. Its name can come from a field, so a status must not show it to everybody.
+/// Wraps the denial of a record's topic. Its name can come from a field, so a status must not show
+/// it to everybody.
 pub(crate) fn of_record(denial: Error) -> Error {
     Error::new("cannot write to the topic of a record")
         .because(denial)
@@ -144,7 +146,8 @@ impl Guard {
 
     /// Fails unless the owner has a right. If it is lost later, [`Guard::revoked`] returns.
     pub(crate) fn require(&self, right: Right) -> Result<()> {
-        // The worker's user may write it, so a connector could forge entries, with or without an owner.
+        // The worker's user may write it, so a connector could forge entries, with or without an
+        // owner.
         if right == Operation::Write.on_topic(telemetry::audit::TOPIC) {
             return Err(denial("only servers write the audit topic"));
         }
@@ -156,7 +159,8 @@ impl Guard {
         Ok(())
     }
 
-    /// Requires Read on a topic that a pattern may have found. The error names it only if the owner may see it.
+    /// Requires Read on a topic that a pattern may have found. The error names it only if the owner
+    /// may see it.
     pub(crate) fn require_subscribed(&self, topic: &str) -> Result<()> {
         self.require(Operation::Read.on_topic(topic))
             .map_err(|error| {
@@ -208,7 +212,8 @@ impl Guard {
             .collect()
     }
 
-    /// Fails if a topic is missing and the owner may not create it. The broker would do that for the worker's producer.
+    /// Fails if a topic is missing and the owner may not create it. The broker would do that for
+    /// the worker's producer.
     pub(crate) async fn require_topic(&self, admin: &Admin, topic: &str) -> Result<()> {
         let Some(ownership) = &self.0 else {
             return Ok(());
@@ -253,7 +258,8 @@ impl Guard {
 }
 
 impl Ownership {
-    /// If the worker cannot judge the ACLs, an owner stays the administrator that the cluster has confirmed.
+    /// If the worker cannot judge the ACLs, an owner stays the administrator that the cluster has
+    /// confirmed.
     fn is_administrator(&self) -> bool {
         let judge = || {
             self.authorizer
@@ -303,7 +309,8 @@ impl Ownership {
         }
 
         Err(denial(&format!(
-            "the connectors of {owner} may not use `{name}`; ask the operator to add it to the worker's `mainstem.team.NAME.{list}`"
+            "the connectors of {owner} may not use `{name}`; ask the operator to add it to the \
+             worker's `mainstem.team.NAME.{list}`"
         )))
     }
 }
@@ -336,7 +343,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The topics that a source task may write. Most records go to the topic of the one before, which costs one comparison.
+/// The topics that a source task may write. Most records go to the topic of the one before, which
+/// costs one comparison.
 #[derive(Default)]
 pub(crate) struct WritableTopics {
     known: BTreeSet<Arc<str>>,

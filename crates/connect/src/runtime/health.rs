@@ -159,7 +159,8 @@ impl Health {
         self.activity.map(|_| self.problem(now).is_none())
     }
 
-    /// Returns the numbers that are known, by their names. A task that does not work does not know its lag.
+    /// Returns the numbers that are known, by their names. A task that does not work does not know
+    /// its lag.
     pub(crate) fn numbers(&self, now: Instant) -> Vec<(&'static str, u64)> {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let contact = self.progress.last_contact.or(self.last_records);

@@ -1,6 +1,7 @@
 //! The client for Apache Kafka's worker, which runs the connectors whose classes this worker lacks.
 //!
-//! That worker alone stores its connectors, with their owners among the settings. So there is no copy that could be stale.
+//! That worker alone stores its connectors, with their owners among the settings. So there is no
+//! copy that could be stale.
 
 use crate::{
     Error, Result,
@@ -115,7 +116,8 @@ impl JavaWorker {
         })))
     }
 
-    /// Returns the status and the JSON of any response. Null stands for no body, in both directions.
+    /// Returns the status and the JSON of any response. Null stands for no body, in both
+    /// directions.
     pub(crate) fn send(
         &self,
         method: Method,
@@ -179,7 +181,8 @@ impl JavaWorker {
     /// Returns all connectors, or fails: a part of them would look as if the others were deleted.
     pub(crate) fn connectors(&self) -> Step<'_, Result<JavaConnectors>> {
         Box::pin(async move {
-            // A worker that starts lists only what it has read so far. Old versions lack this route.
+            // A worker that starts lists only what it has read so far. Old versions lack this
+            // route.
             let (status, health) = self.look_up("/health").await?;
             if status.is_server_error() {
                 return Err(self.unexpected(status, &health));
@@ -201,7 +204,8 @@ impl JavaWorker {
         })
     }
 
-    /// Returns the status of each of these connectors, in their order. A new one has none yet, and counts as unassigned.
+    /// Returns the status of each of these connectors, in their order. A new one has none yet, and
+    /// counts as unassigned.
     pub(crate) async fn statuses(&self, connectors: &JavaConnectors) -> Result<Vec<Value>> {
         let all = self.get("/connectors?expand=status").await?;
         let status = |(name, connector): (&String, &JavaConnector)| match &all[name]["status"] {
@@ -248,7 +252,8 @@ impl JavaWorker {
         Ok(all)
     }
 
-    /// A class that the worker lacks has none. `None` for one that it cannot load, which must not keep all connectors from being listed.
+    /// A class that the worker lacks has none. `None` for one that it cannot load, which must not
+    /// keep all connectors from being listed.
     async fn passwords_of(&self, class: &str) -> Result<Option<Vec<String>>> {
         let known = self.state().passwords.get(class).cloned();
         if known.is_some() {
@@ -356,7 +361,8 @@ impl JavaWorker {
 pub(crate) fn connector_path(name: &str, rest: &str) -> Result<String> {
     if !is_addressable(name) {
         return Err(Error::new(format!(
-            "{name:?} cannot be the name of a connector on the Java worker; use letters, digits, `-` and `_`"
+            "{name:?} cannot be the name of a connector on the Java worker; use letters, digits, \
+             `-` and `_`"
         )));
     }
     Ok(format!("/connectors/{}{rest}", percent_encode(name)))

@@ -1,6 +1,8 @@
-//! Keeps the losses of a connector, so that they outlive restarts of tasks and workers. For a sink, it also keeps the ids of its topics.
+//! Keeps the losses of a connector, so that they outlive restarts of tasks and workers. For a sink,
+//! it also keeps the ids of its topics.
 //!
-//! They are in the worker's store of source offsets, under a name that no connector has. Kafka Connect ignores them there.
+//! They are in the worker's store of source offsets, under a name that no connector has. Kafka
+//! Connect ignores them there.
 
 use super::offsets::{Changes, LOSSES_PREFIX, OffsetStore};
 use crate::{

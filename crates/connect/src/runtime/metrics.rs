@@ -1,4 +1,5 @@
-//! The metrics of a worker, under Kafka Connect's names as the usual rules of the JMX exporter spell them.
+//! The metrics of a worker, under Kafka Connect's names as the usual rules of the JMX exporter
+//! spell them.
 
 mod worker;
 
@@ -468,7 +469,8 @@ impl Metrics {
     }
 }
 
-/// Repeats Kafka's metrics under the names that Strimzi's rules give them, so that its dashboard works too.
+/// Repeats Kafka's metrics under the names that Strimzi's rules give them, so that its dashboard
+/// works too.
 fn with_strimzi_names(page: String) -> String {
     let mut copies = String::new();
     for line in page.lines() {

@@ -1,14 +1,16 @@
 //! Pure: decides from where the Kafka clients of a connector may get their tokens.
 //!
-//! Whoever may create a connector also chooses its brokers. With a token endpoint of their choice, they could have any file of the
-//! worker sent there as a token, or the worker's client secret to any URL.
+//! Whoever may create a connector also chooses its brokers. With a token endpoint of their choice,
+//! they could have any file of the worker sent there as a token, or the worker's client secret to
+//! any URL.
 use crate::{
     Error, Result,
     config_def::{Config, Settings},
 };
 use client::properties::oauth_locations;
 
-/// Fails if the resolved settings of a connector or a task name a URL or a file that the worker does not list.
+/// Fails if the resolved settings of a connector or a task name a URL or a file that the worker
+/// does not list.
 pub(crate) fn check(worker: &Config, settings: &Settings) -> Result<()> {
     const KEY: &str = "mainstem.connector.oauth.allowlist";
     let allowlist = worker.list(KEY);
@@ -25,7 +27,8 @@ pub(crate) fn check(worker: &Config, settings: &Settings) -> Result<()> {
     match active.find(|(key, value)| !oauth_locations(key, value).iter().all(is_allowed)) {
         // The value can come from a provider of secrets.
         Some((key, _)) => Err(Error::new(format!(
-            "`{key}` names a URL or a file that connectors may not use; add it to the worker's `{KEY}`"
+            "`{key}` names a URL or a file that connectors may not use; add it to the worker's \
+             `{KEY}`"
         ))),
         None => Ok(()),
     }

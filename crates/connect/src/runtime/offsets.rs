@@ -1,6 +1,7 @@
 //! Where the source offsets are kept.
 //!
-//! The file of a standalone worker is that of Kafka Connect, so a worker of either kind goes on where the other stopped.
+//! The file of a standalone worker is that of Kafka Connect, so a worker of either kind goes on
+//! where the other stopped.
 
 use crate::{
     Error, Result,
@@ -41,7 +42,8 @@ pub(crate) fn changes(offsets: &SourceOffsets) -> Changes {
     offsets.iter().map(change).collect()
 }
 
-/// Source partitions and their offsets as JSON, which takes a tenth of the memory of documents. A later pair replaces an earlier one.
+/// Source partitions and their offsets as JSON, which takes a tenth of the memory of documents. A
+/// later pair replaces an earlier one.
 #[derive(Debug, Default)]
 pub(crate) struct StoredOffsets(pub(crate) Vec<(Box<str>, Box<str>)>);
 
@@ -324,7 +326,8 @@ impl OffsetStore for FileOffsets {
     }
 }
 
-/// Replaces a file as a whole: after a crash it has the old or the new bytes. `mode` has its permissions.
+/// Replaces a file as a whole: after a crash it has the old or the new bytes. `mode` has its
+/// permissions.
 pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");

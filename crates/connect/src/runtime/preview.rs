@@ -1,7 +1,7 @@
 //! Shows the first records that a connector would move, without moving them.
 //!
-//! A source is started and polled, but nothing is sent, and no position is kept. A sink is not started: its topics are read
-//! from their beginning, without its group.
+//! A source is started and polled, but nothing is sent, and no position is kept. A sink is not
+//! started: its topics are read from their beginning, without its group.
 
 use super::{chain::Chain, context::WorkerContext, failures::Failure, source::place};
 use crate::{
@@ -115,8 +115,9 @@ pub(crate) async fn preview(
     Ok(PreviewResult { records, warnings })
 }
 
-/// Returns what the first records show to be wrong with a configuration: fields that transformations name and no record has, and records
-/// that a sink cannot take. There is nothing if no record can be read.
+/// Returns what the first records show to be wrong with a configuration: fields that
+/// transformations name and no record has, and records that a sink cannot take. There is nothing if
+/// no record can be read.
 pub(crate) async fn findings(
     shared: &Arc<WorkerContext>,
     settings: &Settings,
@@ -164,7 +165,8 @@ pub(crate) async fn findings(
         });
 
     let mut findings = chain.missing_fields();
-    // One good record shows that the settings are right. The connector may have passed the bad ones long ago.
+    // One good record shows that the settings are right. The connector may have passed the bad ones
+    // long ago.
     if !has_good {
         findings.extend(misfits);
         let first = errors
@@ -176,7 +178,8 @@ pub(crate) async fn findings(
     Ok(findings)
 }
 
-/// Returns misspelled fields of `MaskField`, as far as the schemas of a source's tables or first records tell.
+/// Returns misspelled fields of `MaskField`, as far as the schemas of a source's tables or first
+/// records tell.
 pub(crate) async fn misspelled_masks(
     shared: &Arc<WorkerContext>,
     settings: &Settings,
@@ -200,8 +203,8 @@ pub(crate) async fn misspelled_masks(
 /// Takes what the transformations have made of a record. Returns whether it has enough.
 type RecordHandler<'a> = &'a mut (dyn FnMut(&Chain, Option<Record>) -> Result<bool> + Send);
 
-/// Reads the first records, and hands on what transformations make of them, until `take` has enough. Returns the errors of records that
-/// cannot be processed.
+/// Reads the first records, and hands on what transformations make of them, until `take` has
+/// enough. Returns the errors of records that cannot be processed.
 async fn read(
     shared: &Arc<WorkerContext>,
     settings: &Settings,

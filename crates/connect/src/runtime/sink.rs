@@ -1,8 +1,9 @@
-//! The loop of a sink task: read topics as a member of the connector's group, convert, transform, hand over, and commit
-//! what the task says is durable.
+//! The loop of a sink task: read topics as a member of the connector's group, convert, transform,
+//! hand over, and commit what the task says is durable.
 //!
-//! Nothing else moves a commit. So after a crash records can come again, but none is lost. A batch that the task could not
-//! take yet is kept and handed over again; the consumer is paused meanwhile, and stays in its group.
+//! Nothing else moves a commit. So after a crash records can come again, but none is lost. A batch
+//! that the task could not take yet is kept and handed over again; the consumer is paused
+//! meanwhile, and stays in its group.
 
 mod gaps;
 mod logs;
@@ -47,15 +48,18 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait while other tasks use all memory.
 const WAIT_FOR_MEMORY: Duration = Duration::from_millis(50);
 
-/// The minimum time between two calls by the timer of a task, so that a timer in the past does not use a whole processor.
+/// The minimum time between two calls by the timer of a task, so that a timer in the past does not
+/// use a whole processor.
 const MIN_TIMER_INTERVAL: Duration = Duration::from_millis(10);
 
 /// What the status shows until the task has partitions.
-const JOINS: &str = "its consumer group, which after a crash first waits until the sessions of the lost members have timed out";
+const JOINS: &str = "its consumer group, which after a crash first waits until the sessions of the lost members \
+     have timed out";
 
 /// What a record takes in memory beside its key and value.
 const OVERHEAD: usize = 100;
-/// A batch ends after so many bytes. Converted records need a multiple of that, which the budget does not count.
+/// A batch ends after so many bytes. Converted records need a multiple of that, which the budget
+/// does not count.
 const MAX_BATCH_BYTES: u64 = 16 << 20;
 
 /// A record as it was read, with the memory of its batch.
@@ -93,9 +97,11 @@ pub(crate) struct Sink {
     batch: Vec<SinkRecord>,
     /// The same records as they were read. They may become dead letters.
     raw: Vec<ConsumedEntry>,
-    /// Dead letters, which are sent when the task has taken the records around them. Until then, all of them can come again.
+    /// Dead letters, which are sent when the task has taken the records around them. Until then,
+    /// all of them can come again.
     refused: Vec<(TopicPartition, DeadLetter)>,
-    /// What the consumer has said during `put` beside records. It is handled when that call has returned.
+    /// What the consumer has said during `put` beside records. It is handled when that call has
+    /// returned.
     deferred: Option<Result<Event, client::Error>>,
     /// The position behind what the task took, for each partition.
     taken: Offsets,
@@ -195,7 +201,8 @@ impl Sink {
             });
             let mut commands = self.context.commands.clone();
 
-            // A fetched batch can be many times larger than a task's. A poll for each call would fill the worker's memory.
+            // A fetched batch can be many times larger than a task's. A poll for each call would
+            // fill the worker's memory.
             let has_backlog = !is_paused && self.has_full_batches(2);
             let event = if has_backlog && last_poll.elapsed() < POLL_TIMEOUT {
                 yield_now().await;
@@ -250,7 +257,8 @@ impl Sink {
         consumer: &mut Consumer,
         mut event: Option<Result<Event, client::Error>>,
     ) -> Result<()> {
-        // The consumer is already behind these records. They may be of either topic of a name that was created again.
+        // The consumer is already behind these records. They may be of either topic of a name that
+        // was created again.
         if let Some(Ok(Event::Records(batch))) =
             event.take_if(|event| matches!(event, Ok(Event::Records(_))))
             && !self.logs.is_recreated(&batch.at.topic)
@@ -286,7 +294,8 @@ impl Sink {
         Ok(())
     }
 
-    /// Returns when the task wants a call. A batch that it could not take yet comes first, and waits for the end of a pause.
+    /// Returns when the task wants a call. A batch that it could not take yet comes first, and
+    /// waits for the end of a pause.
     fn timer(&self) -> Option<Instant> {
         let at = self
             .task
@@ -676,8 +685,9 @@ fn bytes_up_to(read: &VecDeque<ConsumedEntry>, entry: &ConsumedEntry) -> u64 {
 
 /// Reads and decodes the next `count` records while the task waits for the other system.
 ///
-/// It stops at a record that cannot be decoded. That one is tried again in its turn, with retries and dead letters. It also stops at a change
-/// of the partitions or an error, and leaves that in `deferred`.
+/// It stops at a record that cannot be decoded. That one is tried again in its turn, with retries
+/// and dead letters. It also stops at a change of the partitions or an error, and leaves that in
+/// `deferred`.
 async fn read_ahead(
     (context, consumer): (&mut Context, &mut Consumer),
     read: &mut VecDeque<ConsumedEntry>,

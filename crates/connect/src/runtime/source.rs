@@ -1,7 +1,9 @@
-//! The loop of a source task: poll, transform, convert, send, and commit the positions of what was delivered.
+//! The loop of a source task: poll, transform, convert, send, and commit the positions of what was
+//! delivered.
 //!
-//! A position is committed only when all records up to it are in Kafka, as themselves or as dead letters. After a crash the source goes on from the last
-//! committed position, so records can be repeated but not lost. The module `distributed::transactional` has the loop that repeats none.
+//! A position is committed only when all records up to it are in Kafka, as themselves or as dead
+//! letters. After a crash the source goes on from the last committed position, so records can be
+//! repeated but not lost. The module `distributed::transactional` has the loop that repeats none.
 pub(crate) mod preparation;
 
 use super::{
@@ -31,14 +33,16 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-/// The pause after a poll that returned nothing at once, so that a connector that does not wait does not use a whole
-/// processor.
+/// The pause after a poll that returned nothing at once, so that a connector that does not wait
+/// does not use a whole processor.
 pub(crate) const EMPTY_POLL_BACKOFF: Duration = Duration::from_millis(10);
 
-/// A position without a record is committed this soon. It can be one that the next task would not find again, such as "now".
+/// A position without a record is committed this soon. It can be one that the next task would not
+/// find again, such as "now".
 const POSITION_COMMIT_DELAY: Duration = Duration::from_secs(1);
 
-/// That delay is longer by its own length for so many positions that a commit must write again, which bounds the load on the disk.
+/// That delay is longer by its own length for so many positions that a commit must write again,
+/// which bounds the load on the disk.
 const POSITIONS_PER_DELAY: usize = 5000;
 
 /// So many positions are committed at once, because they take memory until then.
@@ -60,7 +64,8 @@ pub(crate) struct Source {
 /// A record on its way to Kafka, with the memory of its batch.
 struct InFlightRecord {
     delivery: Delivery,
-    /// What becomes a dead letter if the record is refused. `None` if the connector has no topic for them.
+    /// What becomes a dead letter if the record is refused. `None` if the connector has no topic
+    /// for them.
     record: Option<Box<RetainedRecord>>,
     _memory: Arc<Permit>,
 }
@@ -218,7 +223,8 @@ impl Sender {
         polled.transpose()
     }
 
-    /// Waits for something, and goes on with deliveries and commits meanwhile. `None` if the task must stop first.
+    /// Waits for something, and goes on with deliveries and commits meanwhile. `None` if the task
+    /// must stop first.
     async fn meanwhile<T>(&mut self, wait: impl Future<Output = T>) -> Result<Option<T>> {
         let mut wait = std::pin::pin!(wait);
         let mut commands = self.context.commands.clone();
@@ -484,7 +490,8 @@ impl Sender {
     }
 }
 
-/// Returns how soon a position is committed. The limit grows with what is `rewritten`, so that all commits together take linear time.
+/// Returns how soon a position is committed. The limit grows with what is `rewritten`, so that all
+/// commits together take linear time.
 fn position_commit_delay(uncommitted: usize, rewritten: usize) -> Duration {
     if uncommitted >= MAX_UNCOMMITTED_POSITIONS.max(rewritten / 16) {
         return Duration::ZERO;
@@ -513,7 +520,8 @@ pub(crate) fn place(partition: &SourcePartition, offset: Option<&SourceOffset>) 
 pub(crate) fn not_sent(error: &client::Error) -> Failure {
     let advice = match error {
         client::Error::RecordTooLarge { .. } => {
-            "; raise `producer.override.max.request.size` of the connector, and `max.message.bytes` of the topic"
+            "; raise `producer.override.max.request.size` of the connector, and \
+             `max.message.bytes` of the topic"
         }
         error if is_too_large(error) => "; raise `max.message.bytes` of the topic",
         _ => "",

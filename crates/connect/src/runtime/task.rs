@@ -1,4 +1,5 @@
-//! What the loops of source and sink tasks share: their orders, their reports, and how they treat errors.
+//! What the loops of source and sink tasks share: their orders, their reports, and how they treat
+//! errors.
 
 use super::{
     budget::Budget,
@@ -33,7 +34,8 @@ pub(crate) enum Command {
 /// What connectors and tasks tell the owner of the worker's state.
 pub(crate) enum Event {
     Report(Report),
-    /// A run of a task has failed. Unlike [`Report::Failed`], it says whether the task may start again.
+    /// A run of a task has failed. Unlike [`Report::Failed`], it says whether the task may start
+    /// again.
     TaskFailure(TaskId, u64, Cause),
 }
 
@@ -41,8 +43,9 @@ pub(crate) enum Event {
 pub(crate) type Reports = mpsc::UnboundedSender<Event>;
 
 /// Ends the reason of a failure that each restart would meet again, after sending the same records.
-const NO_RESTART: &str = "The task does not start again by itself, because its records have no offsets, so that those before this one \
-                          would be repeated. Correct the record or set `errors.tolerance=all`, and restart the task";
+const NO_RESTART: &str = "The task does not start again by itself, because its records have no offsets, so that those \
+     before this one would be repeated. Correct the record or set `errors.tolerance=all`, and \
+     restart the task";
 
 /// The longest pause that another system can ask for.
 const MAX_REQUESTED_BACKOFF: Duration = Duration::from_secs(3600);
@@ -140,7 +143,8 @@ impl Context {
         }
     }
 
-    /// Applies the transformations. Logs names of fields that the first records do not have, or that later ones have lost.
+    /// Applies the transformations. Logs names of fields that the first records do not have, or
+    /// that later ones have lost.
     pub(crate) fn transform(&mut self, record: Record) -> Result<Option<Record>, Failure> {
         let done = self.chain.transform(record);
         for Finding { key, message } in self.chain.take_warnings() {
@@ -199,7 +203,8 @@ impl Context {
             .send(Event::Report(Report::Topic { connector, topic }));
     }
 
-    /// Fails if a call of the task takes too long. A connector that hangs then does not look as if it worked.
+    /// Fails if a call of the task takes too long. A connector that hangs then does not look as if
+    /// it worked.
     pub(crate) async fn within<T>(
         stall: Option<Duration>,
         what: &str,
@@ -235,7 +240,8 @@ impl Context {
         Ok(())
     }
 
-    /// Counts and logs a record that could not be processed. Returns the error if the task must fail for it.
+    /// Counts and logs a record that could not be processed. Returns the error if the task must
+    /// fail for it.
     pub(crate) fn skip(&self, failure: Failure, place: &str) -> Result<()> {
         if failure.error.loss_id().is_some() {
             return Err(failure.error);

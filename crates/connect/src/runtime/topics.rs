@@ -12,7 +12,8 @@ use client::{
 };
 use std::{collections::BTreeSet, sync::Arc};
 
-/// Which settings new topics get. The first group that includes a topic counts, and `default` is the last one.
+/// Which settings new topics get. The first group that includes a topic counts, and `default` is
+/// the last one.
 #[derive(Debug, Default)]
 pub(crate) struct TopicRules(Vec<Rule>);
 
@@ -128,7 +129,8 @@ impl Topics {
         })
     }
 
-    /// Creates a topic before its first record, if there is a rule for it. Returns whether the topic is new to this task.
+    /// Creates a topic before its first record, if there is a rule for it. Returns whether the
+    /// topic is new to this task.
     pub(crate) async fn prepare(&mut self, topic: &Arc<str>) -> Result<bool> {
         if self
             .last
@@ -177,7 +179,8 @@ async fn create(admin: &Admin, topic: &str, rule: &Rule) -> Result<()> {
         .map_err(|error| Error::new(format!("cannot create the topic {topic}")).because(error))
 }
 
-/// Returns the next step after a failure to create a topic, which is `otherwise` unless a right is missing.
+/// Returns the next step after a failure to create a topic, which is `otherwise` unless a right is
+/// missing.
 pub(crate) fn creation_advice<'a>(error: &client::Error, otherwise: &'a str) -> &'a str {
     match error.code() {
         Some(client::ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {

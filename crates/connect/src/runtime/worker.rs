@@ -1,7 +1,7 @@
 //! Owns the running connectors and tasks: starts and stops them, and sees how they end.
 //!
-//! Each task is a future of its own. A panic ends only that task, and one that does not stop in time is dropped. A task of
-//! the same id starts only after the one before has ended.
+//! Each task is a future of its own. A panic ends only that task, and one that does not stop in
+//! time is dropped. A task of the same id starts only after the one before has ended.
 
 mod connector_run;
 mod task_run;
@@ -24,7 +24,8 @@ use std::{collections::HashMap, sync::Arc};
 use task_run::TaskRun;
 use tokio::sync::watch;
 
-/// Runs source tasks. The mode of the worker decides where their offsets are, and whether they write transactions.
+/// Runs source tasks. The mode of the worker decides where their offsets are, and whether they
+/// write transactions.
 pub(crate) trait SourceRunner: Send + Sync {
     fn run<'a>(
         &'a self,
@@ -40,7 +41,8 @@ pub(crate) struct Worker {
     reports: Reports,
     connectors: HashMap<String, watch::Sender<Command>>,
     tasks: HashMap<TaskId, TaskHandle>,
-    /// The ends of tasks that were told to stop. Each run waits for the one before, so the last end covers all.
+    /// The ends of tasks that were told to stop. Each run waits for the one before, so the last end
+    /// covers all.
     ending: HashMap<TaskId, EndSignal>,
 }
 
@@ -109,7 +111,8 @@ impl Worker {
         );
     }
 
-    /// Stops a connector. One that was deleted may remove what it made in its other system, once its tasks have ended.
+    /// Stops a connector. One that was deleted may remove what it made in its other system, once
+    /// its tasks have ended.
     pub(crate) fn stop_connector(&mut self, name: &str, deleted: Option<Settings>) {
         if let Some(commands) = self.connectors.remove(name) {
             commands.send_replace(Command::Stop);

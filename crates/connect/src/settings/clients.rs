@@ -42,7 +42,8 @@ impl ClientType {
         }
     }
 
-    /// Returns the rule for a consumer's automatic commits, if the settings behind `prefix` ask for them.
+    /// Returns the rule for a consumer's automatic commits, if the settings behind `prefix` ask for
+    /// them.
     pub(crate) fn auto_commit(prefix: &str, settings: &Settings) -> Policy {
         let enable = format!("{prefix}enable.auto.commit");
         let is_enabled = settings

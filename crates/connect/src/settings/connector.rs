@@ -1,6 +1,7 @@
 //! Pure: the settings that every connector has, under Kafka Connect's names.
 //!
-//! Kafka Connect does not have `errors.restart.delay.ms`, `errors.restart.delay.max.ms` and `task.stall.timeout.ms`.
+//! Kafka Connect does not have `errors.restart.delay.ms`, `errors.restart.delay.max.ms` and
+//! `task.stall.timeout.ms`.
 
 use super::{exactly_once::SourceSupport, overrides::OverridePolicy};
 use crate::{
@@ -101,37 +102,59 @@ pub(crate) fn definition(kind: Kind, defaults: &Defaults) -> ConfigDef {
             .group(COMMON, 2)
             .width(Long)
             .display_name("Connector class")
-            .doc("Class of the connector. The last part of it is enough, with or without `Connector` at its end."),
+            .doc(
+                "Class of the connector. The last part of it is enough, with or without \
+                 `Connector` at its end.",
+            ),
         int("tasks.max", 1, "Maximum number of tasks.")
             .at_least(1)
             .importance(High)
             .group(COMMON, 4)
             .width(Short)
             .display_name("Tasks max"),
-        flag("tasks.max.enforce", true, "Whether a connector fails that makes more tasks than `tasks.max`.")
-            .importance(Low)
-            .group(COMMON, 5)
-            .width(Short)
-            .display_name("Enforce tasks max"),
+        flag(
+            "tasks.max.enforce",
+            true,
+            "Whether a connector fails that makes more tasks than `tasks.max`.",
+        )
+        .importance(Low)
+        .group(COMMON, 5)
+        .width(Short)
+        .display_name("Enforce tasks max"),
         converter("key.converter", 6, key_converter, converters, "Key"),
         converter("value.converter", 8, value_converter, converters, "Value"),
-        converter("header.converter", 10, header_converter, header_converters, "Header"),
-        list("transforms", "", "Names of the transformations, in the order in which they are applied.")
-            .check(unique)
-            .importance(Low)
-            .group("Transforms", 12)
-            .width(Long)
-            .display_name("Transforms"),
-        list("predicates", "", "Names of the predicates that transformations use.")
-            .check(unique)
-            .importance(Low)
-            .group("Predicates", 13)
-            .width(Long)
-            .display_name("Predicates"),
+        converter(
+            "header.converter",
+            10,
+            header_converter,
+            header_converters,
+            "Header",
+        ),
+        list(
+            "transforms",
+            "",
+            "Names of the transformations, in the order in which they are applied.",
+        )
+        .check(unique)
+        .importance(Low)
+        .group("Transforms", 12)
+        .width(Long)
+        .display_name("Transforms"),
+        list(
+            "predicates",
+            "",
+            "Names of the predicates that transformations use.",
+        )
+        .check(unique)
+        .importance(Low)
+        .group("Predicates", 13)
+        .width(Long)
+        .display_name("Predicates"),
         text(
             "config.action.reload",
             "restart",
-            "What to do when a value from a configuration provider expires. No provider of this worker does that.",
+            "What to do when a value from a configuration provider expires. No provider of this \
+             worker does that.",
         )
         .one_of(&["none", "restart"])
         .importance(Low)
@@ -206,7 +229,8 @@ fn errors(definition: ConfigDef) -> ConfigDef {
             "0",
             1,
             "Retry Timeout for Errors",
-            "How long, in milliseconds, a failed operation is retried. 0 does not retry it, and -1 retries it without limit.",
+            "How long, in milliseconds, a failed operation is retried. 0 does not retry it, and \
+             -1 retries it without limit.",
         ))
         .define(key(
             "errors.retry.delay.max.ms",
@@ -256,7 +280,8 @@ fn errors(definition: ConfigDef) -> ConfigDef {
             "10000",
             9,
             "Restart Delay",
-            "Delay before a failed task is started again. It doubles with each failure. -1 leaves the task FAILED.",
+            "Delay before a failed task is started again. It doubles with each failure. -1 \
+             leaves the task FAILED.",
         ))
         .define(key(
             "errors.restart.delay.max.ms",
@@ -272,7 +297,8 @@ fn errors(definition: ConfigDef) -> ConfigDef {
             "300000",
             11,
             "Stall Timeout",
-            "A task fails if one of its calls takes longer, such as writing a batch. -1 means no timeout.",
+            "A task fails if one of its calls takes longer, such as writing a batch. -1 means no \
+             timeout.",
         ))
 }
 
@@ -299,7 +325,8 @@ fn sink(definition: ConfigDef) -> ConfigDef {
         .define(crate::config_def::keys::choice(
             "errors.deleted.records",
             &["warn", "fail"],
-            "What a task does if Kafka has deleted records before it wrote them. `warn` shows that in its status. `fail` makes it a loss.",
+            "What a task does if Kafka has deleted records before it wrote them. `warn` shows \
+             that in its status. `fail` makes it a loss.",
         ))
 }
 
@@ -310,29 +337,39 @@ fn dead_letters(definition: ConfigDef, has_context: &str) -> ConfigDef {
             text(
                 "errors.deadletterqueue.topic.name",
                 "",
-                "Dead letter queue: the topic for records that could not be processed. Without it, they are only skipped.",
+                "Dead letter queue: the topic for records that could not be processed. Without \
+                 it, they are only skipped.",
             )
             .group(ERRORS, 6)
             .width(Middle)
             .display_name("Dead Letter Queue Topic Name"),
         )
         .define(
-            Key::new("errors.deadletterqueue.topic.replication.factor", Type::Short)
-                .default("3")
-                .importance(Medium)
-                .group(ERRORS, 7)
-                .width(Middle)
-                .display_name("Dead Letter Queue Topic Replication Factor")
-                .doc("Replication factor of the dead letter queue, if it must be created."),
+            Key::new(
+                "errors.deadletterqueue.topic.replication.factor",
+                Type::Short,
+            )
+            .default("3")
+            .importance(Medium)
+            .group(ERRORS, 7)
+            .width(Middle)
+            .display_name("Dead Letter Queue Topic Replication Factor")
+            .doc("Replication factor of the dead letter queue, if it must be created."),
         )
         .define(
-            Key::new("errors.deadletterqueue.context.headers.enable", Type::Boolean)
-                .default(has_context)
-                .importance(Medium)
-                .group(ERRORS, 8)
-                .width(Middle)
-                .display_name("Enable Error Context Headers")
-                .doc("Whether dead letters get headers that tell where they come from and what went wrong."),
+            Key::new(
+                "errors.deadletterqueue.context.headers.enable",
+                Type::Boolean,
+            )
+            .default(has_context)
+            .importance(Medium)
+            .group(ERRORS, 8)
+            .width(Middle)
+            .display_name("Enable Error Context Headers")
+            .doc(
+                "Whether dead letters get headers that tell where they come from and what \
+                     went wrong.",
+            ),
         )
 }
 
@@ -360,14 +397,16 @@ fn transactions(defaults: &Defaults) -> ConfigDef {
     if defaults.exactly_once != SourceSupport::Enabled {
         policy = policy.without_effect(
             ["transaction.boundary", "transaction.boundary.interval.ms"],
-            "sources write in transactions only on a worker with `exactly.once.source.support=enabled`",
+            "sources write in transactions only on a worker with \
+             `exactly.once.source.support=enabled`",
         );
     }
 
     if !defaults.is_distributed {
         policy = policy.refuse(
             ["offsets.storage.topic"],
-            "in standalone mode, all source offsets are in the worker's file; remove it, or use distributed mode",
+            "in standalone mode, all source offsets are in the worker's file; remove it, or use \
+             distributed mode",
         );
     }
 
@@ -375,7 +414,8 @@ fn transactions(defaults: &Defaults) -> ConfigDef {
         choice(
             "exactly.once.support",
             &["requested", "required"],
-            "`required` refuses the connector unless it and the worker can deliver each record exactly once. `requested` does not check that.",
+            "`required` refuses the connector unless it and the worker can deliver each record \
+             exactly once. `requested` does not check that.",
         )
         .group(GROUP, 2)
         .width(Short)
@@ -383,7 +423,8 @@ fn transactions(defaults: &Defaults) -> ConfigDef {
         choice(
             "transaction.boundary",
             &["poll", "interval", "connector"],
-            "When an exactly-once source commits: after each `poll`, after an `interval`, or where the `connector` says.",
+            "When an exactly-once source commits: after each `poll`, after an `interval`, or \
+             where the `connector` says.",
         )
         .group(GROUP, 3)
         .width(Short)
@@ -395,10 +436,14 @@ fn transactions(defaults: &Defaults) -> ConfigDef {
             .group(GROUP, 4)
             .width(Short)
             .display_name("Transaction boundary interval")
-            .doc("Time between two commits with `transaction.boundary=interval`. Unset: the worker's `offset.flush.interval.ms`."),
+            .doc(
+                "Time between two commits with `transaction.boundary=interval`. Unset: the \
+                 worker's `offset.flush.interval.ms`.",
+            ),
         optional(
             "offsets.storage.topic",
-            "Topic for the source offsets of this connector, in the cluster of its producer. Only in distributed mode.",
+            "Topic for the source offsets of this connector, in the cluster of its producer. \
+             Only in distributed mode.",
         )
         .non_empty()
         .importance(Low)
@@ -409,8 +454,8 @@ fn transactions(defaults: &Defaults) -> ConfigDef {
     .with_policy(policy)
 }
 
-/// Returns the settings with which the topics of a group are created, without their prefix. The group `default` has all
-/// topics that are in no other one.
+/// Returns the settings with which the topics of a group are created, without their prefix. The
+/// group `default` has all topics that are in no other one.
 pub(crate) fn topic_creation(group: &str) -> ConfigDef {
     let key = |name: &str, kind, doc: &str| Key::new(name, kind).importance(Low).doc(doc);
     let positive_or_default = |value: &Value| match value {

@@ -12,7 +12,8 @@ use std::time::Duration;
 pub(crate) enum SourceSupport {
     #[default]
     Disabled,
-    /// The leader writes in transactions and fences tasks for other workers. Its own tasks deliver at least once.
+    /// The leader writes in transactions and fences tasks for other workers. Its own tasks deliver
+    /// at least once.
     Preparing,
     Enabled,
 }
@@ -58,7 +59,8 @@ impl Boundary {
         }
     }
 
-    /// Returns the default of `transaction.timeout.ms`. Kafka Connect's is a minute, which its default interval always exceeds.
+    /// Returns the default of `transaction.timeout.ms`. Kafka Connect's is a minute, which its
+    /// default interval always exceeds.
     pub(crate) fn transaction_timeout(self) -> Duration {
         const MARGIN: Duration = Duration::from_secs(60);
         match self {
@@ -98,8 +100,8 @@ pub(crate) fn findings(
         if !is_enabled {
             add(
                 key,
-                "This worker does not have exactly-once source support enabled. It needs distributed mode, and \
-                 `exactly.once.source.support=enabled`.",
+                "This worker does not have exactly-once source support enabled. It needs \
+                 distributed mode, and `exactly.once.source.support=enabled`.",
             );
         }
 
@@ -108,13 +110,15 @@ pub(crate) fn findings(
             ExactlyOnceSupport::Unsupported => {
                 add(
                     key,
-                    "The connector does not support exactly-once semantics with the provided configuration.",
+                    "The connector does not support exactly-once semantics with the provided \
+                     configuration.",
                 );
             }
             _ => add(
                 key,
-                "The connector does not implement the API required for preflight validation of exactly-once source support. \
-                 If its documentation says that it supports exactly-once semantics, use the value \"requested\".",
+                "The connector does not implement the API required for preflight validation of \
+                 exactly-once source support. If its documentation says that it supports \
+                 exactly-once semantics, use the value \"requested\".",
             ),
         }
     }
@@ -125,8 +129,8 @@ pub(crate) fn findings(
     {
         add(
             "transaction.boundary",
-            "The connector does not support connector-defined transaction boundaries with the given configuration. \
-             Use `poll` or `interval`.",
+            "The connector does not support connector-defined transaction boundaries with the \
+             given configuration. Use `poll` or `interval`.",
         );
     }
     findings

@@ -23,14 +23,21 @@ pub(crate) fn definition() -> ConfigDef {
     ConfigDef::of(vec![
         optional(
             "group.id",
-            "Name of the group of workers. With it the worker runs in distributed mode, and without it in standalone mode.",
+            "Name of the group of workers. With it the worker runs in distributed mode, and \
+             without it in standalone mode.",
         ),
-        optional("config.storage.topic", "Topic for the configurations of connectors."),
+        optional(
+            "config.storage.topic",
+            "Topic for the configurations of connectors.",
+        ),
         replicas("config.storage.replication.factor"),
         optional("offset.storage.topic", "Topic for the source offsets."),
         replicas("offset.storage.replication.factor"),
         partitions("offset.storage.partitions", "25"),
-        optional("status.storage.topic", "Topic for the statuses of connectors and tasks."),
+        optional(
+            "status.storage.topic",
+            "Topic for the statuses of connectors and tasks.",
+        ),
         replicas("status.storage.replication.factor"),
         partitions("status.storage.partitions", "5"),
         int(
@@ -39,9 +46,18 @@ pub(crate) fn definition() -> ConfigDef {
             "The group removes a worker that it has not heard from for so long.",
         )
         .at_least(0),
-        int("heartbeat.interval.ms", 3000, "Time between two heartbeats to the group.").at_least(0),
-        int("rebalance.timeout.ms", 60_000, "How long the group waits for a worker in a rebalance.")
-            .at_least(0),
+        int(
+            "heartbeat.interval.ms",
+            3000,
+            "Time between two heartbeats to the group.",
+        )
+        .at_least(0),
+        int(
+            "rebalance.timeout.ms",
+            60_000,
+            "How long the group waits for a worker in a rebalance.",
+        )
+        .at_least(0),
         int(
             "worker.sync.timeout.ms",
             3000,
@@ -60,12 +76,17 @@ pub(crate) fn definition() -> ConfigDef {
             "How the workers share the work. All can speak older ones, too.",
         )
         .one_of(&["eager", "compatible", "sessioned"]),
-        int("inter.worker.key.ttl.ms", 3_600_000, "How long a key for requests between workers is valid.")
-            .at_least(0),
+        int(
+            "inter.worker.key.ttl.ms",
+            3_600_000,
+            "How long a key for requests between workers is valid.",
+        )
+        .at_least(0),
         choice(
             "exactly.once.source.support",
             &["disabled", "preparing", "enabled"],
-            "`enabled` lets all sources write in transactions. A running group gets there in two rolling restarts, the first to `preparing`.",
+            "`enabled` lets all sources write in transactions. A running group gets there in two \
+             rolling restarts, the first to `preparing`.",
         ),
         flag(
             "internal.topics.automatic.creation.enable",

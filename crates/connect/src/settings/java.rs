@@ -23,7 +23,8 @@ pub(crate) fn is_chosen(settings: &Settings) -> bool {
         .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
-/// Whether a configuration asks for the Java worker, or names a class or a JDBC driver that this worker lacks.
+/// Whether a configuration asks for the Java worker, or names a class or a JDBC driver that this
+/// worker lacks.
 pub(crate) fn is_needed(catalogue: &Catalogue, settings: &Settings) -> bool {
     let driver = settings
         .get("connection.url")
@@ -33,7 +34,8 @@ pub(crate) fn is_needed(catalogue: &Catalogue, settings: &Settings) -> bool {
         || !missing_classes(catalogue, settings).is_empty()
 }
 
-/// Returns the classes of the connector, its converters, transformations and predicates, each behind the prefix of its settings.
+/// Returns the classes of the connector, its converters, transformations and predicates, each
+/// behind the prefix of its settings.
 pub(crate) fn plugins(settings: &Settings) -> Vec<(String, &str)> {
     let mut keys = vec![(String::new(), "connector.class".to_owned())];
     keys.extend(CONVERTERS.map(|key| (format!("{key}."), key.to_owned())));
@@ -66,7 +68,8 @@ pub(crate) fn references(value: &str) -> impl Iterator<Item = &str> {
         .filter(|inner| inner.contains(':'))
 }
 
-/// Whether a name means the same connector in a URL and in a body. Java trims names, and its server refuses ambiguous paths.
+/// Whether a name means the same connector in a URL and in a body. Java trims names, and its server
+/// refuses ambiguous paths.
 pub(crate) fn is_addressable(name: &str) -> bool {
     !matches!(name, "" | "." | "..")
         && name == name.trim()
@@ -90,7 +93,8 @@ mod tests {
             ("value.converter=${env:CONVERTER}", false),
             ("transforms=a transforms.a.type=com.example.Mine", true),
             (
-                "transforms=a transforms.a.type=RegexRouter transforms.unused.type=com.example.Mine",
+                "transforms=a transforms.a.type=RegexRouter \
+                 transforms.unused.type=com.example.Mine",
                 false,
             ),
             ("connection.url=jdbc:oracle:thin:@db", true),

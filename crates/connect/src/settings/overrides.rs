@@ -18,7 +18,8 @@ impl OverridePolicy {
     const KEY: &str = "connector.client.config.override.policy";
     const ALLOWLIST: &str = "connector.client.config.override.allowlist";
 
-    /// Reads the policy from settings that [`review_settings`](crate::review_settings) has accepted.
+    /// Reads the policy from settings that [`review_settings`](crate::review_settings) has
+    /// accepted.
     pub(crate) fn new(worker: &Config) -> Self {
         Self::parse(worker.settings())
             .expect("the review refuses an unknown policy, and a reference to one")
@@ -80,7 +81,8 @@ impl OverridePolicy {
         };
         let reason = || {
             format!(
-                "The '{name}' policy does not allow '{key}' to be overridden in the connector configuration."
+                "The '{name}' policy does not allow '{key}' to be overridden in the connector \
+                 configuration."
             )
         };
         allowed.iter().all(|allowed| allowed != key).then(reason)

@@ -1,7 +1,9 @@
-//! Pure: decides whether each setting of a connector is obeyed, named as having no effect, or refused.
+//! Pure: decides whether each setting of a connector is obeyed, named as having no effect, or
+//! refused.
 //!
-//! One configuration has the settings of many parts: converters, transformations, predicates, clients, topic creation, the worker's
-//! own, and the connector's. Each part takes its settings out of a [`Review`] and judges them. The connector gets what is left.
+//! One configuration has the settings of many parts: converters, transformations, predicates,
+//! clients, topic creation, the worker's own, and the connector's. Each part takes its settings out
+//! of a [`Review`] and judges them. The connector gets what is left.
 #[cfg(test)]
 mod tests;
 
@@ -68,7 +70,8 @@ impl Review {
     pub(super) fn converter(&mut self, catalogue: &Catalogue, key: &str, class: &str) {
         let prefix = format!("{key}.");
         let definition = lookup::converter(catalogue, key, class).ok();
-        // People often keep these when they change to a converter without a registry. There they protect nothing.
+        // People often keep these when they change to a converter without a registry. There they
+        // protect nothing.
         let registry = ["schema.registry.*", "basic.auth.*", "bearer.auth.*"];
         if definition.is_some_and(|definition| !definition.policy().knows("schema.registry.url")) {
             let policy =
@@ -98,7 +101,8 @@ pub(crate) fn connector(
     let mut review = Review::new(settings);
     review.by_policy(&Policy::new().obey(OWNER_KEYS));
 
-    // JSON has no comments, so people write them as keys, and turn a setting off with a sign in front.
+    // JSON has no comments, so people write them as keys, and turn a setting off with a sign in
+    // front.
     review.by_policy(&Policy::new().without_effect(["_*", "#*", "//*"], "it is read as a comment"));
     for key in CONVERTERS {
         match settings.get(key) {
@@ -138,7 +142,8 @@ pub(crate) fn connector(
     review.finish(|rest| plugin.connector.definition.verdicts("", rest))
 }
 
-/// Fails for a configuration that is refused, and returns its notices. It may have been stored by a worker with other rules.
+/// Fails for a configuration that is refused, and returns its notices. It may have been stored by a
+/// worker with other rules.
 pub(crate) fn stored(
     catalogue: &Catalogue,
     defaults: &Defaults,
@@ -192,7 +197,8 @@ fn overrides(review: &mut Review, defaults: &Defaults, kind: Kind, settings: &Se
             if kind == Kind::Source {
                 review.by_policy(&Policy::new().without_effect(
                     [format!("{prefix}*")],
-                    "a source has no consumer; it reads its offsets with the connection of its producer",
+                    "a source has no consumer; it reads its offsets with the connection of its \
+                     producer",
                 ));
             }
             review.by_policy(&ClientType::auto_commit(prefix, settings));

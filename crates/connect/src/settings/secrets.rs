@@ -1,8 +1,9 @@
 //! Pure: keeps passwords out of responses, errors and logs.
 //!
-//! Responses show a password as `[hidden]`. Somebody who changes one setting sends back the whole configuration, so
-//! `[hidden]` in a new configuration means the password that is known already. A reference to a configuration provider,
-//! such as `${file:/run/secrets:password}`, is no secret and stays as it is.
+//! Responses show a password as `[hidden]`. Somebody who changes one setting sends back the whole
+//! configuration, so `[hidden]` in a new configuration means the password that is known already. A
+//! reference to a configuration provider, such as `${file:/run/secrets:password}`, is no secret and
+//! stays as it is.
 
 use crate::config_def::{ConfigDef, Password, Settings, Type};
 use base::{ColdSort, CollectOrdered};
@@ -105,7 +106,8 @@ pub(crate) fn unknown<'a>(
     settings.iter().filter(is_unknown).map(|(key, _)| key)
 }
 
-/// Parameters of addresses that people may see, in lower case. Those with `true` or `false` need not be here.
+/// Parameters of addresses that people may see, in lower case. Those with `true` or `false` need
+/// not be here.
 const HARMLESS: &[&str] = &[
     "applicationname",
     "autosave",
@@ -167,8 +169,9 @@ struct HiddenRange<'a> {
     is_secret: bool,
 }
 
-/// Returns what must be hidden of a URL, as in `postgresql://user:password@host` or `jdbc:...?user=u&password=p`. An address can have a
-/// password under any name, so only the values of known parameters are shown.
+/// Returns what must be hidden of a URL, as in `postgresql://user:password@host` or
+/// `jdbc:...?user=u&password=p`. An address can have a password under any name, so only the values
+/// of known parameters are shown.
 fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     // Oracle's login is `user/password@`, before any scheme.
     let is_oracle = value.starts_with("jdbc:oracle:");
@@ -185,7 +188,8 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     let rest = &value[start..];
     let mut hidden = Vec::new();
 
-    // These have a colon before their parameters. As with SQL Server, an `@` in a parameter ends no login.
+    // These have a colon before their parameters. As with SQL Server, an `@` in a parameter ends no
+    // login.
     let has_colon = ["jdbc:db2:", "jdbc:informix"]
         .iter()
         .any(|start| value.starts_with(start));
@@ -253,7 +257,8 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     hidden
 }
 
-/// Returns the login and the host at the beginning of a text. In JDBC URLs, people write passwords with `/` or `?` as they are.
+/// Returns the login and the host at the beginning of a text. In JDBC URLs, people write passwords
+/// with `/` or `?` as they are.
 fn authority(text: &str, is_jdbc: bool) -> &str {
     let regular = text.split(['/', '?']).next().unwrap_or(text);
     if !is_jdbc || regular.contains('@') || !regular.contains(':') {
@@ -287,7 +292,8 @@ fn replace_in_url<'a>(value: &str, by: impl Fn(&HiddenRange<'_>) -> Option<&'a s
     replaced
 }
 
-/// The passwords of a connector, to be taken out of the texts of others, such as a database's errors.
+/// The passwords of a connector, to be taken out of the texts of others, such as a database's
+/// errors.
 #[derive(Clone, Default)]
 pub(crate) struct Secrets(Vec<String>);
 
@@ -298,8 +304,8 @@ impl std::fmt::Debug for Secrets {
 }
 
 impl Secrets {
-    /// Collects the secrets of a configuration after its references were resolved. `written` is the configuration as
-    /// people wrote it: what a reference brought counts as a secret.
+    /// Collects the secrets of a configuration after its references were resolved. `written` is the
+    /// configuration as people wrote it: what a reference brought counts as a secret.
     pub(crate) fn new(
         definition: Option<&ConfigDef>,
         written: &Settings,

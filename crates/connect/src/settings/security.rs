@@ -26,7 +26,8 @@ pub(crate) fn review(settings: &Settings) -> Vec<Verdict> {
     }
 }
 
-/// Reads the files that the settings name. Users can log in with the cluster that `client` connects to.
+/// Reads the files that the settings name. Users can log in with the cluster that `client` connects
+/// to.
 pub(crate) fn open(config: &Config, client: Option<client::Config>) -> Result<Security> {
     let refused = |refusal: Refusal| Error::new(refusal.to_string());
     let settings = read(config.settings()).map_err(refused)?;
@@ -60,7 +61,8 @@ fn read(settings: &Settings) -> Result<SecuritySettings, Refusal> {
     if let Some(other) =
         value("connect.protocol").filter(|protocol| read.has_login() && *protocol != "sessioned")
     {
-        let reason = "workers would not sign their requests, so anybody could configure tasks without a login; remove it";
+        let reason = "workers would not sign their requests, so anybody could configure tasks without a \
+             login; remove it";
         return Err(Refusal::new("connect.protocol", other, reason));
     }
     Ok(read)

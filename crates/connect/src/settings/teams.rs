@@ -1,6 +1,7 @@
 //! Pure: what the operator allows the connectors of teams, and how a configuration names its owner.
 //!
-//! `mainstem.team.NAME.members` lists principals, and the other settings of that name list what these may use.
+//! `mainstem.team.NAME.members` lists principals, and the other settings of that name list what
+//! these may use.
 
 use crate::{
     config_def::{Refusal, Settings, Verdict, with_prefix},
@@ -10,7 +11,8 @@ use connect_api::resources::Resource;
 
 /// The owner, in a stored configuration. Only the worker sets it.
 pub(crate) const OWNER: &str = "mainstem.owner";
-/// Is beside [`OWNER`] if that was no administrator. Such a connector stays limited, whatever rights its owner gets later.
+/// Is beside [`OWNER`] if that was no administrator. Such a connector stays limited, whatever
+/// rights its owner gets later.
 pub(crate) const TEAM_MARK: &str = "mainstem.owner.is.team";
 pub(crate) const OWNER_KEYS: [&str; 2] = [OWNER, TEAM_MARK];
 
@@ -67,7 +69,8 @@ pub(crate) fn allows_name(entry: &str, name: &str) -> bool {
             .is_some_and(|start| name.starts_with(start) && !name.contains(".."))
 }
 
-/// Compares names and never looks them up, so that nobody reaches a host by pointing a name of their own at it.
+/// Compares names and never looks them up, so that nobody reaches a host by pointing a name of
+/// their own at it.
 pub(crate) fn allows_address(entry: &str, address: &str) -> bool {
     let entry = entry.to_ascii_lowercase();
     let address = address.to_ascii_lowercase();

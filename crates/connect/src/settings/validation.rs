@@ -1,7 +1,7 @@
 //! Pure: what is wrong with the configuration of a connector, in all its parts.
 //!
-//! It answers as Kafka Connect does, and adds what Kafka Connect passes over: keys that look misspelled, overrides that
-//! no client has, and settings that `review` refuses.
+//! It answers as Kafka Connect does, and adds what Kafka Connect passes over: keys that look
+//! misspelled, overrides that no client has, and settings that `review` refuses.
 #[cfg(test)]
 mod tests;
 
@@ -51,8 +51,8 @@ pub(crate) fn defaults(catalogue: &Catalogue, worker: &Config) -> Defaults {
     }
 }
 
-/// Returns all settings that this configuration can have: those of every connector, of its transformations, predicates
-/// and groups of topics, and of the connector itself.
+/// Returns all settings that this configuration can have: those of every connector, of its
+/// transformations, predicates and groups of topics, and of the connector itself.
 pub(crate) fn definition(
     catalogue: &Catalogue,
     defaults: &Defaults,
@@ -166,8 +166,8 @@ fn topic_groups(mut definition: ConfigDef, settings: &Settings) -> ConfigDef {
     definition
 }
 
-/// Returns what is wrong with a configuration, as far as it can be known without trying it, and its settings without effect.
-/// It fails if the configuration names no connector that exists.
+/// Returns what is wrong with a configuration, as far as it can be known without trying it, and its
+/// settings without effect. It fails if the configuration names no connector that exists.
 pub(crate) fn validate(
     catalogue: &Catalogue,
     defaults: &Defaults,
@@ -244,7 +244,8 @@ fn add_errors(prefix: &str, found: Vec<ConfigInfo>, infos: &mut ConfigInfos) {
     }
 }
 
-/// Leaves out what belongs to converters, transformations, predicates, clients and groups of topics, which have settings of their own.
+/// Leaves out what belongs to converters, transformations, predicates, clients and groups of
+/// topics, which have settings of their own.
 fn own(settings: &Settings) -> Settings {
     let is_foreign = |key: &str| {
         key.starts_with("topic.creation.")
@@ -263,7 +264,8 @@ fn own(settings: &Settings) -> Settings {
         .collect_map()
 }
 
-/// Finds transformations and predicates that have settings and would never run. A field would then go out unmasked.
+/// Finds transformations and predicates that have settings and would never run. A field would then
+/// go out unmasked.
 fn unlisted(list_key: &str, settings: &Settings, infos: &mut ConfigInfos) {
     let mut listed = list(settings, list_key);
     let prefix = format!("{list_key}.");
@@ -281,7 +283,10 @@ fn unlisted(list_key: &str, settings: &Settings, infos: &mut ConfigInfos) {
         let alias = rest.split('.').next().unwrap_or(rest);
         infos.add_error(
             list_key,
-            format!("`{list_key}` does not have {alias}, but {key} is set; add {alias} to it, or remove its settings"),
+            format!(
+                "`{list_key}` does not have {alias}, but {key} is set; add {alias} to it, or \
+                 remove its settings"
+            ),
         );
 
         // One error for each is enough.
@@ -289,7 +294,8 @@ fn unlisted(list_key: &str, settings: &Settings, infos: &mut ConfigInfos) {
     }
 }
 
-/// Checks that the classes of transformations and predicates exist, and that these predicates are defined.
+/// Checks that the classes of transformations and predicates exist, and that these predicates are
+/// defined.
 fn classes(catalogue: &Catalogue, settings: &Settings, infos: &mut ConfigInfos) {
     let predicates = list(settings, "predicates");
     for alias in list(settings, "transforms") {
@@ -309,7 +315,8 @@ fn classes(catalogue: &Catalogue, settings: &Settings, infos: &mut ConfigInfos) 
         let negate = format!("transforms.{alias}.negate");
         if settings.contains_key(&negate) && !settings.contains_key(&key) {
             let error = format!(
-                "Config '{negate}' was provided but there is no config '{key}' defining a predicate to be negated."
+                "Config '{negate}' was provided but there is no config '{key}' defining a \
+                 predicate to be negated."
             );
             infos.add_error(&negate, error);
         }
@@ -326,7 +333,8 @@ fn classes(catalogue: &Catalogue, settings: &Settings, infos: &mut ConfigInfos) 
     }
 }
 
-/// Checks the converters that the connector names, and settings for them. It may have some although it names none.
+/// Checks the converters that the connector names, and settings for them. It may have some although
+/// it names none.
 fn converters(
     catalogue: &Catalogue,
     defaults: &Defaults,

@@ -1,6 +1,8 @@
-//! Pure: the settings of the worker under Kafka Connect's names, and what happens to each that it is given.
+//! Pure: the settings of the worker under Kafka Connect's names, and what happens to each that it
+//! is given.
 //!
-//! Kafka Connect does not have `connect.memory.bytes`. The settings of distributed mode are in `group`.
+//! Kafka Connect does not have `connect.memory.bytes`. The settings of distributed mode are in
+//! `group`.
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +23,8 @@ use crate::{
 };
 use client::{Properties, properties::admin_policy};
 
-/// Returns the settings of the worker itself. Those of its clients, converters and configuration providers are not among them.
+/// Returns the settings of the worker itself. Those of its clients, converters and configuration
+/// providers are not among them.
 pub(crate) fn definition() -> ConfigDef {
     standalone().merge(group::definition())
 }
@@ -29,9 +32,17 @@ pub(crate) fn definition() -> ConfigDef {
 fn standalone() -> ConfigDef {
     let converter = "org.apache.kafka.connect.json.JsonConverter";
     ConfigDef::of(vec![
-        keys::list("bootstrap.servers", "localhost:9092", "Bootstrap servers of the Kafka cluster."),
-        Key::new("key.converter", Type::Class).default(converter).doc("Converter of keys."),
-        Key::new("value.converter", Type::Class).default(converter).doc("Converter of values."),
+        keys::list(
+            "bootstrap.servers",
+            "localhost:9092",
+            "Bootstrap servers of the Kafka cluster.",
+        ),
+        Key::new("key.converter", Type::Class)
+            .default(converter)
+            .doc("Converter of keys."),
+        Key::new("value.converter", Type::Class)
+            .default(converter)
+            .doc("Converter of values."),
         Key::new("header.converter", Type::Class)
             .default("org.apache.kafka.connect.storage.SimpleHeaderConverter")
             .doc("Converter of headers."),
@@ -39,13 +50,19 @@ fn standalone() -> ConfigDef {
             "schema.registry.url",
             "Schema registry of the converters that need one and name none.",
         ),
-        keys::optional("schema.registry.ssl.truststore.location", "Issuers of that registry's certificate."),
+        keys::optional(
+            "schema.registry.ssl.truststore.location",
+            "Issuers of that registry's certificate.",
+        ),
         keys::list(
             "listeners",
             "http://127.0.0.1:8083",
             "URL of the REST API, with `http://` or `https://`. Only the first entry is served.",
         ),
-        keys::optional("rest.advertised.listener", "Must be the scheme of the first entry of `listeners`."),
+        keys::optional(
+            "rest.advertised.listener",
+            "Must be the scheme of the first entry of `listeners`.",
+        ),
         keys::optional(
             "rest.advertised.host.name",
             "Host in the worker id, and under which other workers reach this one.",
@@ -53,32 +70,66 @@ fn standalone() -> ConfigDef {
         Key::new("rest.advertised.port", Type::Int)
             .optional()
             .doc("Port in the worker id, and under which other workers reach this one."),
-        keys::long("offset.flush.interval.ms", 60_000, "How often offsets are committed.").at_least(1),
-        keys::long("offset.flush.timeout.ms", 5000, "Timeout of the last commit of a task.").at_least(0),
+        keys::long(
+            "offset.flush.interval.ms",
+            60_000,
+            "How often offsets are committed.",
+        )
+        .at_least(1),
+        keys::long(
+            "offset.flush.timeout.ms",
+            5000,
+            "Timeout of the last commit of a task.",
+        )
+        .at_least(0),
         keys::optional(
             "offset.storage.file.filename",
-            "File for the source offsets in standalone mode. Without it, they are forgotten when the worker stops.",
+            "File for the source offsets in standalone mode. Without it, they are forgotten when \
+             the worker stops.",
         ),
         keys::optional(
             "connector.storage.file.filename",
-            "File for the connectors and their target states in standalone mode. Without it, they are forgotten when the worker stops.",
+            "File for the connectors and their target states in standalone mode. Without it, \
+             they are forgotten when the worker stops.",
         ),
-        keys::long("task.shutdown.graceful.timeout.ms", 5000, "How long tasks may take to stop.").at_least(0),
+        keys::long(
+            "task.shutdown.graceful.timeout.ms",
+            5000,
+            "How long tasks may take to stop.",
+        )
+        .at_least(0),
         keys::flag(
             "topic.tracking.enable",
             true,
             "Whether the worker tracks the topics that each connector uses.",
         ),
-        keys::flag("topic.tracking.allow.reset", true, "Whether a request may reset the tracked topics."),
+        keys::flag(
+            "topic.tracking.allow.reset",
+            true,
+            "Whether a request may reset the tracked topics.",
+        ),
         keys::flag(
             "rest.hide.passwords",
             true,
-            "Whether configurations in responses have `[hidden]` for passwords. With `false` they are as written, as in Kafka Connect.",
+            "Whether configurations in responses have `[hidden]` for passwords. With `false` \
+             they are as written, as in Kafka Connect.",
         ),
-        keys::flag("topic.creation.enable", true, "Whether sources can create topics."),
+        keys::flag(
+            "topic.creation.enable",
+            true,
+            "Whether sources can create topics.",
+        ),
         keys::list("config.providers", "", "Names of configuration providers."),
-        keys::text("access.control.allow.origin", "", "Origins of web pages that may use the REST API."),
-        keys::text("access.control.allow.methods", "", "HTTP methods that the allowed origins may use."),
+        keys::text(
+            "access.control.allow.origin",
+            "",
+            "Origins of web pages that may use the REST API.",
+        ),
+        keys::text(
+            "access.control.allow.methods",
+            "",
+            "HTTP methods that the allowed origins may use.",
+        ),
         keys::long(
             "connect.memory.bytes",
             268_435_456,
@@ -88,8 +139,8 @@ fn standalone() -> ConfigDef {
         keys::text(
             "connector.client.config.override.policy",
             "All",
-            "Which client settings a connector may override: `All`, `None`, `Allowlist`, or `Principal` for `security.protocol`, \
-             `sasl.mechanism` and `sasl.jaas.config`.",
+            "Which client settings a connector may override: `All`, `None`, `Allowlist`, or \
+             `Principal` for `security.protocol`, `sasl.mechanism` and `sasl.jaas.config`.",
         ),
         keys::list(
             "connector.client.config.override.allowlist",
@@ -99,22 +150,51 @@ fn standalone() -> ConfigDef {
         keys::list(
             "mainstem.connector.oauth.allowlist",
             "",
-            "OAuth token endpoints, and files with certificates for them, that a connector may name for its Kafka clients. `*` allows all.",
+            "OAuth token endpoints, and files with certificates for them, that a connector may \
+             name for its Kafka clients. `*` allows all.",
         ),
         keys::flag(
             "mainstem.connector.check.administrators",
             false,
-            "Whether an owner with Alter on the cluster also needs the rights on the topics and the group of a connector.",
+            "Whether an owner with Alter on the cluster also needs the rights on the topics and \
+             the group of a connector.",
         ),
         keys::optional(
             "mainstem.java.worker.url",
-            "URL of Apache Kafka's worker, which gets the connectors whose classes this one lacks. It can have `USER:PASSWORD@`. Certificates are set with `mainstem.java.worker.ssl.*`.",
+            "URL of Apache Kafka's worker, which gets the connectors whose classes this one \
+             lacks. It can have `USER:PASSWORD@`. Certificates are set with \
+             `mainstem.java.worker.ssl.*`.",
         ),
-        keys::long("mainstem.wasm.fuel", 10_000_000, "Fuel for one call of a function in WebAssembly. An instruction takes about one unit.").at_least(1000),
-        keys::long("mainstem.wasm.instance.memory.bytes", 64 << 20, "Maximum memory of one instance of a module.").at_least(1 << 16),
-        keys::long("mainstem.wasm.memory.bytes", 512 << 20, "Memory budget of all instances in this process.").at_least(1 << 16),
-        keys::int("mainstem.teams.max.connectors", 50, "Maximum number of connectors of an owner without Alter on the cluster.").at_least(0),
-        keys::int("mainstem.teams.max.tasks", 16, "Maximum `tasks.max` of such a connector.").at_least(1),
+        keys::long(
+            "mainstem.wasm.fuel",
+            10_000_000,
+            "Fuel for one call of a function in WebAssembly. An instruction takes about one unit.",
+        )
+        .at_least(1000),
+        keys::long(
+            "mainstem.wasm.instance.memory.bytes",
+            64 << 20,
+            "Maximum memory of one instance of a module.",
+        )
+        .at_least(1 << 16),
+        keys::long(
+            "mainstem.wasm.memory.bytes",
+            512 << 20,
+            "Memory budget of all instances in this process.",
+        )
+        .at_least(1 << 16),
+        keys::int(
+            "mainstem.teams.max.connectors",
+            50,
+            "Maximum number of connectors of an owner without Alter on the cluster.",
+        )
+        .at_least(0),
+        keys::int(
+            "mainstem.teams.max.tasks",
+            16,
+            "Maximum `tasks.max` of such a connector.",
+        )
+        .at_least(1),
     ])
     .with_policy(policy())
 }
@@ -122,23 +202,39 @@ fn standalone() -> ConfigDef {
 fn policy() -> Policy {
     web::Dialect::Connect
         .policy()
-        .without_effect(["plugin.path", "plugin.discovery"], "plug-ins are compiled into the program")
-        .without_effect(CONVERTERS.map(|name| format!("{name}.plugin.version")), ONE_VERSION)
+        .without_effect(
+            ["plugin.path", "plugin.discovery"],
+            "plug-ins are compiled into the program",
+        )
+        .without_effect(
+            CONVERTERS.map(|name| format!("{name}.plugin.version")),
+            ONE_VERSION,
+        )
         .without_effect(
             ["metric.reporters", "metrics.*", "auto.include.jmx.reporter"],
             "the worker's metrics are at `/metrics` of its REST API",
         )
-        .without_effect(["rest.host.name", "rest.port"], "Kafka has replaced it with `listeners`")
+        .without_effect(
+            ["rest.host.name", "rest.port"],
+            "Kafka has replaced it with `listeners`",
+        )
         .without_effect(
             ["internal.key.converter*", "internal.value.converter*"],
             "the worker always stores its own data as JSON without schemas",
         )
         .without_effect(CONFLUENT_LICENSE, "only Confluent's products read it")
-        .refuse(["rest.servlet.initializor.classes"], "Java classes cannot be loaded; remove it")
-        .refuse(["admin.listeners.https.*"], "`/admin` has no listener of its own; remove it")
+        .refuse(
+            ["rest.servlet.initializor.classes"],
+            "Java classes cannot be loaded; remove it",
+        )
+        .refuse(
+            ["admin.listeners.https.*"],
+            "`/admin` has no listener of its own; remove it",
+        )
         .refuse(
             ["admin.listeners"],
-            "`/admin` has no listener of its own; remove it, or leave it empty to turn `/admin` off",
+            "`/admin` has no listener of its own; remove it, or leave it empty to turn `/admin` \
+             off",
         )
         .refuse(
             ["response.http.headers.config"],
@@ -146,7 +242,8 @@ fn policy() -> Policy {
         )
 }
 
-/// Judges the settings of a worker, with those of its clients, converters and configuration providers.
+/// Judges the settings of a worker, with those of its clients, converters and configuration
+/// providers.
 ///
 /// Returns the settings without effect, which the caller must show, or all that are refused.
 pub fn review_settings(
@@ -204,7 +301,8 @@ pub fn review_settings(
     })
 }
 
-/// A misspelled parameter of a provider would let connectors read every file or variable, so unknown ones are refused.
+/// A misspelled parameter of a provider would let connectors read every file or variable, so
+/// unknown ones are refused.
 fn providers(review: &mut Review, settings: &Settings) {
     for name in list(settings, "config.providers") {
         let own = Policy::new()
@@ -231,7 +329,8 @@ fn exactly_once(review: &mut Review, settings: &Settings) {
         return;
     }
     if !settings.contains_key("group.id") {
-        let reason = "exactly-once sources need distributed mode; set `group.id` and the three storage topics, or remove it";
+        let reason = "exactly-once sources need distributed mode; set `group.id` and the three storage \
+             topics, or remove it";
         return review.by_policy(&Policy::new().refuse([KEY], reason));
     }
     for prefix in ["", ClientType::Producer.worker_prefix()] {
@@ -281,7 +380,8 @@ fn listeners(settings: &Settings) -> Option<Verdict> {
     }
 }
 
-/// Refuses values with which every task would fail. References to configuration providers are not resolved yet.
+/// Refuses values with which every task would fail. References to configuration providers are not
+/// resolved yet.
 fn client_values(client: ClientType, settings: &Settings) -> impl Iterator<Item = Verdict> {
     settings
         .iter()

@@ -1,6 +1,7 @@
 //! Keeps the connectors of a standalone worker in a file, so that they outlast its process.
 //!
-//! A change is written before it is made. So whatever a request was told has succeeded is there after a kill.
+//! A change is written before it is made. So whatever a request was told has succeeded is there
+//! after a kill.
 
 use crate::{
     Error, Result,
@@ -46,7 +47,8 @@ impl ConnectorFile {
         let failed = |error: &dyn fmt::Display| {
             let path = path.display();
             Error::new(format!(
-                "cannot read the connectors in {path}: {error}; repair the file, or remove it to start without them"
+                "cannot read the connectors in {path}: {error}; repair the file, or remove it to \
+                 start without them"
             ))
         };
         let connectors = match fs::read(&path) {
@@ -60,12 +62,13 @@ impl ConnectorFile {
         })
     }
 
-    /// Returns the requests that create the stored connectors. They are not checked: one that no longer works fails when it starts,
-    /// and shows why.
+    /// Returns the requests that create the stored connectors. They are not checked: one that no
+    /// longer works fails when it starts, and shows why.
     pub(crate) async fn restore(&self, shared: &Arc<WorkerContext>) -> Vec<Request> {
         let mut requests = Vec::new();
         for (name, StoredConnector { state, config }) in &self.connectors {
-            // This only finds the class and the limits, so it need not wait for the cluster to judge the owner.
+            // This only finds the class and the limits, so it need not wait for the cluster to
+            // judge the owner.
             let resolved = shared
                 .resolve_for(&Guard::default(), config)
                 .await
@@ -79,7 +82,8 @@ impl ConnectorFile {
         requests
     }
 
-    /// Writes what the request will change. A request that the herder refuses changes nothing here either.
+    /// Writes what the request will change. A request that the herder refuses changes nothing here
+    /// either.
     pub(crate) async fn record(&mut self, request: &Request) -> Result<(), Refusal> {
         let Some(path) = self.path.clone() else {
             return Ok(());

@@ -1,6 +1,8 @@
-//! Our converters for Avro, JSON Schema and Protobuf beside Confluent's, on the random cases that `ConverterJudge.java` has run.
+//! Our converters for Avro, JSON Schema and Protobuf beside Confluent's, on the random cases that
+//! `ConverterJudge.java` has run.
 //!
-//! Both use one registry, and write to different subjects. So equal ids mean that the generated schemas are equal.
+//! Both use one registry, and write to different subjects. So equal ids mean that the generated
+//! schemas are equal.
 
 use crate::vectors::{find, settings, show_value, text};
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -99,7 +101,8 @@ fn compare(
             encoded => encoded?.unwrap(),
         };
 
-        // The entries of a map have no order, and Confluent's converter gives an unsigned wrapper more bytes than it needs.
+        // The entries of a map have no order, and Confluent's converter gives an unsigned wrapper
+        // more bytes than it needs.
         let has_one_form = !["\"map\"", "\"uint32\"", "\"fixed32\""]
             .iter()
             .any(|it| envelope.contains(it));
@@ -148,7 +151,8 @@ fn is_documented(case: &Json, key: &str, ours: &Json) -> bool {
     }
 }
 
-/// Whether a path is in the default of a map or an array that Confluent's converter cannot read back.
+/// Whether a path is in the default of a map or an array that Confluent's converter cannot read
+/// back.
 fn has_lost_default(theirs: &Json, path: &str) -> bool {
     match theirs[format!("type {path}")].as_str() {
         Some(kind) => {

@@ -1,10 +1,12 @@
-//! The transformations that decide by the content of a record: Confluent's `Filter` and `MessageTimestampRouter`.
+//! The transformations that decide by the content of a record: Confluent's `Filter` and
+//! `MessageTimestampRouter`.
 
 use connect::{catalogue::Catalogue, record::Record};
 use schema::data::{Data, Schema, Value};
 use serde_json::{Value as Json, json};
 
-/// A document, and then a result and a path in each line. `cargo xtask interop java-worker` checks them with Jayway's library.
+/// A document, and then a result and a path in each line. `cargo xtask interop java-worker` checks
+/// them with Jayway's library.
 const PATHS: &str = include_str!("../vectors/json-paths.txt");
 
 fn plain(json: &Json) -> Value {

@@ -1,6 +1,7 @@
 //! The page about transformations has every setting, as the code declares it.
 //!
-//! `MAINSTEM_WRITE_DOCS=1 cargo test -p mainstem-connect --test integration transforms_page` writes it again.
+//! `MAINSTEM_WRITE_DOCS=1 cargo test -p mainstem-connect --test integration transforms_page` writes
+//! it again.
 
 use mainstem_connect::{
     config_def::{ConfigDef, Default},
@@ -86,7 +87,8 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     ("ReplaceField", "Removes and renames fields."),
     (
         "Cast",
-        "Gives fields, or the whole key or value, another type. A number that does not fit loses its highest bits.",
+        "Gives fields, or the whole key or value, another type. A number that does not fit loses \
+         its highest bits.",
     ),
     (
         "ExtractField",
@@ -128,27 +130,33 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     ),
     (
         "MessageTimestampRouter",
-        "`io.confluent.connect.transforms.MessageTimestampRouter` puts a time from the value into the name of the topic. It also reads structs, dates and timestamps.",
+        "`io.confluent.connect.transforms.MessageTimestampRouter` puts a time from the value \
+         into the name of the topic. It also reads structs, dates and timestamps.",
     ),
     (
         "ExtractNewRecordState",
-        "`io.debezium.transforms.ExtractNewRecordState` replaces a [change event](../connect/change-data-capture.md) by its row. It drops truncate events.",
+        "`io.debezium.transforms.ExtractNewRecordState` replaces a [change \
+         event](../connect/change-data-capture.md) by its row. It drops truncate events.",
     ),
     (
         "EventRouter",
-        "`io.debezium.transforms.outbox.EventRouter` makes a record of each new row in an outbox table. It drops deletes.",
+        "`io.debezium.transforms.outbox.EventRouter` makes a record of each new row in an outbox \
+         table. It drops deletes.",
     ),
     (
         "ByLogicalTableRouter",
-        "`io.debezium.transforms.ByLogicalTableRouter` sends the change events of several tables to one topic.",
+        "`io.debezium.transforms.ByLogicalTableRouter` sends the change events of several tables \
+         to one topic.",
     ),
     (
         "ToLogicalTopicRouter",
-        "`io.debezium.transforms.ToLogicalTopicRouter` is its successor, whose field in the key has another name.",
+        "`io.debezium.transforms.ToLogicalTopicRouter` is its successor, whose field in the key \
+         has another name.",
     ),
     (
         "ExtractChangedRecordState",
-        "`io.debezium.transforms.ExtractChangedRecordState` names in headers the fields that an update has changed. The event must have `before`.",
+        "`io.debezium.transforms.ExtractChangedRecordState` names in headers the fields that an \
+         update has changed. The event must have `before`.",
     ),
     (
         "HeaderToValue",
@@ -156,35 +164,45 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
     ),
     (
         "TimezoneConverter",
-        "`io.debezium.transforms.TimezoneConverter` gives the times in a change event another zone.",
+        "`io.debezium.transforms.TimezoneConverter` gives the times in a change event another \
+         zone.",
     ),
     (
         "ReadToInsertEvent",
-        "`io.debezium.connector.mysql.transforms.ReadToInsertEvent` gives the rows of a snapshot the operation `c`.",
+        "`io.debezium.connector.mysql.transforms.ReadToInsertEvent` gives the rows of a snapshot \
+         the operation `c`.",
     ),
     (
         "UnwrapFromEnvelope",
-        "`io.debezium.transforms.UnwrapFromEnvelope` is the first version of `ExtractNewRecordState`.",
+        "`io.debezium.transforms.UnwrapFromEnvelope` is the first version of \
+         `ExtractNewRecordState`.",
     ),
     (
         "DebeziumTransform",
-        "`org.apache.iceberg.connect.transforms.DebeziumTransform` replaces a change event by its row, for the [Iceberg sink](../connect/iceberg.md). It adds `_cdc` with `op` (`I`, `U`, `D`, or `T` for a truncate), `ts`, `offset`, `source`, `target` and `key`.",
+        "`org.apache.iceberg.connect.transforms.DebeziumTransform` replaces a change event by \
+         its row, for the [Iceberg sink](../connect/iceberg.md). It adds `_cdc` with `op` (`I`, \
+         `U`, `D`, or `T` for a truncate), `ts`, `offset`, `source`, `target` and `key`.",
     ),
     (
         "DmsTransform",
-        "`org.apache.iceberg.connect.transforms.DmsTransform` does that for AWS's Database Migration Service, with `op`, `ts` and `source`. It drops control records, but a truncated or dropped table is an error.",
+        "`org.apache.iceberg.connect.transforms.DmsTransform` does that for AWS's Database \
+         Migration Service, with `op`, `ts` and `source`. It drops control records, but a \
+         truncated or dropped table is an error.",
     ),
     (
         "CopyValue",
-        "`org.apache.iceberg.connect.transforms.CopyValue` adds a copy of a field of the value, under another name.",
+        "`org.apache.iceberg.connect.transforms.CopyValue` adds a copy of a field of the value, \
+         under another name.",
     ),
     (
         "KafkaMetadataTransform",
-        "`org.apache.iceberg.connect.transforms.KafkaMetadataTransform` adds the record's topic, partition, offset and timestamp.",
+        "`org.apache.iceberg.connect.transforms.KafkaMetadataTransform` adds the record's topic, \
+         partition, offset and timestamp.",
     ),
     (
         "JsonToMapTransform",
-        "`org.apache.iceberg.connect.transforms.JsonToMapTransform` parses a string with a JSON object. Nested objects become maps of strings, and fractions doubles.",
+        "`org.apache.iceberg.connect.transforms.JsonToMapTransform` parses a string with a JSON \
+         object. Nested objects become maps of strings, and fractions doubles.",
     ),
 ];
 

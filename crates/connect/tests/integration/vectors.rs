@@ -1,9 +1,12 @@
-//! Our converters, transformations and predicates beside Kafka's own: the same cases, the same answers.
+//! Our converters, transformations and predicates beside Kafka's own: the same cases, the same
+//! answers.
 //!
-//! In `tests/vectors`, `cases.json` has the cases and `kafka-4.4.0.txt` what Kafka's classes answer; `Vectors.java` records that file and says how.
-//! `differences.txt` lists where ours differ on purpose: the case, our answer and the reason, with tabs between them.
+//! In `tests/vectors`, `cases.json` has the cases and `kafka-4.4.0.txt` what Kafka's classes
+//! answer; `Vectors.java` records that file and says how. `differences.txt` lists where ours differ
+//! on purpose: the case, our answer and the reason, with tabs between them.
 //!
-//! An error must begin with Kafka's words. Where Kafka refuses settings, ours must refuse them too, in any words.
+//! An error must begin with Kafka's words. Where Kafka refuses settings, ours must refuse them too,
+//! in any words.
 
 use bytes::Bytes;
 use mainstem_connect::{

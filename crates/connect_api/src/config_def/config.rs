@@ -139,8 +139,8 @@ fn parse_as(kind: Type, text: &str) -> Result<Value, String> {
 
 /// The settings of one plug-in, parsed. Printing it shows no password.
 ///
-/// The functions that return a value panic if the plug-in's definition has no such key, or one of another type: that is
-/// a mistake in the plug-in, not in what people wrote.
+/// The functions that return a value panic if the plug-in's definition has no such key, or one of
+/// another type: that is a mistake in the plug-in, not in what people wrote.
 #[derive(Clone, PartialEq)]
 pub struct Config {
     values: BTreeMap<String, Value>,
@@ -170,7 +170,8 @@ impl Config {
         }
     }
 
-    /// Returns the settings for clients of the worker's Kafka cluster. A worker gives them to each connector and task that it creates.
+    /// Returns the settings for clients of the worker's Kafka cluster. A worker gives them to each
+    /// connector and task that it creates.
     pub fn clients(&self) -> Option<&ClientSettings> {
         self.clients.as_deref()
     }
@@ -273,12 +274,14 @@ impl Config {
             .filter(|text| !text.is_empty())
     }
 
-    /// Returns all settings as they were written, those that the plug-in does not define too. They can have secrets.
+    /// Returns all settings as they were written, those that the plug-in does not define too. They
+    /// can have secrets.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
 
-    /// Returns the settings whose keys begin with `prefix`, without it, for a plug-in inside this one.
+    /// Returns the settings whose keys begin with `prefix`, without it, for a plug-in inside this
+    /// one.
     pub fn with_prefix(&self, prefix: &str) -> Settings {
         with_prefix(&self.settings, prefix)
     }

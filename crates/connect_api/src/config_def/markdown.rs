@@ -3,9 +3,11 @@
 use super::{ConfigDef, Default, Verdict};
 
 impl ConfigDef {
-    /// Returns Markdown tables of the settings: those that are obeyed, and those that are refused or have no effect.
+    /// Returns Markdown tables of the settings: those that are obeyed, and those that are refused
+    /// or have no effect.
     ///
-    /// `others` are keys that are not defined, and whose treatment by the policy the reference should show.
+    /// `others` are keys that are not defined, and whose treatment by the policy the reference
+    /// should show.
     pub fn to_markdown(&self, others: &[&str]) -> String {
         let policy = self.policy();
         let cell = |text: &str| text.replace('|', "\\|");

@@ -20,10 +20,12 @@ impl fmt::Debug for Review {
 }
 
 impl ConfigDef {
-    /// Adds rules for settings that the plug-in does not define, or does not obey. They win over defined keys.
+    /// Adds rules for settings that the plug-in does not define, or does not obey. They win over
+    /// defined keys.
     ///
-    /// With a policy, even an empty one, the plug-in states that it reads no other settings. An unknown setting whose name says
-    /// that it protects data is then refused. Without a policy, unknown settings are only named in the log.
+    /// With a policy, even an empty one, the plug-in states that it reads no other settings. An
+    /// unknown setting whose name says that it protects data is then refused. Without a policy,
+    /// unknown settings are only named in the log.
     #[must_use]
     pub fn with_policy(mut self, policy: Policy) -> Self {
         self.policy = Some(match self.policy {
@@ -33,7 +35,8 @@ impl ConfigDef {
         self
     }
 
-    /// Adds a check of what depends on several settings, or on a part of a value. It gets values that are not validated yet.
+    /// Adds a check of what depends on several settings, or on a part of a value. It gets values
+    /// that are not validated yet.
     #[must_use]
     pub fn with_review(
         mut self,
@@ -58,7 +61,8 @@ impl ConfigDef {
         }
     }
 
-    /// Returns the whole policy: the defined keys as obeyed settings, and the rules of [`ConfigDef::with_policy`].
+    /// Returns the whole policy: the defined keys as obeyed settings, and the rules of
+    /// [`ConfigDef::with_policy`].
     pub fn policy(&self) -> Policy {
         let defined = Policy::new().obey(self.keys.iter().map(|key| key.name.clone()));
         match &self.policy {
@@ -67,7 +71,8 @@ impl ConfigDef {
         }
     }
 
-    /// Judges all settings. Returns those without effect, or all that are refused. The worker calls it, and shows the result.
+    /// Judges all settings. Returns those without effect, or all that are refused. The worker calls
+    /// it, and shows the result.
     pub fn review(&self, settings: &Settings) -> Result<Vec<Notice>, Refusals> {
         summarize(self.verdicts("", settings))
     }

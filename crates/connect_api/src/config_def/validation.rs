@@ -109,7 +109,8 @@ impl ConfigInfos {
             .map(String::as_str)
     }
 
-    /// Returns the text with which a request to create a connector is refused. `None` if nothing is wrong.
+    /// Returns the text with which a request to create a connector is refused. `None` if nothing is
+    /// wrong.
     pub fn refusal(&self) -> Option<String> {
         let errors: Vec<_> = self.errors().collect();
         (!errors.is_empty()).then(|| {
@@ -200,9 +201,10 @@ impl ConfigDef {
 
     /// Finds keys that are neither defined nor in the policy, and look like a misspelled one.
     ///
-    /// Kafka Connect ignores keys that it does not know, and published configurations have some. So a key counts as
-    /// misspelled only if it is very similar to a defined one that is not set, or differs in one character from one that is set.
-    /// JSON has no comments, so people put `_` or `#` before a key that is to be left out.
+    /// Kafka Connect ignores keys that it does not know, and published configurations have some. So
+    /// a key counts as misspelled only if it is very similar to a defined one that is not set, or
+    /// differs in one character from one that is set. JSON has no comments, so people put `_` or
+    /// `#` before a key that is to be left out.
     pub fn misspelled(&self, settings: &Settings) -> Vec<ConfigInfo> {
         let names = || self.keys.iter().map(|key| key.name.as_str());
         let is_stated = |key: &str| self.policy.as_ref().is_some_and(|policy| policy.knows(key));

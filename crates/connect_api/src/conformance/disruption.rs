@@ -32,7 +32,8 @@ pub enum Disruption {
     Recreate,
     /// Its connections stay open and pass nothing; see [`Relay`](super::Relay).
     Silence,
-    /// A source meets another server with its old offsets. A sink of the same name reads another Kafka cluster, which the check plays itself.
+    /// A source meets another server with its old offsets. A sink of the same name reads another
+    /// Kafka cluster, which the check plays itself.
     OtherCluster,
     /// The topic of a sink is created again, which the check plays itself.
     RecreateTopic,

@@ -30,8 +30,8 @@ const HEAD_START: Duration = Duration::from_millis(500);
 /// The pause after a retriable error, and between two flushes that wait for the other system.
 const BACKOFF: Duration = Duration::from_millis(10);
 
-/// Checks a sink with these records, which come from partition 0 of the topic `conformance` and have the offsets from 0 on. `holds` tells
-/// whether the other system has all that it is asked for.
+/// Checks a sink with these records, which come from partition 0 of the topic `conformance` and
+/// have the offsets from 0 on. `holds` tells whether the other system has all that it is asked for.
 ///
 /// # Panics
 /// If a record is not there although the sink said that it is durable.
@@ -71,10 +71,12 @@ pub async fn check_sink(
     panic!("the sink does not take all records");
 }
 
-/// Checks that a sink writes each record exactly once, although tasks are dropped, and although replaced tasks go on writing.
+/// Checks that a sink writes each record exactly once, although tasks are dropped, and although
+/// replaced tasks go on writing.
 ///
-/// The records come from partition 0 of the topic `conformance`, and have the offsets from 0 on. `stored` returns the offset of each
-/// record that a reader of the other system sees, as often as it is there. Either of two tasks that run at once may fail.
+/// The records come from partition 0 of the topic `conformance`, and have the offsets from 0 on.
+/// `stored` returns the offset of each record that a reader of the other system sees, as often as
+/// it is there. Either of two tasks that run at once may fail.
 ///
 /// # Panics
 /// If a record is there twice, or is not there although a task said that it is durable.
@@ -164,7 +166,8 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Freezes a task, also within a call, and starts its successor. Then both go on, and the successor may be dropped.
+    /// Freezes a task, also within a call, and starts its successor. Then both go on, and the
+    /// successor may be dropped.
     async fn replace(&self, zombie: &Run<'_>, successor: &Run<'_>, random: &mut Random) {
         let mut old_task = self.task().await;
         let mut new_task = self.task().await;
@@ -207,7 +210,8 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// Does what the worker does, until the task has all records of its range. If these are the last, it waits until they are durable.
+    /// Does what the worker does, until the task has all records of its range. If these are the
+    /// last, it waits until they are durable.
     async fn write(&self, task: &mut dyn SinkTask, mut random: Random) -> Result<()> {
         let Check { at, records, .. } = self.check;
         task.start().await?;
@@ -273,7 +277,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Lets `write` run to a random record, and a few `await`s further. Returns whether it has ended.
+    /// Lets `write` run to a random record, and a few `await`s further. Returns whether it has
+    /// ended.
     async fn partly(
         &self,
         mut write: Pin<&mut impl Future<Output = Result<()>>>,

@@ -54,7 +54,8 @@ enum Generator {
     Timestamp(&'static Generator),
     /// A number as a text.
     Text(&'static Generator),
-    /// A text in the form of a UUID. Equal kinds and numbers give equal texts, so records can be joined.
+    /// A text in the form of a UUID. Equal kinds and numbers give equal texts, so records can be
+    /// joined.
     Id(u32, &'static Generator),
     /// A text in which `#` stands for a digit, `^` for a capital and `?` for a small letter.
     Pattern(&'static str),
@@ -104,7 +105,8 @@ impl Quickstart {
         index.ok_or_else(|| format!("must be one of the fields {}", names.join(", ")))
     }
 
-    /// Whether the key is a string, whatever its field is. In Confluent's quickstarts it has the type of the field.
+    /// Whether the key is a string, whatever its field is. In Confluent's quickstarts it has the
+    /// type of the field.
     pub(super) fn has_text_key(&self) -> bool {
         self.record.starts_with("shop.")
     }

@@ -1,7 +1,8 @@
-//! Records for an Avro schema of the user's, with the annotations of Confluent's Avro Random Generator.
+//! Records for an Avro schema of the user's, with the annotations of Confluent's Avro Random
+//! Generator.
 //!
-//! A record is generated in Avro's binary encoding and then read like any other, so it gets the same schema and values in
-//! Connect as with Confluent's connector.
+//! A record is generated in Avro's binary encoding and then read like any other, so it gets the
+//! same schema and values in Connect as with Confluent's connector.
 mod annotations;
 mod pattern;
 #[cfg(test)]
@@ -188,7 +189,8 @@ impl Generator<'_> {
         (self.values, self.depth) = (self.values + 1, self.depth + 1);
         if self.values + self.out.len() > MAX_RECORD_SIZE || self.depth > MAX_DEPTH {
             return Err(format!(
-                "a record would have more than {MAX_RECORD_SIZE} bytes or {MAX_DEPTH} levels; lower `length` in the schema"
+                "a record would have more than {MAX_RECORD_SIZE} bytes or {MAX_DEPTH} levels; \
+                 lower `length` in the schema"
             ));
         }
 
@@ -249,7 +251,8 @@ impl Generator<'_> {
         Ok(())
     }
 
-    /// Writes each item as a block of its own, so that one whose key has come before can be taken back.
+    /// Writes each item as a block of its own, so that one whose key has come before can be taken
+    /// back.
     fn collection(
         &mut self,
         length: &Range<usize>,

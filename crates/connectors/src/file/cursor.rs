@@ -1,7 +1,8 @@
 //! A position in a file that is followed through its rotations.
 //!
-//! A position counts only in the file that it was taken in. So it has a fingerprint of bytes before it, which unlike the inode survives a copy
-//! or a new container. If the file under the name has another fingerprint, the old one is looked for beside it, and read to its end first.
+//! A position counts only in the file that it was taken in. So it has a fingerprint of bytes before
+//! it, which unlike the inode survives a copy or a new container. If the file under the name has
+//! another fingerprint, the old one is looked for beside it, and read to its end first.
 
 use super::lines::{Encoding, Lines, cut};
 use base::CollectOrdered;
@@ -17,7 +18,8 @@ use std::{
 
 /// The maximum length of a line. No broker takes a larger record.
 const MAX_LINE_BYTES: usize = 128 << 20;
-/// The fingerprint covers so many bytes at the beginning of the file, and as many before the position.
+/// The fingerprint covers so many bytes at the beginning of the file, and as many before the
+/// position.
 const FINGERPRINT_BYTES: u64 = 1024;
 
 #[derive(Clone, Default)]
@@ -103,7 +105,8 @@ impl Cursor {
         };
 
         let found = file.metadata()?;
-        // A writer goes on with a renamed file until it opens the new one. So this is asked before the old one is read.
+        // A writer goes on with a renamed file until it opens the new one. So this is asked before
+        // the old one is read.
         let is_superseded = matches!(host::fs::is_same_file(&file, name.as_ref()), Ok(false))
             && fs::metadata(name).is_ok_and(|named| named.len() > 0);
         let quiet = found
@@ -155,7 +158,8 @@ impl Cursor {
         Ok(lines)
     }
 
-    /// Returns the file that the position belongs to. If that is gone, reading begins anew with the one that has the name.
+    /// Returns the file that the position belongs to. If that is gone, reading begins anew with the
+    /// one that has the name.
     fn file(&mut self, name: &str) -> io::Result<Option<Arc<File>>> {
         if let Some(file) = &self.open
             && self.fits(file)?
@@ -206,7 +210,8 @@ impl Cursor {
         });
         similar.find_map(|entry| {
             let file = File::open(entry.path()).ok().filter(|file| self.fits(file).unwrap_or(false))?;
-            tracing::warn!(file = %entry.path().display(), "the file was rotated; the rest of this one comes first, and then the one that has the name");
+            tracing::warn!(file = %entry.path().display(), "the file was rotated; the rest of this one comes first, and then the one that \
+                 has the name");
             Some(file)
         })
     }

@@ -1,7 +1,8 @@
 //! Pure: cuts the bytes of a file into lines.
 //!
-//! A line ends with `\n`, `\r\n` or `\r`. Files come as people save them: in UTF-8, with a byte-order mark or without, in
-//! UTF-16, which has one, or in the code page of western Windows, which is what text is that cannot be UTF-8.
+//! A line ends with `\n`, `\r\n` or `\r`. Files come as people save them: in UTF-8, with a
+//! byte-order mark or without, in UTF-16, which has one, or in the code page of western Windows,
+//! which is what text is that cannot be UTF-8.
 
 use bytes::Bytes;
 use schema::data::Text;
@@ -44,8 +45,8 @@ impl Encoding {
         }
     }
 
-    /// Returns the place of the next line end from `from` on, and its length. A `\r` at the end of the bytes may belong to a
-    /// `\r\n`, so it is none yet.
+    /// Returns the place of the next line end from `from` on, and its length. A `\r` at the end of
+    /// the bytes may belong to a `\r\n`, so it is none yet.
     fn line_end(self, bytes: &[u8], from: usize) -> Option<(usize, usize)> {
         let width = self.width();
         let unit = |place: usize| -> Option<u16> {
@@ -121,7 +122,8 @@ pub(super) struct Lines {
     pub(super) length: usize,
 }
 
-/// Returns the whole lines at the beginning of a buffer, at most `most`. With `is_end`, the rest is a line, too.
+/// Returns the whole lines at the beginning of a buffer, at most `most`. With `is_end`, the rest is
+/// a line, too.
 pub(super) fn cut(buffer: Bytes, encoding: Encoding, most: usize, is_end: bool) -> Lines {
     let buffer = Arc::new(buffer);
     let mut texts = Vec::new();

@@ -215,7 +215,8 @@ impl connector::SourceTask for Task {
     }
 }
 
-/// Reads a line of the standard input. It has no positions, so a new task begins with what comes next.
+/// Reads a line of the standard input. It has no positions, so a new task begins with what comes
+/// next.
 fn read_standard_input() -> Result<(Cursor, Lines)> {
     let mut line = Vec::new();
     std::io::stdin().lock().read_until(b'\n', &mut line)?;

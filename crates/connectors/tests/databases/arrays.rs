@@ -189,7 +189,8 @@ async fn a_user_who_may_not_call_unnest_writes_lists_of_values() {
     let database = Database::new(Which::Postgres).await;
     database.run(TRIGGER).await;
     create(&database, "text").await;
-    let rights = "CREATE ROLE no_arrays LOGIN PASSWORD 'x'; GRANT ALL ON many TO no_arrays; REVOKE EXECUTE ON FUNCTION unnest(anyarray) FROM PUBLIC";
+    let rights = "CREATE ROLE no_arrays LOGIN PASSWORD 'x'; GRANT ALL ON many TO no_arrays; REVOKE \
+         EXECUTE ON FUNCTION unnest(anyarray) FROM PUBLIC";
     database.run(rights).await;
     let login = [
         ("connection.user", "no_arrays"),

@@ -115,7 +115,8 @@ fn namespace(database: &Database) -> &str {
     }
 }
 
-/// Returns the settings of a connector for the whole database. `NS` in a value becomes its [`namespace`].
+/// Returns the settings of a connector for the whole database. `NS` in a value becomes its
+/// [`namespace`].
 fn settings(database: &Database, more: &[(&str, &str)]) -> Settings {
     let (server, name) = parts(database);
     let mut settings = pairs(&[

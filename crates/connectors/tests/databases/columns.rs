@@ -1,4 +1,5 @@
-//! Values and names at the edges of what databases hold, and tables that change while a sink writes.
+//! Values and names at the edges of what databases hold, and tables that change while a sink
+//! writes.
 
 use super::{
     database::{Database, Which},
@@ -8,7 +9,8 @@ use connect::record::SourceOffsets;
 use schema::data::{Data, Decimal, Schema, Value};
 use std::sync::Arc;
 
-/// Writes each value into a column of its type, and compares the text that the database has for `shown`.
+/// Writes each value into a column of its type, and compares the text that the database has for
+/// `shown`.
 async fn written(which: Which, cases: Vec<(&str, Value, &str, &str)>) {
     let database = Database::new(which).await;
     let mut task = sink(&settings(&database, &[("db.timezone", "Europe/Berlin")])).await;
@@ -131,7 +133,12 @@ async fn values_are_written_to_mariadb() {
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn values_are_read_from_postgres() {
     let database = Database::new(Which::Postgres).await;
-    database.run("CREATE DOMAIN price AS numeric(8,2); CREATE TABLE things (a timestamp, b timetz, c timetz, d price)").await;
+    database
+        .run(
+            "CREATE DOMAIN price AS numeric(8,2); CREATE TABLE things (a timestamp, b timetz, c \
+         timetz, d price)",
+        )
+        .await;
     database
         .run("INSERT INTO things VALUES ('9999-12-31 23:59:59', '10:00+02', '01:00+02', 1.5)")
         .await;
@@ -268,7 +275,8 @@ async fn tables_are_found_as_postgres_finds_them() {
 async fn a_row_that_an_index_or_a_policy_refuses_is_rejected_alone() {
     let database = Database::new(Which::Postgres).await;
     let table = "CREATE TABLE pages (url text primary key); ALTER TABLE pages ENABLE ROW LEVEL SECURITY; \
-                 CREATE POLICY own ON pages WITH CHECK (url <> 'foreign'); CREATE USER tenant PASSWORD 'x'; GRANT INSERT ON pages TO tenant";
+         CREATE POLICY own ON pages WITH CHECK (url <> 'foreign'); CREATE USER tenant PASSWORD \
+         'x'; GRANT INSERT ON pages TO tenant";
     database.run(table).await;
 
     let long = database
@@ -296,7 +304,12 @@ async fn a_row_that_an_index_or_a_policy_refuses_is_rejected_alone() {
 
 async fn an_outer_join_has_nulls(which: Which) {
     let database = Database::new(which).await;
-    database.run("CREATE TABLE orders (id int not null, customer int); CREATE TABLE customers (customer int, name text not null)").await;
+    database
+        .run(
+            "CREATE TABLE orders (id int not null, customer int); CREATE TABLE customers (customer \
+         int, name text not null)",
+        )
+        .await;
     database
         .run("INSERT INTO customers VALUES (1, 'Ada'); INSERT INTO orders VALUES (1, 1), (2, NULL)")
         .await;

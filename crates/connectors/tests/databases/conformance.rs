@@ -1,4 +1,5 @@
-//! Source and sink keep to the contract of Connect, also when their tasks are dropped at any moment.
+//! Source and sink keep to the contract of Connect, also when their tasks are dropped at any
+//! moment.
 
 use super::{
     database::{Database, Which},
@@ -80,8 +81,14 @@ async fn conformance(which: Which) {
     .await;
 
     // Rows that are named after their records take a zombie's repeats without effect.
-    let columns = "__connect_topic varchar(20), __connect_partition int, __connect_offset bigint, number bigint";
-    database.run(&format!("CREATE TABLE once ({columns}, PRIMARY KEY (__connect_topic, __connect_partition, __connect_offset))")).await;
+    let columns = "__connect_topic varchar(20), __connect_partition int, __connect_offset bigint, number \
+         bigint";
+    database
+        .run(&format!(
+            "CREATE TABLE once ({columns}, PRIMARY KEY (__connect_topic, __connect_partition, \
+         __connect_offset))"
+        ))
+        .await;
     let settings = settings(
         &database,
         &[("pk.mode", "kafka"), ("table.name.format", "once")],

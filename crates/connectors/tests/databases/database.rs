@@ -76,8 +76,8 @@ impl Database {
         self.rows(sql).await;
     }
 
-    /// Returns the rows of a query, the values with `|` between them. With PostgreSQL, several statements are one
-    /// transaction.
+    /// Returns the rows of a query, the values with `|` between them. With PostgreSQL, several
+    /// statements are one transaction.
     pub(crate) async fn rows(&self, sql: &str) -> Vec<String> {
         match self {
             Self::Server { server, name } if server.kind == Kind::Postgres => {

@@ -1,5 +1,5 @@
-//! The example of `docs/connect/databases.md`, with a worker and a broker: rows of PostgreSQL go into a topic, with
-//! one field masked and one added, and from there into another database.
+//! The example of `docs/connect/databases.md`, with a worker and a broker: rows of PostgreSQL go
+//! into a topic, with one field masked and one added, and from there into another database.
 
 use super::{
     database::{Database, Which},
@@ -33,7 +33,12 @@ fn posted() -> Vec<(String, Settings)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_misspelled_mask_of_a_table_without_rows_is_refused() {
     let database = Database::new(Which::Sqlite).await;
-    database.run("CREATE TABLE a (id integer primary key); CREATE TABLE users (id integer primary key, email text)").await;
+    database
+        .run(
+            "CREATE TABLE a (id integer primary key); CREATE TABLE users (id integer primary key, \
+         email text)",
+        )
+        .await;
     let broker = TestBroker::start();
     let address = [("bootstrap.servers".to_owned(), broker.address().to_string())].into();
     let worker = Connect::start(Catalogue::new(mainstem_connectors::all()), &address).unwrap();
@@ -91,11 +96,15 @@ async fn the_manuals_example_copies_rows() {
     let from = Database::new(Which::Postgres).await;
     let to = Database::new(Which::Sqlite).await;
     from.run(
-        "CREATE TABLE users (id serial primary key, name text, email text, joined timestamptz default now())",
+        "CREATE TABLE users (id serial primary key, name text, email text, joined timestamptz \
+         default now())",
     )
     .await;
-    from.run("INSERT INTO users (name, email) VALUES ('Ada', 'ada@example.org'), ('Bob', 'bob@example.org')")
-        .await;
+    from.run(
+        "INSERT INTO users (name, email) VALUES ('Ada', 'ada@example.org'), ('Bob', \
+         'bob@example.org')",
+    )
+    .await;
 
     let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", "0")]);
     let folder = tempfile::tempdir().unwrap();
@@ -182,7 +191,10 @@ fn config(database: &Database, pairs: &[(&str, &str)]) -> Settings {
 async fn numbers_of_plain_json_keep_their_digits() {
     let database = Database::new(Which::Sqlite).await;
     database
-        .run("CREATE TABLE prices (n text, x real); CREATE TABLE lines (id integer primary key, line text)")
+        .run(
+            "CREATE TABLE prices (n text, x real); CREATE TABLE lines (id integer primary key, \
+             line text)",
+        )
         .await;
     database
         .run(r#"INSERT INTO lines (line) VALUES ('{"n": 1.123456789012345678, "x": 0.10000000000000001}')"#)
@@ -219,7 +231,8 @@ async fn numbers_of_plain_json_keep_their_digits() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bad_row_does_not_make_a_bulk_source_repeat_the_rows_before_it() {
     let database = Database::new(Which::Sqlite).await;
-    database.run("CREATE TABLE prices (id integer primary key, price real); INSERT INTO prices VALUES (1, 1.5), (2, 'cheap')").await;
+    database.run("CREATE TABLE prices (id integer primary key, price real); INSERT INTO prices VALUES (1, \
+         1.5), (2, 'cheap')").await;
     let broker = TestBroker::start();
     let worker = worker(&broker, &[]);
     for (mode, restarts) in [("bulk", false), ("incrementing", true)] {

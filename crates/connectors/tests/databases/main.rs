@@ -1,11 +1,12 @@
 //! The source and the sink of databases, on real ones.
 //!
-//! `cargo xtask interop databases` installs PostgreSQL and MariaDB and runs all of these. The tests of SQLite need no
-//! server and run with the others of this crate.
+//! `cargo xtask interop databases` installs PostgreSQL and MariaDB and runs all of these. The tests
+//! of SQLite need no server and run with the others of this crate.
 #![cfg(all(unix, feature = "databases"))]
 #![allow(clippy::unwrap_used, reason = "a panic says where a test failed")]
 
-/// Declares a test on each of these databases, which calls an `async fn(Which)`. The options are those of `tokio::test`.
+/// Declares a test on each of these databases, which calls an `async fn(Which)`. The options are
+/// those of `tokio::test`.
 macro_rules! test_on {
     ($($which:ident),+: $case:ident) => {
         test_on!($($which),+: $case, flavor = "current_thread");

@@ -1,4 +1,5 @@
-//! Databases that are killed while data flows. Each test prints how many rows were lost, repeated and out of order.
+//! Databases that are killed while data flows. Each test prints how many rows were lost, repeated
+//! and out of order.
 
 use super::{
     database::{Client, Database},
@@ -35,8 +36,8 @@ async fn strike(server: &'static Server, times: u32, every: Duration) {
     }
 }
 
-/// Inserts rows in transactions that end in no order, until it is told to stop. Returns how many may have been
-/// committed or not.
+/// Inserts rows in transactions that end in no order, until it is told to stop. Returns how many
+/// may have been committed or not.
 async fn write_events(
     server: &'static Server,
     database: String,
@@ -64,7 +65,8 @@ async fn write_events(
     unclear
 }
 
-/// Four writers commit in no order while the server is killed; the task is replaced once. No committed row may be lost.
+/// Four writers commit in no order while the server is killed; the task is replaced once. No
+/// committed row may be lost.
 async fn a_source_loses_no_row(kind: Kind, number: &str, delay: &str) {
     let server = server(kind);
     let database = Database::on(server).await;
@@ -149,7 +151,8 @@ async fn a_source_loses_no_row(kind: Kind, number: &str, delay: &str) {
     let reordered = seen.windows(2).filter(|pair| pair[1] < pair[0]).count();
     let count = committed.len();
     println!(
-        "{count} rows committed, {unclear} unclear; {lost} lost, {repeated} repeated, {reordered} steps back"
+        "{count} rows committed, {unclear} unclear; {lost} lost, {repeated} repeated, \
+         {reordered} steps back"
     );
     assert!(committed.len() > 200, "too few rows to say anything");
     assert_eq!(lost, 0);
@@ -169,7 +172,8 @@ async fn a_source_loses_no_row_when_mariadb_is_killed() {
     a_source_loses_no_row(Kind::Mariadb, "bigint auto_increment primary key", "1000").await;
 }
 
-/// Rows that are named after their records are written exactly once, whatever happens to the server.
+/// Rows that are named after their records are written exactly once, whatever happens to the
+/// server.
 async fn a_sink_writes_each_record_once(kind: Kind) {
     const COUNT: i64 = 20_000;
     let server = server(kind);

@@ -82,7 +82,8 @@ async fn pragmas_of_sqlite_are_obeyed() {
         "{}?foreign_keys=false&query_only=true&busy_timeout=77",
         database.settings()[0].1
     );
-    let pragmas = "(SELECT foreign_keys || ' ' || query_only || ' ' || timeout FROM pragma_foreign_keys, pragma_query_only, pragma_busy_timeout)";
+    let pragmas = "(SELECT foreign_keys || ' ' || query_only || ' ' || timeout FROM pragma_foreign_keys, \
+         pragma_query_only, pragma_busy_timeout)";
     assert_eq!(select(&database, &url, pragmas).await, "0 1 77");
 }
 

@@ -1,9 +1,12 @@
-//! Configurations as people publish them pass `validate`, once their addresses are those of a server here.
+//! Configurations as people publish them pass `validate`, once their addresses are those of a
+//! server here.
 //!
-//! Each has the settings of a published one: in tutorials, questions and repositories people combine them so. Names of tables
-//! and columns are our own. `{url}` stands for the address of the database, and `{login}` for a user's name and password in it.
+//! Each has the settings of a published one: in tutorials, questions and repositories people
+//! combine them so. Names of tables and columns are our own. `{url}` stands for the address of the
+//! database, and `{login}` for a user's name and password in it.
 //!
-//! Not here: configurations with converters or transformations that this worker does not have, such as Avro's.
+//! Not here: configurations with converters or transformations that this worker does not have, such
+//! as Avro's.
 
 use super::{
     database::{Database, Which},
@@ -19,7 +22,8 @@ const STRINGS: &str = "org.apache.kafka.connect.storage.StringConverter";
 type Published = &'static [(&'static str, &'static str)];
 
 const TABLES: &[&str] = &[
-    "CREATE TABLE users (id int not null primary key, name varchar(50), updated_at timestamp not null)",
+    "CREATE TABLE users (id int not null primary key, name varchar(50), updated_at timestamp not \
+     null)",
     "CREATE TABLE orders (id int not null primary key, amount int, created_at timestamp not null)",
 ];
 

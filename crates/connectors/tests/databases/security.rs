@@ -76,7 +76,8 @@ async fn certificates(kind: Kind, mode: &str, roots: &str) {
         openssl(server, &line);
         match kind {
             Kind::Postgres => database.run("SELECT pg_reload_conf()").await,
-            // MySQL does not take an expired certificate, and reloads only those that it can verify.
+            // MySQL does not take an expired certificate, and reloads only those that it can
+            // verify.
             Kind::Mariadb if mysqld().is_some() && !is_valid => continue,
             Kind::Mariadb if mysqld().is_some() => {
                 server.kill();

@@ -1,4 +1,5 @@
-//! Servers that the tests start: each on a free port of this machine, with a folder of its own, and not as root.
+//! Servers that the tests start: each on a free port of this machine, with a folder of its own, and
+//! not as root.
 //!
 //! They end with the test program, however that ends, and their folders are removed.
 
@@ -21,7 +22,8 @@ use std::{
 pub(crate) const USER: &str = "tester";
 /// It has what must not be read as an address or a statement.
 pub(crate) const PASSWORD: &str = "s3cret @/?&'\"";
-/// [`PASSWORD`] as PostgreSQL stores it, with 16 iterations. In a debug build, the usual 4,096 take most of the tests' time.
+/// [`PASSWORD`] as PostgreSQL stores it, with 16 iterations. In a debug build, the usual 4,096 take
+/// most of the tests' time.
 const SCRAM_SECRET: &str = "SCRAM-SHA-256$16:Zm9yLXRlc3RzLW9ubHkhIQ==$XNwvypm4u1oqvCERTlEiZtnZzTtVA4o1K47p61Gubog=:aWyt7phdv0Zty1rud9EZLjoRw/UBLzYdD0fQUFlSihM=";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -210,7 +212,8 @@ impl Server {
         command
     }
 
-    /// Makes the data folder. MariaDB's script was seen to fail once on a busy machine, so it gets three attempts.
+    /// Makes the data folder. MariaDB's script was seen to fail once on a busy machine, so it gets
+    /// three attempts.
     fn initialise(&self, primary: Option<&Self>) {
         let mut said = String::new();
         for _ in 0..3 {
@@ -425,7 +428,8 @@ impl Server {
     }
 }
 
-/// Starts a process that removes a folder when its input is closed. A static server is never dropped, and nothing is after a kill.
+/// Starts a process that removes a folder when its input is closed. A static server is never
+/// dropped, and nothing is after a kill.
 fn remove_at_exit(folder: &Path) -> Child {
     let mut command = Command::new("sh");
     // The server can still write while it ends.
@@ -441,7 +445,8 @@ fn remove_at_exit(folder: &Path) -> Child {
         .unwrap()
 }
 
-/// Starts a process from a thread that lives as long as the program: the kernel ends it together with that thread.
+/// Starts a process from a thread that lives as long as the program: the kernel ends it together
+/// with that thread.
 fn start(command: &mut Command) -> Child {
     type Request = (Command, mpsc::Sender<std::io::Result<Child>>);
     static STARTER: LazyLock<Mutex<mpsc::Sender<Request>>> = LazyLock::new(|| {

@@ -1,4 +1,5 @@
-//! Servers as they are run in production: behind a pooler, in another time zone, with other defaults and with timeouts.
+//! Servers as they are run in production: behind a pooler, in another time zone, with other
+//! defaults and with timeouts.
 
 use super::{
     database::{Database, Which},
@@ -25,7 +26,10 @@ async fn rows_go_through_a_pooler_that_forgets_each_transaction() {
     )));
     let database = Database::on(server).await;
     database
-        .run("CREATE TYPE mood AS ENUM ('müde'); CREATE TABLE users (id serial primary key, mood mood)")
+        .run(
+            "CREATE TYPE mood AS ENUM ('müde'); CREATE TABLE users (id serial primary key, mood \
+             mood)",
+        )
         .await;
 
     let mut writer = sink(&settings(
@@ -82,7 +86,8 @@ async fn a_query_may_take_longer_than_the_statement_timeout() {
 #[ignore = "needs MariaDB; run by cargo xtask interop databases"]
 async fn a_session_relies_on_no_default_of_the_server() {
     let database = Database::on(&UNUSUAL).await;
-    let columns = "id int primary key, name varchar(6) CHARACTER SET utf8mb4, loaded datetime DEFAULT CURRENT_TIMESTAMP";
+    let columns = "id int primary key, name varchar(6) CHARACTER SET utf8mb4, loaded datetime DEFAULT \
+         CURRENT_TIMESTAMP";
     database
         .run(&format!(
             "CREATE TABLE users ({columns}); CREATE TABLE old ({columns}) ENGINE=MyISAM"
@@ -113,7 +118,8 @@ async fn a_session_relies_on_no_default_of_the_server() {
     );
 
     // An idle connection that was closed costs no attempt.
-    let others = "SELECT id FROM information_schema.processlist WHERE db = database() AND id <> connection_id()";
+    let others = "SELECT id FROM information_schema.processlist WHERE db = database() AND id <> \
+         connection_id()";
     for id in database.rows(others).await {
         // One of those that looked for tables may have ended by now.
         let _ = database
@@ -186,7 +192,8 @@ async fn statements_fit_the_largest_packet() {
     );
 }
 
-/// The first row has 12:00 on the server's clock. Confluent's connector stores that as 12:00 in UTC, and earlier releases stored the instant.
+/// The first row has 12:00 on the server's clock. Confluent's connector stores that as 12:00 in
+/// UTC, and earlier releases stored the instant.
 #[tokio::test]
 #[ignore = "needs MariaDB; run by cargo xtask interop databases"]
 async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
@@ -269,7 +276,10 @@ async fn local_times_do_not_wait_for_utc() {
         .run("CREATE TABLE users (id int, changed datetime(6) not null)")
         .await;
     database
-        .run("SET time_zone = '+09:00'; INSERT INTO users VALUES (1, now(6)), (2, now(6) + INTERVAL 1 HOUR)")
+        .run(
+            "SET time_zone = '+09:00'; INSERT INTO users VALUES (1, now(6)), (2, now(6) + \
+             INTERVAL 1 HOUR)",
+        )
         .await;
     let more = [
         ("mode", "timestamp"),

@@ -1,4 +1,5 @@
-//! How the shared servers are set up. `cargo xtask interop database-setups` runs all tests once with each setup.
+//! How the shared servers are set up. `cargo xtask interop database-setups` runs all tests once
+//! with each setup.
 
 use super::server::Kind;
 use std::path::PathBuf;

@@ -249,7 +249,8 @@ async fn names_and_letters(which: Which) {
 
 test_on!(Postgres, Mariadb, Sqlite: names_and_letters);
 
-/// A new row must not overwrite another one that has the same value in a unique column beside the key.
+/// A new row must not overwrite another one that has the same value in a unique column beside the
+/// key.
 async fn unique_columns(which: Which) {
     let database = Database::new(which).await;
     database
@@ -306,7 +307,10 @@ async fn repeated_keys(which: Which) {
     for (is_reduced, expected) in [("false", vec![41]), ("true", vec![])] {
         let database = Database::new(which).await;
         database
-            .run("CREATE TABLE users (id integer primary key, name varchar(50) CHECK (name <> 'bad'))")
+            .run(
+                "CREATE TABLE users (id integer primary key, name varchar(50) CHECK (name <> \
+                 'bad'))",
+            )
             .await;
 
         let upsert = [
@@ -381,29 +385,37 @@ async fn triggers(which: Which, function: &str, trigger: &str) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn triggers_on_postgres() {
-    let function = "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no such name'; END $$";
-    let trigger = "CREATE TRIGGER names BEFORE INSERT ON users FOR EACH ROW WHEN (NEW.name = 'bad') EXECUTE FUNCTION refuse()";
+    let function = "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no such \
+         name'; END $$";
+    let trigger = "CREATE TRIGGER names BEFORE INSERT ON users FOR EACH ROW WHEN (NEW.name = 'bad') \
+         EXECUTE FUNCTION refuse()";
     triggers(Which::Postgres, function, trigger).await;
 }
 
 #[tokio::test]
 #[ignore = "needs MariaDB; run by cargo xtask interop databases"]
 async fn triggers_on_mariadb() {
-    let trigger = "CREATE TRIGGER names BEFORE INSERT ON users FOR EACH ROW \
-                   IF NEW.name = 'bad' THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'no such name'; END IF";
+    let trigger = "CREATE TRIGGER names BEFORE INSERT ON users FOR EACH ROW IF NEW.name = 'bad' THEN \
+         SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'no such name'; END IF";
     triggers(Which::Mariadb, "", trigger).await;
 }
 
 #[tokio::test]
 async fn triggers_on_sqlite() {
-    let trigger = "CREATE TRIGGER names BEFORE INSERT ON users WHEN NEW.name = 'bad' BEGIN SELECT RAISE(ABORT, 'no such name'); END";
+    let trigger = "CREATE TRIGGER names BEFORE INSERT ON users WHEN NEW.name = 'bad' BEGIN SELECT \
+         RAISE(ABORT, 'no such name'); END";
     triggers(Which::Sqlite, "", trigger).await;
 }
 
 /// Plain JSON has no schema. The table says what the values are.
 async fn schemaless(which: Which) {
     let database = Database::new(which).await;
-    database.run("CREATE TABLE users (id int primary key, name varchar(50), price decimal(8,2), seen timestamp NULL)").await;
+    database
+        .run(
+            "CREATE TABLE users (id int primary key, name varchar(50), price decimal(8,2), seen \
+         timestamp NULL)",
+        )
+        .await;
     let json = |id: i64, name: Value| {
         let seen = Value::from("2026-12-23T10:00:00Z");
         Data::schemaless(Value::map([
@@ -448,7 +460,8 @@ async fn schemaless(which: Which) {
         "{rejected:?}"
     );
     if which != Which::Sqlite {
-        let expected = "3 record 3 of users-0: field `id`: the value `9223372036854775807` does not fit the type integer";
+        let expected = "3 record 3 of users-0: field `id`: the value `9223372036854775807` does not fit the \
+             type integer";
         assert_eq!(rejected[1], expected);
     }
 

@@ -53,14 +53,15 @@ async fn types(which: Which, table: &str, row: &str, schema: &str, values: &str)
 async fn types_of_postgres() {
     types(
         Which::Postgres,
-        "a int primary key, b smallint, c bigint, d real, e double precision, f numeric(8,2), g text, h varchar(5) not null, \
-         i bytea, j date, k time, l timestamp, m timestamptz, n boolean, o uuid, p jsonb, q numeric, r point",
+        "a int primary key, b smallint, c bigint, d real, e double precision, f numeric(8,2), g \
+         text, h varchar(5) not null, i bytea, j date, k time, l timestamp, m timestamptz, n \
+         boolean, o uuid, p jsonb, q numeric, r point",
         "1, 2, 3, 1.5, 2.5, 12.3, 'x', 'y', '\\x01ff', '2026-12-23', '10:00', '2026-12-23 10:00', '2026-12-23 10:00+01', true, \
          '00000000-0000-0000-0000-00000000000a', '{\"a\": 1}', null, '(1,2)'",
-        "a:INT32 b:INT16? c:INT64? d:FLOAT32? e:FLOAT64? f:Decimal? g:STRING? h:STRING i:BYTES? j:Date? k:Time? l:Timestamp? \
-         m:Timestamp? n:BOOLEAN? o:STRING? p:STRING? q:Decimal?",
-        "a=1,b=2,c=3,d=1.5,e=2.5,f=12.30,g=x,h=y,i=0x01ff,j=2026-12-23,k=10:00:00.000,l=2026-12-23T10:00:00.000Z,\
-         m=2026-12-23T09:00:00.000Z,n=true,o=00000000-0000-0000-0000-00000000000a,p={\"a\": 1}",
+        "a:INT32 b:INT16? c:INT64? d:FLOAT32? e:FLOAT64? f:Decimal? g:STRING? h:STRING i:BYTES? \
+         j:Date? k:Time? l:Timestamp? m:Timestamp? n:BOOLEAN? o:STRING? p:STRING? q:Decimal?",
+        "a=1,b=2,c=3,d=1.5,e=2.5,f=12.30,g=x,h=y,i=0x01ff,j=2026-12-23,k=10:00:00.000,l=2026-12-23T10:00:00.000Z,m=2026-12-23T09:00:00.000Z,n=true,o=00000000-0000-0000-0000-00000000000a,p={\"a\": \
+         1}",
     )
     .await;
 }
@@ -70,13 +71,14 @@ async fn types_of_postgres() {
 async fn types_of_mariadb() {
     types(
         Which::Mariadb,
-        "a int primary key, b tinyint, c bigint unsigned, d float, e double, f decimal(8,2), g text, h varchar(5) not null, \
-         i blob, j date, k time, l datetime(3), m int unsigned, n boolean, o enum('x', 'y')",
-        "1, 2, 3, 1.5, 2.5, 12.3, 'x', 'y', x'01ff', '2026-12-23', '10:00', '2026-12-23 10:00:00.5', 4000000000, true, 'y'",
-        "a:INT32 b:INT8? c:INT64? d:FLOAT32? e:FLOAT64? f:Decimal? g:STRING? h:STRING i:BYTES? j:Date? k:Time? l:Timestamp? \
-         m:INT64? n:INT8? o:STRING?",
-        "a=1,b=2,c=3,d=1.5,e=2.5,f=12.30,g=x,h=y,i=0x01ff,j=2026-12-23,k=10:00:00.000,l=2026-12-23T10:00:00.500Z,\
-         m=4000000000,n=1,o=y",
+        "a int primary key, b tinyint, c bigint unsigned, d float, e double, f decimal(8,2), g \
+         text, h varchar(5) not null, i blob, j date, k time, l datetime(3), m int unsigned, n \
+         boolean, o enum('x', 'y')",
+        "1, 2, 3, 1.5, 2.5, 12.3, 'x', 'y', x'01ff', '2026-12-23', '10:00', '2026-12-23 \
+         10:00:00.5', 4000000000, true, 'y'",
+        "a:INT32 b:INT8? c:INT64? d:FLOAT32? e:FLOAT64? f:Decimal? g:STRING? h:STRING i:BYTES? \
+         j:Date? k:Time? l:Timestamp? m:INT64? n:INT8? o:STRING?",
+        "a=1,b=2,c=3,d=1.5,e=2.5,f=12.30,g=x,h=y,i=0x01ff,j=2026-12-23,k=10:00:00.000,l=2026-12-23T10:00:00.500Z,m=4000000000,n=1,o=y",
     )
     .await;
 }
@@ -85,10 +87,11 @@ async fn types_of_mariadb() {
 async fn types_of_sqlite() {
     types(
         Which::Sqlite,
-        "a integer primary key, b smallint, d real, f decimal(8,2), g text, h varchar(5) not null, i blob, j date, \
-         l timestamp, m datetime, n boolean",
+        "a integer primary key, b smallint, d real, f decimal(8,2), g text, h varchar(5) not \
+         null, i blob, j date, l timestamp, m datetime, n boolean",
         "1, 2, 1.5, 12.3, 'x', 'y', x'01ff', '2026-12-23', '2026-12-23 10:00:00', 1000, 1",
-        "a:INT64 b:INT16? d:FLOAT64? f:Decimal? g:STRING? h:STRING i:BYTES? j:Date? l:Timestamp? m:Timestamp? n:BOOLEAN?",
+        "a:INT64 b:INT16? d:FLOAT64? f:Decimal? g:STRING? h:STRING i:BYTES? j:Date? l:Timestamp? \
+         m:Timestamp? n:BOOLEAN?",
         "a=1,b=2,d=1.5,f=12.30,g=x,h=y,i=0x01ff,j=2026-12-23,l=2026-12-23T10:00:00.000Z,m=1970-01-01T00:00:01.000Z,n=true",
     )
     .await;
@@ -185,7 +188,8 @@ async fn the_counter_of_another_column_shows_no_loss(which: Which) {
     let database = Database::new(which).await;
     database
         .run(&format!(
-            "CREATE TABLE outbox (id {id}, n int NOT NULL); INSERT INTO outbox (n) VALUES (1), (100)"
+            "CREATE TABLE outbox (id {id}, n int NOT NULL); INSERT INTO outbox (n) VALUES (1), \
+             (100)"
         ))
         .await;
 
@@ -370,7 +374,8 @@ async fn rows_that_commit_late_are_not_missed() {
         ("timestamp+incrementing", "three"),
     ] {
         let database = Database::new(Which::Postgres).await;
-        let table = "CREATE TABLE users (id serial primary key, changed timestamptz not null default now())";
+        let table = "CREATE TABLE users (id serial primary key, changed timestamptz not null default \
+             now())";
         database.run(table).await;
 
         // The connector needs no right but to read.
@@ -425,7 +430,8 @@ async fn rows_that_commit_late_are_not_missed() {
 async fn rows_that_commit_late_are_not_missed_on_a_standby() {
     for mode in ["incrementing", "timestamp+incrementing"] {
         let database = Database::new(Which::Postgres).await;
-        let table = "CREATE TABLE users (id serial primary key, changed timestamptz not null default now())";
+        let table = "CREATE TABLE users (id serial primary key, changed timestamptz not null default \
+             now())";
         database.run(table).await;
         let Database::Server { name, .. } = &database else {
             panic!("it is a server")
@@ -473,7 +479,8 @@ async fn rows_that_commit_late_are_not_missed_on_a_standby() {
             "{mode}"
         );
 
-        // A transaction can draw its number long before its first change. The standby learns of it with the next commit.
+        // A transaction can draw its number long before its first change. The standby learns of it
+        // with the next commit.
         slow.batch_execute("BEGIN; SELECT nextval('users_id_seq')")
             .await
             .unwrap();
@@ -529,7 +536,10 @@ async fn a_delay_lets_late_rows_in() {
 async fn names_without_a_table_are_awaited() {
     let database = Database::new(Which::Sqlite).await;
     database
-        .run("CREATE TABLE users (id integer primary key); CREATE VIEW people AS SELECT * FROM users")
+        .run(
+            "CREATE TABLE users (id integer primary key); CREATE VIEW people AS SELECT * FROM \
+             users",
+        )
         .await;
     database.run("INSERT INTO users VALUES (1)").await;
 
@@ -555,7 +565,8 @@ async fn names_without_a_table_are_awaited() {
     assert_eq!(task.waits_for(), None);
 }
 
-/// Without a delay, a source reads the newest row at once. More rows with its time can come until the second is over.
+/// Without a delay, a source reads the newest row at once. More rows with its time can come until
+/// the second is over.
 #[tokio::test]
 async fn a_second_ends_before_its_rows_are_read() {
     const COUNT: usize = 30;
@@ -697,7 +708,10 @@ async fn rows_from_the_future_wait_for_their_time() {
 async fn what_is_only_shown_is_read_once() {
     let database = Database::new(Which::Sqlite).await;
     database
-        .run("CREATE TABLE users (id integer primary key); CREATE TABLE empty (id integer primary key)")
+        .run(
+            "CREATE TABLE users (id integer primary key); CREATE TABLE empty (id integer primary \
+             key)",
+        )
         .await;
     database.run("INSERT INTO users VALUES (1), (2)").await;
     for mode in ["bulk", "incrementing"] {

@@ -1,4 +1,5 @@
-//! The sinks for HTTP services. Firestore is Google's emulator; the Realtime Database and Snowflake are stand-ins.
+//! The sinks for HTTP services. Firestore is Google's emulator; the Realtime Database and Snowflake
+//! are stand-ins.
 
 mod crashes;
 mod disruptions;

@@ -189,7 +189,8 @@ async fn the_sink_skips_nothing() {
             let is_loss = matches!(outcome, Outcome::Loss(_));
             let is_right = match (disruption, moment) {
                 (Disruption::Restore, _) | (Disruption::Recreate, Moment::Stopped) => is_loss,
-                // The periodic check can come after the last record. `test_replication.py` waits for it.
+                // The periodic check can come after the last record. `test_replication.py` waits
+                // for it.
                 (Disruption::Recreate, Moment::Running) => is_loss || outcome == Outcome::Complete,
                 _ => outcome == Outcome::Complete,
             };

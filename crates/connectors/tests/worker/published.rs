@@ -1,4 +1,5 @@
-//! Configurations of the connectors for files as people publish them pass `validate`. Those of databases are in `databases`.
+//! Configurations of the connectors for files as people publish them pass `validate`. Those of
+//! databases are in `databases`.
 //!
 //! Each has the settings of a published one. `{dir}` stands for a folder of the test.
 

@@ -1,4 +1,5 @@
-//! Settings that do not fit each other are refused when a connector is created, and not when its first record comes.
+//! Settings that do not fit each other are refused when a connector is created, and not when its
+//! first record comes.
 
 use connect::{
     Connect, catalogue::Catalogue, config_def::Settings, control::Problem, herder::Target,

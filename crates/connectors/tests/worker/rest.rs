@@ -1,9 +1,12 @@
-//! The REST API beside that of Apache Kafka Connect 4.3.1: about 150 calls that people make, with its recorded answers.
+//! The REST API beside that of Apache Kafka Connect 4.3.1: about 150 calls that people make, with
+//! its recorded answers.
 //!
-//! `kafka.jsonl` has a call a line. `until` repeats a call until its answer is right. `ours` is the status, or the status and the
-//! message, where ours is another on purpose: a wrong request is the client's mistake, and not an internal error.
+//! `kafka.jsonl` has a call a line. `until` repeats a call until its answer is right. `ours` is the
+//! status, or the status and the message, where ours is another on purpose: a wrong request is the
+//! client's mistake, and not an internal error.
 //!
-//! Answers may say more than Kafka's. Versions, documentation and what recommends classes are not compared.
+//! Answers may say more than Kafka's. Versions, documentation and what recommends classes are not
+//! compared.
 
 use connect::{Connect, catalogue::Catalogue, config_def::Settings};
 use connectors::file;

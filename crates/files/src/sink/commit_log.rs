@@ -1,12 +1,18 @@
-//! The commit log of one topic partition: a folder in the store that says how far the partition is written.
+//! The commit log of one topic partition: a folder in the store that says how far the partition is
+//! written.
 //!
-//! 1. A task writes its closed files into the folder, under random names that begin with the number of the next commit.
-//! 2. It creates the file `NUMBER.json` with those names, their final paths and the next offset. Only one task can, and that is the commit.
-//! 3. It moves the files to their paths. Whoever reads the log first finishes this for the last commit.
+//! 1. A task writes its closed files into the folder, under random names that begin with the number
+//!    of the next commit.
+//! 2. It creates the file `NUMBER.json` with those names, their final paths and the next offset.
+//!    Only one task can, and that is the commit.
+//! 3. It moves the files to their paths. Whoever reads the log first finishes this for the last
+//!    commit.
 //!
-//! Old commits are deleted, so a task that was frozen can create one of their numbers again. It then sees a later commit, and moves nothing.
+//! Old commits are deleted, so a task that was frozen can create one of their numbers again. It
+//! then sees a later commit, and moves nothing.
 //!
-//! A commit names its cluster, its topic and its `topics.dir`, since connectors of one name can share a store.
+//! A commit names its cluster, its topic and its `topics.dir`, since connectors of one name can
+//! share a store.
 
 use super::{content::Content, plan::Plan};
 use connect_api::{
@@ -94,8 +100,8 @@ impl Listing {
 }
 
 impl CommitLog {
-    /// Each `topics.dir` but the default has a folder of its own within that of the partition. A log that has begun in the
-    /// folder of the partition stays there.
+    /// Each `topics.dir` but the default has a folder of its own within that of the partition. A
+    /// log that has begun in the folder of the partition stays there.
     pub(super) fn open(
         store: &dyn Store,
         plan: &Plan,
@@ -231,7 +237,8 @@ impl CommitLog {
         format!("{}/{sequence:020}.json", self.folder)
     }
 
-    /// Fails if the offset of a commit belongs to another topic. Its files have the names that ours would get.
+    /// Fails if the offset of a commit belongs to another topic. Its files have the names that ours
+    /// would get.
     fn check_identity(&self, commit: &Json) -> Result<()> {
         let id = |key: &str| commit[key].as_str().map(str::to_owned);
         let stored = TopicIdentity {
@@ -251,9 +258,11 @@ impl CommitLog {
             }
         };
         Err(Error::new(format!(
-            "the commit log {} belongs to {origin}; new files would replace those in {:?}, so give this connector another topics.dir",
+            "the commit log {} belongs to {origin}; new files would replace those in {:?}, so \
+             give this connector another topics.dir",
             self.folder, self.topics_dir
-        )).without_restart())
+        ))
+        .without_restart())
     }
 
     /// Finishes the last commit and returns it, and deletes what is left of earlier ones.
@@ -269,7 +278,8 @@ impl CommitLog {
         self.check_identity(&commit)?;
         let damaged = || {
             Error::new(format!(
-                "the commit {} is damaged; restore it, or give this connector another topics.dir and logs.dir",
+                "the commit {} is damaged; restore it, or give this connector another topics.dir \
+                 and logs.dir",
                 self.path(sequence)
             ))
         };
@@ -318,7 +328,8 @@ impl CommitLog {
     }
 }
 
-/// A commit without `topics_dir` shows it in the paths of its files, in which the folder of a topic follows it.
+/// A commit without `topics_dir` shows it in the paths of its files, in which the folder of a topic
+/// follows it.
 fn has_our_folder(commit: &Json, plan: &Plan, topic: &str) -> bool {
     match (
         commit["topics_dir"].as_str(),
@@ -339,7 +350,8 @@ pub(super) fn explain(plan: &Plan, error: store::Error) -> Error {
         return error.into();
     }
     Error::new(format!(
-        "{error}; the commit log needs the rights to list, read, write and delete below logs.dir, and commit.log.enabled=false does without them"
+        "{error}; the commit log needs the rights to list, read, write and delete below \
+         logs.dir, and commit.log.enabled=false does without them"
     ))
 }
 

@@ -1,4 +1,5 @@
-//! The bytes of a file that is not in the store yet: in memory, or in a temporary file that the files of a partition share.
+//! The bytes of a file that is not in the store yet: in memory, or in a temporary file that the
+//! files of a partition share.
 
 use file_io::format::Writer;
 use flate2::{Compression, read::GzEncoder};

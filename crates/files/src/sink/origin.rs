@@ -28,7 +28,8 @@ impl Origin {
     }
 }
 
-/// Returns the text that the worker stores beside its offset: a hash of the log's place, and where it ends.
+/// Returns the text that the worker stores beside its offset: a hash of the log's place, and where
+/// it ends.
 pub(super) fn bookmark(log: &CommitLog) -> Option<String> {
     Some(format!("{}{}", prefix(log), log.next_offset?))
 }

@@ -34,7 +34,8 @@ pub(super) struct Partition {
     last_closed: Option<Fingerprint>,
     /// The latest timestamp of the records so far, or the latest time at which one came.
     max_timestamp: i64,
-    /// Whether a commit has begun and not ended. It must be repeated with the same files, so none may be added.
+    /// Whether a commit has begun and not ended. It must be repeated with the same files, so none
+    /// may be added.
     is_committing: bool,
     /// Why the store may lack records, for the status.
     pub(super) warning: Option<String>,
@@ -382,22 +383,24 @@ fn rolled_back(at: &TopicPartition, offset: i64) -> String {
 /// A rule of the bucket may have expired the log of an idle partition, and its files too.
 fn emptied(at: &TopicPartition, offset: i64) -> String {
     format!(
-        "the commit log of {at} was deleted before offset {offset}; check that the earlier files are there"
+        "the commit log of {at} was deleted before offset {offset}; check that the earlier files \
+         are there"
     )
 }
 
 fn created_anew(log: &CommitLog, floor: i64, record: &SinkRecord) -> Error {
     Error::new(format!(
-        "{} is written up to offset {floor}, but has a new record at offset {}, so the topic was created anew or truncated, or is that of another cluster; \
-         give the connector another topics.dir, or move away its files and {}",
+        "{} is written up to offset {floor}, but has a new record at offset {}, so the topic was \
+         created anew or truncated, or is that of another cluster; give the connector another \
+         topics.dir, or move away its files and {}",
         record.at,
         record.offset,
         log.folder()
     ))
 }
 
-/// Returns the offset behind the files that Confluent's sink for HDFS has written, which keeps its position in their names.
-/// Also returns a time that none of their records can be later than.
+/// Returns the offset behind the files that Confluent's sink for HDFS has written, which keeps its
+/// position in their names. Also returns a time that none of their records can be later than.
 fn offset_in_names(
     store: &dyn Store,
     plan: &Plan,

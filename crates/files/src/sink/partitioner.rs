@@ -15,7 +15,8 @@ use std::{fmt::Write, sync::Arc};
 
 const HOUR_MS: i64 = 3_600_000;
 const DAILY: &str = "'year'=YYYY/'month'=MM/'day'=dd";
-/// The longest name that file systems take, and the longest folder that leaves room for a name in a key of S3.
+/// The longest name that file systems take, and the longest folder that leaves room for a name in a
+/// key of S3.
 const MAX_NAME: usize = 255;
 const MAX_FOLDER: usize = 600;
 
@@ -49,7 +50,9 @@ impl Partitioner {
             text(
                 "partitioner.class",
                 "DefaultPartitioner",
-                "The folders below a topic: `DefaultPartitioner` (`partition=N`), `FieldPartitioner` (`FIELD=VALUE`), `TimeBasedPartitioner`, `HourlyPartitioner` or `DailyPartitioner`, with or without its package.",
+                "The folders below a topic: `DefaultPartitioner` (`partition=N`), \
+                 `FieldPartitioner` (`FIELD=VALUE`), `TimeBasedPartitioner`, `HourlyPartitioner` \
+                 or `DailyPartitioner`, with or without its package.",
             ),
             list(
                 "partition.field.name",
@@ -73,7 +76,8 @@ impl Partitioner {
             ),
             optional(
                 "locale",
-                "Names of months and days are always English, so another language is refused beside them.",
+                "Names of months and days are always English, so another language is refused \
+                 beside them.",
             ),
             choice(
                 "timestamp.extractor",
@@ -83,7 +87,8 @@ impl Partitioner {
             text(
                 "timestamp.field",
                 "timestamp",
-                "The field for `RecordField`, with dots for nested ones: a timestamp, milliseconds or ISO 8601.",
+                "The field for `RecordField`, with dots for nested ones: a timestamp, \
+                 milliseconds or ISO 8601.",
             ),
         ]
     }
@@ -195,7 +200,8 @@ impl Partitioner {
                         Value::Timestamp(millis) => millis.to_string(),
                         Value::Struct(_) | Value::Map(_) | Value::Array(_) | Value::Bytes(_) => {
                             return Err(format!(
-                                "the field {name} is no string, number or boolean, so it names no folder"
+                                "the field {name} is no string, number or boolean, so it names \
+                                 no folder"
                             ));
                         }
                         value => value.to_string(),

@@ -24,7 +24,8 @@ use schema::avro::Style;
 
 const DAY_MS: i64 = 86_400_000;
 const MAX_OPEN_FILES: usize = 2000;
-const FORMATS: &str = "`JsonFormat`, `AvroFormat`, `ParquetFormat`, `ByteArrayFormat`, `StringFormat` or `CsvFormat`, with or without a package.";
+const FORMATS: &str = "`JsonFormat`, `AvroFormat`, `ParquetFormat`, `ByteArrayFormat`, `StringFormat` or \
+     `CsvFormat`, with or without a package.";
 
 const CONDITIONS: &[Condition] = &[
     (
@@ -109,10 +110,13 @@ pub(super) fn definition(target: Target) -> ConfigDef {
     keys.extend([
         if target != Target::Hdfs { required("format.class", FORMATS) } else { text("format.class", "AvroFormat", FORMATS) },
         Key::new("flush.size", Type::Int).at_least(1).importance(Importance::High).doc("The number of records after which the files of a topic partition are closed."),
-        number("rotate.interval.ms", -1, -1, "They are also closed by a record that is this much later than their first one. With `Wallclock`, no record is needed."),
+        number("rotate.interval.ms", -1, -1, "They are also closed by a record that is this much later than their first one. With \
+             `Wallclock`, no record is needed."),
         number("rotate.schedule.interval.ms", -1, -1, "They are also closed at each multiple of this time after midnight."),
-        flag("rotate.file.on.partition.change", true, "Whether, with `rotate.interval.ms` and a partitioner by time, a record for another folder closes them too."),
-        number("partitioner.max.open.files", -1, -1, "They are also closed when a topic partition would need more files than this. At most, and by default, 2000."),
+        flag("rotate.file.on.partition.change", true, "Whether, with `rotate.interval.ms` and a partitioner by time, a record for another \
+             folder closes them too."),
+        number("partitioner.max.open.files", -1, -1, "They are also closed when a topic partition would need more files than this. At \
+             most, and by default, 2000."),
         text("topics.dir", "topics", "The folder that has a folder for each topic."),
         text("logs.dir", "logs", "The folder for the commit logs. It must not be the same.").non_empty(),
         text("file.delim", "+", "The text between topic, partition and offset in a name.").non_empty(),
@@ -121,7 +125,8 @@ pub(super) fn definition(target: Target) -> ConfigDef {
         choice(
             "schema.compatibility",
             &["NONE", "BACKWARD", "FORWARD", "FULL"],
-            "With `NONE`, each change of the schema closes the files. `BACKWARD` and `FULL` give records of earlier versions the latest schema, and `FORWARD` the reverse.",
+            "With `NONE`, each change of the schema closes the files. `BACKWARD` and `FULL` give \
+             records of earlier versions the latest schema, and `FORWARD` the reverse.",
         ),
         choice(compression_key(target), &["none", "gzip"], "`none` or `gzip`, for all formats but Avro and Parquet."),
         choice("avro.codec", avro::Codec::NAMES, "`null`, `deflate`, `snappy` or `zstandard`."),
@@ -138,21 +143,42 @@ pub(super) fn definition(target: Target) -> ConfigDef {
     if let Some(key) = part_size_key(target) {
         let min_size = if target == Target::Azure { 1 } else { 5 << 20 };
         keys.extend([
-            number(key, 25 << 20, min_size, "Larger files are uploaded in parts of this size.").at_most(i32::MAX.into()),
-            flag("commit.log.enabled", true, "Whether files go through a commit log. Otherwise they are written in place, which needs no right to list, read or delete. Files that the clock cuts can then repeat records after a crash."),
+            number(
+                key,
+                25 << 20,
+                min_size,
+                "Larger files are uploaded in parts of this size.",
+            )
+            .at_most(i32::MAX.into()),
+            flag(
+                "commit.log.enabled",
+                true,
+                "Whether files go through a commit log. Otherwise they are written in place, \
+                 which needs no right to list, read or delete. Files that the clock cuts can then \
+                 repeat records after a crash.",
+            ),
         ]);
     }
 
     if target == Target::S3 {
         keys.extend([
-            number("s3.compression.level", -1, -1, "The level of gzip, up to 9. -1 is gzip's default.")
-                .at_most(9),
-            optional("s3.ssea.name", "Encryption on the server: `AES256` or `aws:kms`."),
+            number(
+                "s3.compression.level",
+                -1,
+                -1,
+                "The level of gzip, up to 9. -1 is gzip's default.",
+            )
+            .at_most(9),
+            optional(
+                "s3.ssea.name",
+                "Encryption on the server: `AES256` or `aws:kms`.",
+            ),
             optional("s3.sse.kms.key.id", "The key for `aws:kms`."),
             flag(
                 "enable.conditional.writes",
                 true,
-                "Whether commits use `If-None-Match`. Without it, a replaced task can repeat records.",
+                "Whether commits use `If-None-Match`. Without it, a replaced task can repeat \
+                 records.",
             ),
         ]);
     }

@@ -13,7 +13,8 @@ pub(super) enum Compatibility {
     Forward,
 }
 
-/// Returns a value with the schema of the open files. `None` if it needs new files with its own schema.
+/// Returns a value with the schema of the open files. `None` if it needs new files with its own
+/// schema.
 pub(super) fn project(
     compatibility: Compatibility,
     data: &Data,

@@ -48,7 +48,8 @@ impl Target {
                 let urls = vec![
                     optional(
                         "store.url",
-                        "`hdfs://HOST:PORT`, or `file:///PATH` for a folder of the worker. One of both URLs is required.",
+                        "`hdfs://HOST:PORT`, or `file:///PATH` for a folder of the worker. One \
+                         of both URLs is required.",
                     ),
                     optional("hdfs.url", "The earlier name of `store.url`."),
                 ];
@@ -152,7 +153,8 @@ impl Target {
             return Err(refusal(
                 "store.url",
                 format!(
-                    "is {url}; begin it with hdfs:// or file://, or use the connector for that store"
+                    "is {url}; begin it with hdfs:// or file://, or use the connector for that \
+                     store"
                 ),
             ));
         }

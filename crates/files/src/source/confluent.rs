@@ -69,23 +69,69 @@ fn interval_key(target: Target) -> &'static str {
 fn plugin(class: &str, target: Target) -> ConnectorPlugin {
     let mut keys = target.keys();
     keys.extend([
-        required("format.class", "`JsonFormat`, `AvroFormat`, `OrcFormat`, `ParquetFormat`, `ByteArrayFormat`, `StringFormat` or `CsvFormat`, with or without a package."),
+        required(
+            "format.class",
+            "`JsonFormat`, `AvroFormat`, `OrcFormat`, `ParquetFormat`, `ByteArrayFormat`, \
+             `StringFormat` or `CsvFormat`, with or without a package.",
+        ),
         choice(
             "mode",
             &["RESTORE_BACKUP", "GENERIC"],
-            "`RESTORE_BACKUP` reads the files of a sink into the topics and partitions that they came from. `GENERIC` reads any files.",
+            "`RESTORE_BACKUP` reads the files of a sink into the topics and partitions that they \
+             came from. `GENERIC` reads any files.",
         ),
-        list("topic.regex.list", "", "For `GENERIC`, pairs `TOPIC:REGEX`. A file goes to the first topic whose expression matches its path or its name."),
-        text("topics.dir", "topics", "The folder that is read, with all below it."),
-        text("file.delim", "+", "The text between topic, partition and offset in a name.").non_empty(),
-        number(interval_key(target), 60_000, 1, "Milliseconds between two listings."),
-        number("record.batch.max.size", 2000, 1, "Maximum number of records in one poll."),
+        list(
+            "topic.regex.list",
+            "",
+            "For `GENERIC`, pairs `TOPIC:REGEX`. A file goes to the first topic whose expression \
+             matches its path or its name.",
+        ),
+        text(
+            "topics.dir",
+            "topics",
+            "The folder that is read, with all below it.",
+        ),
+        text(
+            "file.delim",
+            "+",
+            "The text between topic, partition and offset in a name.",
+        )
+        .non_empty(),
+        number(
+            interval_key(target),
+            60_000,
+            1,
+            "Milliseconds between two listings.",
+        ),
+        number(
+            "record.batch.max.size",
+            2000,
+            1,
+            "Maximum number of records in one poll.",
+        ),
         Precision::key(),
         Scope::key(true),
         json::Options::key(),
-        number("csv.skip.lines", 0, 0, "Lines before the header. If it is not given, a title above the header is detected."),
-        number("csv.separator.char", 44, 1, "The code of the separator. If it is not given, it is detected.").at_most(127),
-        number("csv.escape.char", 0, 0, "The code of the character before a quote within quotes; 0 for none.").at_most(127),
+        number(
+            "csv.skip.lines",
+            0,
+            0,
+            "Lines before the header. If it is not given, a title above the header is detected.",
+        ),
+        number(
+            "csv.separator.char",
+            44,
+            1,
+            "The code of the separator. If it is not given, it is detected.",
+        )
+        .at_most(127),
+        number(
+            "csv.escape.char",
+            0,
+            0,
+            "The code of the character before a quote within quotes; 0 for none.",
+        )
+        .at_most(127),
     ]);
     keys.extend(csv::Options::keys());
     keys.extend(Plan::keys());

@@ -46,7 +46,8 @@ pub(super) struct Batch {
     pub(super) max_records: usize,
     pub(super) room: usize,
     pub(super) deadline: Instant,
-    /// Whether each record has an offset, and not only the last of its file. That takes a third of the time.
+    /// Whether each record has an offset, and not only the last of its file. That takes a third of
+    /// the time.
     pub(super) has_all_offsets: bool,
 }
 
@@ -155,7 +156,8 @@ impl OpenFile {
             .is_some_and(|columns| !columns.add_to(&mut value))
         {
             self.input.note(
-                "records without fields get no partition columns (file.path.header gives them the path)",
+                "records without fields get no partition columns (file.path.header gives them \
+                 the path)",
             );
         }
 

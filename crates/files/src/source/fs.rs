@@ -1,4 +1,5 @@
-//! `FsSourceConnector`, with the settings of kafka-connect-fs: any files in a folder, HDFS or a bucket.
+//! `FsSourceConnector`, with the settings of kafka-connect-fs: any files in a folder, HDFS or a
+//! bucket.
 
 use super::{
     path_columns::Scope,
@@ -93,27 +94,72 @@ const CONDITIONS: &[Condition] = &[
 pub(super) fn plugin() -> ConnectorPlugin {
     let mut keys = vec![
         Key::new("fs.uris", Type::List).non_empty().doc(
-            "Folders or files, as `file:///PATH`, `hdfs://HOST:PORT/PATH`, `s3a://BUCKET/PATH`, `gs://BUCKET/PATH` or `az://CONTAINER/PATH`. `${yyyy}` and other patterns of Java stand for the current time; the folder before the current one is still read.",
+            "Folders or files, as `file:///PATH`, `hdfs://HOST:PORT/PATH`, `s3a://BUCKET/PATH`, \
+             `gs://BUCKET/PATH` or `az://CONTAINER/PATH`. `${yyyy}` and other patterns of Java \
+             stand for the current time; the folder before the current one is still read.",
         ),
         required("topic", "The topic for the records."),
         required(
             "file_reader.class",
-            "`CsvFileReader`, `TsvFileReader`, `JsonFileReader`, `TextFileReader`, `AvroFileReader`, `OrcFileReader` or `ParquetFileReader`, with or without its package. `AgnosticFileReader` chooses by the first bytes or the extension, and reads lines otherwise.",
+            "`CsvFileReader`, `TsvFileReader`, `JsonFileReader`, `TextFileReader`, \
+             `AvroFileReader`, `OrcFileReader` or `ParquetFileReader`, with or without its \
+             package. `AgnosticFileReader` chooses by the first bytes or the extension, and reads \
+             lines otherwise.",
         ),
-        text("policy.regexp", ".*", "Files are read if this regular expression is found in their name."),
-        flag("policy.recursive", false, "Whether the folders below are read too."),
+        text(
+            "policy.regexp",
+            ".*",
+            "Files are read if this regular expression is found in their name.",
+        ),
+        flag(
+            "policy.recursive",
+            false,
+            "Whether the folders below are read too.",
+        ),
         text(
             "policy.class",
             "SleepyPolicy",
-            "`SleepyPolicy` and `HdfsFileWatcherPolicy` list the folders again and again. `SimplePolicy` reads only the files that are there when the task starts.",
+            "`SleepyPolicy` and `HdfsFileWatcherPolicy` list the folders again and again. \
+             `SimplePolicy` reads only the files that are there when the task starts.",
         ),
-        number("policy.sleepy.sleep", 1000, 0, "Milliseconds between two listings of `SleepyPolicy`."),
-        number("policy.sleepy.max_execs", -1, i64::MIN, "The number of its listings. Negative: no limit."),
-        number("policy.hdfs_file_watcher.poll", 5000, 0, "Milliseconds between two listings of `HdfsFileWatcherPolicy`."),
-        choice("policy.cleanup", &["none", "move", "delete"], "What happens to a file whose records are all in Kafka: `none`, `move` or `delete`."),
-        optional("policy.cleanup.move", "The folder for `move`, in the same file system."),
-        text("policy.cleanup.move.prefix", "", "Text before the name of a moved file."),
-        number("file_reader.batch_size", 0, i64::MIN, "Maximum number of records in one poll. Not positive: 2000."),
+        number(
+            "policy.sleepy.sleep",
+            1000,
+            0,
+            "Milliseconds between two listings of `SleepyPolicy`.",
+        ),
+        number(
+            "policy.sleepy.max_execs",
+            -1,
+            i64::MIN,
+            "The number of its listings. Negative: no limit.",
+        ),
+        number(
+            "policy.hdfs_file_watcher.poll",
+            5000,
+            0,
+            "Milliseconds between two listings of `HdfsFileWatcherPolicy`.",
+        ),
+        choice(
+            "policy.cleanup",
+            &["none", "move", "delete"],
+            "What happens to a file whose records are all in Kafka: `none`, `move` or `delete`.",
+        ),
+        optional(
+            "policy.cleanup.move",
+            "The folder for `move`, in the same file system.",
+        ),
+        text(
+            "policy.cleanup.move.prefix",
+            "",
+            "Text before the name of a moved file.",
+        ),
+        number(
+            "file_reader.batch_size",
+            0,
+            i64::MIN,
+            "Maximum number of records in one poll. Not positive: 2000.",
+        ),
     ];
     keys.extend(Plan::keys());
     keys.push(Scope::key(true));
@@ -143,7 +189,8 @@ fn reader_keys() -> Vec<Key> {
         flag(
             &delimited("header"),
             false,
-            "Whether the first row has the names of the columns. Otherwise they are `column_1` and so on.",
+            "Whether the first row has the names of the columns. Otherwise they are `column_1` \
+             and so on.",
         ),
         list(
             &delimited("header_names"),
@@ -153,12 +200,14 @@ fn reader_keys() -> Vec<Key> {
         list(
             &delimited("schema"),
             "",
-            "The type of each column: `byte`, `short`, `int`, `long`, `float`, `double`, `boolean`, `bytes` or `string`. Default: strings.",
+            "The type of each column: `byte`, `short`, `int`, `long`, `float`, `double`, \
+             `boolean`, `bytes` or `string`. Default: strings.",
         ),
         flag(
             &delimited("allow_nulls"),
             false,
-            "Whether an empty cell is null. Otherwise it is an empty string, or a bad record in a column of another type.",
+            "Whether an empty cell is null. Otherwise it is an empty string, or a bad record in \
+             a column of another type.",
         ),
         flag(
             &delimited("data_type_mapping_error"),
@@ -191,19 +240,23 @@ fn reader_keys() -> Vec<Key> {
         text(
             &delimited("format.quote"),
             "\"",
-            "The quote; empty for none. If it is not given, quotes in TSV count only if they enclose values.",
+            "The quote; empty for none. If it is not given, quotes in TSV count only if they \
+             enclose values.",
         ),
         optional(
             &delimited("format.quote_escape"),
-            "The character before a quote within quotes, such as Spark's backslash. A doubled quote always works.",
+            "The character before a quote within quotes, such as Spark's backslash. A doubled \
+             quote always works.",
         ),
         optional(
             &delimited("format.escape"),
-            "In TSV without quotes, the character before `t`, `n` and `r`; empty for none. Default: none, with a warning if a file has such sequences.",
+            "In TSV without quotes, the character before `t`, `n` and `r`; empty for none. \
+             Default: none, with a warning if a file has such sequences.",
         ),
         optional(
             &delimited("format.comment"),
-            "Lines that begin with this character are skipped; empty for none. Default: comments with `#` that do not fit the header, unless rows of data begin with `#`.",
+            "Lines that begin with this character are skipped; empty for none. Default: comments \
+             with `#` that do not fit the header, unless rows of data begin with `#`.",
         ),
         flag(
             &delimited("ignore_leading_whitespaces"),
@@ -222,12 +275,15 @@ fn reader_keys() -> Vec<Key> {
         ),
         optional(
             "file_reader.json.schema",
-            "One schema for all JSON files, written as SpoolDir's `value.schema`. Members that it lacks are left out. Default: each file has its own.",
+            "One schema for all JSON files, written as SpoolDir's `value.schema`. Members that \
+             it lacks are left out. Default: each file has its own.",
         ),
         flag(
             "file_reader.json.schema.evolution",
             false,
-            "Whether the schemas of JSON files suit a registry: a member that is always null or `[]` is left out until a file shows its type, and a number keeps the widest type that the task has seen.",
+            "Whether the schemas of JSON files suit a registry: a member that is always null or \
+             `[]` is left out until a file shows its type, and a number keeps the widest type \
+             that the task has seen.",
         ),
         json::Options::key(),
         Precision::key(),

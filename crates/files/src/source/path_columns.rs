@@ -1,4 +1,5 @@
-//! The columns that a partitioned table has only in its paths, as in `dt=2024-01-01/country=DE/part-0.orc`.
+//! The columns that a partitioned table has only in its paths, as in
+//! `dt=2024-01-01/country=DE/part-0.orc`.
 //!
 //! They are optional strings, since `007` and `7` name different folders.
 
@@ -17,7 +18,8 @@ pub(super) enum Scope {
     None,
     /// Like `BelowRoot`, but no setting says so.
     Default,
-    /// Like `None`, since the readers of the topic may not expect the new fields. The status says so.
+    /// Like `None`, since the readers of the topic may not expect the new fields. The status says
+    /// so.
     Withheld,
     BelowRoot,
     WholePath,
@@ -32,7 +34,10 @@ impl Scope {
             } else {
                 &["none", "below", "all"]
             },
-            "Which folders of the form `NAME=VALUE` add a field to the records of their files: those `below` the folder that is read, `all` of the path, or `none`. If it is not given, a connector that cleans up, or has read such files without these fields, adds none.",
+            "Which folders of the form `NAME=VALUE` add a field to the records of their files: \
+             those `below` the folder that is read, `all` of the path, or `none`. If it is not \
+             given, a connector that cleans up, or has read such files without these fields, adds \
+             none.",
         )
     }
 
@@ -105,7 +110,8 @@ impl PathColumns {
         })
     }
 
-    /// Adds the columns that a struct or a map without a schema lacks. Returns `false` for other values.
+    /// Adds the columns that a struct or a map without a schema lacks. Returns `false` for other
+    /// values.
     pub(super) fn add_to(&mut self, data: &mut Data) -> bool {
         match (&mut data.schema, &mut data.value) {
             (Some(schema), Value::Struct(values)) => {

@@ -157,19 +157,24 @@ impl Plan {
                 "file.settle.ms",
                 10_000,
                 0,
-                "How long a file must stay unchanged to count as whole. Only then is a last line without a line break read, a truncated file bad, and a file moved or deleted. Objects in a bucket are whole at once.",
+                "How long a file must stay unchanged to count as whole. Only then is a last line \
+                 without a line break read, a truncated file bad, and a file moved or deleted. \
+                 Objects in a bucket are whole at once.",
             ),
             number(
                 "file.forget.ms",
                 86_400_000,
                 -1,
-                "How long a running task must miss a file before it deletes its offset. If the file comes back later, it is read again. -1: never.",
+                "How long a running task must miss a file before it deletes its offset. If the \
+                 file comes back later, it is read again. -1: never.",
             ),
             number(
                 MAX_MEMORY_KEY,
                 0,
                 0,
-                "How much memory a task may take for the pages and rows of a Parquet file, or for the values of an Avro record. A file that needs more is bad. 0: half the memory of the worker's machine or container.",
+                "How much memory a task may take for the pages and rows of a Parquet file, or \
+                 for the values of an Avro record. A file that needs more is bad. 0: half the \
+                 memory of the worker's machine or container.",
             ),
         ]
     }
@@ -314,7 +319,8 @@ impl Plan {
             .unwrap_or(&self.format))
     }
 
-    /// Whether a file must not be deleted, because its bad records are nowhere else, or so many that it was probably misread.
+    /// Whether a file must not be deleted, because its bad records are nowhere else, or so many
+    /// that it was probably misread.
     pub(super) fn must_keep(&self, progress: &Progress) -> bool {
         self.cleanup == Cleanup::Delete
             && progress.bad_records > 0
@@ -344,7 +350,8 @@ impl Plan {
     }
 }
 
-/// Parses `TOPIC/…/TOPIC+PARTITION+OFFSET[+OFFSET].EXTENSION`. The first topic is the one behind transformations.
+/// Parses `TOPIC/…/TOPIC+PARTITION+OFFSET[+OFFSET].EXTENSION`. The first topic is the one behind
+/// transformations.
 fn backup(relative: &str, name: &str, delimiter: &str) -> Option<Route> {
     let (topic, _) = relative.split_once('/')?;
     let rest = name

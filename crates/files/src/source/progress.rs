@@ -9,7 +9,8 @@ use std::io;
 
 /// How many bytes at the start and at the end of a file its fingerprint covers.
 const FINGERPRINT_BYTES: u64 = 64 << 10;
-/// A file up to this size is read once more for its checksum, in a store whose files can get a new time without a change.
+/// A file up to this size is read once more for its checksum, in a store whose files can get a new
+/// time without a change.
 pub(super) const MAX_CHECKSUM_BYTES: u64 = 1 << 30;
 
 /// The first three fields are those of Java's connectors, whose offsets lack the others.
@@ -55,7 +56,8 @@ impl Progress {
         })
     }
 
-    /// Returns the offset of a record in the middle of a batch. Going on there means counting records.
+    /// Returns the offset of a record in the middle of a batch. Going on there means counting
+    /// records.
     pub(super) fn to_short_offset(&self) -> SourceOffset {
         let mut offset = SourceOffset::new();
         offset.insert("offset".to_owned(), self.records.into());
@@ -110,10 +112,11 @@ impl Progress {
             .unwrap_or(entry.size)
     }
 
-    /// Returns where to go on in the file that is there now. One that has only grown goes on; any other begins anew.
+    /// Returns where to go on in the file that is there now. One that has only grown goes on; any
+    /// other begins anew.
     ///
-    /// `is_consumed` says that files are removed once they are read, so that an equal file is a new delivery. A file of more than
-    /// `max_checksum_bytes` gets no checksum.
+    /// `is_consumed` says that files are removed once they are read, so that an equal file is a new
+    /// delivery. A file of more than `max_checksum_bytes` gets no checksum.
     pub(super) fn resume(
         &self,
         entry: &Entry,
@@ -195,7 +198,8 @@ impl Progress {
         {
             tracing::warn!(
                 file = &*input.name,
-                "the last line was not whole when it was read, so it is read again; raise file.settle.ms"
+                "the last line was not whole when it was read, so it is read again; raise \
+                 file.settle.ms"
             );
             return Ok(Self {
                 records: self.records - 1,

@@ -1,4 +1,5 @@
-//! Lists the files of a task, reads them one after the other, and cleans them up once their last offset is committed.
+//! Lists the files of a task, reads them one after the other, and cleans them up once their last
+//! offset is committed.
 
 mod listing;
 mod status;
@@ -31,9 +32,11 @@ use std::{
 
 /// How long a poll works at most, apart from one listing or one request.
 const POLL_TIME: Duration = Duration::from_millis(500);
-/// After so many failed attempts at a file whose store can be listed, the files behind it get their turn.
+/// After so many failed attempts at a file whose store can be listed, the files behind it get their
+/// turn.
 const MAX_ATTEMPTS: u8 = 3;
-/// How long a file that [may be partial](Store::may_be_partial) must be watched until its end counts as that of a record.
+/// How long a file that [may be partial](Store::may_be_partial) must be watched until its end
+/// counts as that of a record.
 const PARTIAL_SETTLE_TIME: Duration = Duration::from_secs(3600);
 /// How many files the status names.
 const MAX_SHOWN: usize = 3;
@@ -44,7 +47,8 @@ pub(super) struct Scanner {
     share: (u32, u32),
     /// For each root, once it was used.
     stores: Vec<Arc<dyn Store>>,
-    /// The roots of the last listing: all of the plan's for the period before, and then all for the current time.
+    /// The roots of the last listing: all of the plan's for the period before, and then all for the
+    /// current time.
     roots: Vec<Location>,
     /// By the name in the source partition.
     files: HashMap<String, FileState>,
@@ -196,7 +200,8 @@ impl Scanner {
         Ok(())
     }
 
-    /// Makes the task read at once what is there, change nothing, and return what its status would name.
+    /// Makes the task read at once what is there, change nothing, and return what its status would
+    /// name.
     pub(super) fn become_preview(&mut self) {
         (self.is_preview, self.plan.tolerates_errors) = (true, true);
         (self.plan.cleanup, self.plan.error_cleanup) = (Cleanup::Keep, Cleanup::Keep);
@@ -235,7 +240,8 @@ impl Scanner {
         }
 
         let deadline = Instant::now() + POLL_TIME;
-        // Dead letters name their offsets. A record that has failed the task is in the first batch of the next one, whose error names it.
+        // Dead letters name their offsets. A record that has failed the task is in the first batch
+        // of the next one, whose error names it.
         let has_all_offsets = self.plan.tolerates_errors || !self.has_returned_records;
         let mut batch = Batch {
             records: Vec::new(),
@@ -327,14 +333,16 @@ impl Scanner {
             && (is_watched || self.is_preview || !self.stores[root].may_be_partial(entry))
     }
 
-    /// The store's clock can be ahead of ours, so a file that we have watched for long enough is settled too.
+    /// The store's clock can be ahead of ours, so a file that we have watched for long enough is
+    /// settled too.
     fn is_settled(&self, tracked: Option<&FileState>, root: usize, entry: &Entry) -> bool {
         let watched = tracked.map(|it| it.watched(entry));
         self.stores[root].has_atomic_writes()
             || age(entry).max(watched.unwrap_or_default()) >= self.plan.settle_time
     }
 
-    /// Whether a file that was just opened still had a writer. Only a source that cleans up has the right to ask.
+    /// Whether a file that was just opened still had a writer. Only a source that cleans up has the
+    /// right to ask.
     fn is_open_for_writing(&self, root: usize, entry: &Entry) -> bool {
         let store = &self.stores[root];
         self.plan.cleanup != Cleanup::Keep
@@ -431,7 +439,10 @@ impl Scanner {
             .take_if(|_| !self.plan.path_columns.is_on())
             .is_some()
         {
-            input.note("the records lack the partition columns of their path (file.partition.columns=below adds them)");
+            input.note(
+                "the records lack the partition columns of their path \
+                 (file.partition.columns=below adds them)",
+            );
         }
 
         self.open = Some((

@@ -158,14 +158,46 @@ fn keys(class: Class) -> Vec<Key> {
 
     if matches!(class, Class::Csv | Class::Json) {
         keys.extend([
-            optional("value.schema", "The schema of the values, as JSON with `type`, `isOptional` and `fieldSchemas`."),
-            optional("key.schema", "The schema of the keys. Its fields are taken from the value. Without fields, the key is null."),
-            flag("schema.generation.enabled", false, "Whether a file without `value.schema` has an optional string for each column or member."),
-            list("schema.generation.key.fields", "", "Without `key.schema`, the fields of the key."),
-            text("schema.generation.key.name", "com.github.jcustenborder.kafka.connect.model.Key", "The name of that key's schema."),
-            text("schema.generation.value.name", "com.github.jcustenborder.kafka.connect.model.Value", "The name of a generated schema."),
-            list("parser.timestamp.date.formats", "yyyy-MM-dd'T'HH:mm:ss,yyyy-MM-dd' 'HH:mm:ss", "Java's patterns for dates and times. ISO 8601 is read too."),
-            text("parser.timestamp.timezone", "UTC", "The zone of timestamps that have none."),
+            optional(
+                "value.schema",
+                "The schema of the values, as JSON with `type`, `isOptional` and `fieldSchemas`.",
+            ),
+            optional(
+                "key.schema",
+                "The schema of the keys. Its fields are taken from the value. Without fields, \
+                 the key is null.",
+            ),
+            flag(
+                "schema.generation.enabled",
+                false,
+                "Whether a file without `value.schema` has an optional string for each column or \
+                 member.",
+            ),
+            list(
+                "schema.generation.key.fields",
+                "",
+                "Without `key.schema`, the fields of the key.",
+            ),
+            text(
+                "schema.generation.key.name",
+                "com.github.jcustenborder.kafka.connect.model.Key",
+                "The name of that key's schema.",
+            ),
+            text(
+                "schema.generation.value.name",
+                "com.github.jcustenborder.kafka.connect.model.Value",
+                "The name of a generated schema.",
+            ),
+            list(
+                "parser.timestamp.date.formats",
+                "yyyy-MM-dd'T'HH:mm:ss,yyyy-MM-dd' 'HH:mm:ss",
+                "Java's patterns for dates and times. ISO 8601 is read too.",
+            ),
+            text(
+                "parser.timestamp.timezone",
+                "UTC",
+                "The zone of timestamps that have none.",
+            ),
         ]);
     }
 
@@ -173,19 +205,52 @@ fn keys(class: Class) -> Vec<Key> {
         let code = |name: &str, default, doc: &str| number(name, default, 0, doc).at_most(127);
         keys.extend(csv::Options::keys());
         keys.extend([
-            flag("csv.first.row.as.header", false, "Whether the first row has the names of the columns."),
-            number("csv.skip.lines", 0, 0, "Lines before the header. If it is not given, a title above the header is detected."),
-            code("csv.separator.char", 44, "The code of the separator, such as 9 for a tab. If it is not given, a comma, semicolon, tab or bar is detected."),
+            flag(
+                "csv.first.row.as.header",
+                false,
+                "Whether the first row has the names of the columns.",
+            ),
+            number(
+                "csv.skip.lines",
+                0,
+                0,
+                "Lines before the header. If it is not given, a title above the header is \
+                 detected.",
+            ),
+            code(
+                "csv.separator.char",
+                44,
+                "The code of the separator, such as 9 for a tab. If it is not given, a comma, \
+                 semicolon, tab or bar is detected.",
+            ),
             code("csv.quote.char", 34, "The code of the quote; 0 for none."),
-            code("csv.escape.char", 92, "The code of the character before a quote within quotes; 0 for none. If it is not given, it counts only in rows that are malformed otherwise."),
-            flag("csv.rfc.4180.parser.enabled", false, "Whether there is no such character."),
+            code(
+                "csv.escape.char",
+                92,
+                "The code of the character before a quote within quotes; 0 for none. If it is \
+                 not given, it counts only in rows that are malformed otherwise.",
+            ),
+            flag(
+                "csv.rfc.4180.parser.enabled",
+                false,
+                "Whether there is no such character.",
+            ),
             choice(
                 "csv.null.field.indicator",
                 &["NEITHER", "EMPTY_SEPARATORS", "EMPTY_QUOTES", "BOTH"],
-                "Which empty strings are null: `NEITHER`, `EMPTY_SEPARATORS`, `EMPTY_QUOTES` or `BOTH`.",
+                "Which empty strings are null: `NEITHER`, `EMPTY_SEPARATORS`, `EMPTY_QUOTES` or \
+                 `BOTH`.",
             ),
-            flag("csv.keep.carriage.return", false, "Whether CRLF within quotes stays. Otherwise it becomes LF."),
-            flag("csv.case.sensitive.field.names", false, "Whether the header must have the case of the schema's names."),
+            flag(
+                "csv.keep.carriage.return",
+                false,
+                "Whether CRLF within quotes stays. Otherwise it becomes LF.",
+            ),
+            flag(
+                "csv.case.sensitive.field.names",
+                false,
+                "Whether the header must have the case of the schema's names.",
+            ),
         ]);
     }
     keys

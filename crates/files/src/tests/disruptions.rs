@@ -1,4 +1,5 @@
-//! The test that all connectors share. A folder has no connection, so the suite `files-long` lets that of S3 go silent.
+//! The test that all connectors share. A folder has no connection, so the suite `files-long` lets
+//! that of S3 go silent.
 
 use super::{Pairs, plugin, settings, sink, source};
 use connect_api::{

@@ -413,7 +413,8 @@ fn text_with_any_byte_replaced_is_read_the_same_after_a_restart() {
     }
 }
 
-/// `interop/connect/files/tables.py` has the values of such files. This one is of pyarrow 27, without compression.
+/// `interop/connect/files/tables.py` has the values of such files. This one is of pyarrow 27,
+/// without compression.
 #[test]
 fn damage_to_any_byte_of_orc_causes_no_panic() {
     let file = include_bytes!("all_types.orc");
@@ -582,8 +583,8 @@ fn a_page_of_parquet_has_the_size_that_it_claims() {
     }
 }
 
-/// Each has one row, written by pyarrow: a list of 50 million booleans, a string of 600 MiB, and a list of 600 equal strings of 1 MiB
-/// in two encodings.
+/// Each has one row, written by pyarrow: a list of 50 million booleans, a string of 600 MiB, and a
+/// list of 600 equal strings of 1 MiB in two encodings.
 #[test]
 fn small_files_of_parquet_cannot_exceed_the_memory_limit() {
     let files: [&[u8]; 4] = [

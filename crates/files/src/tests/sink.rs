@@ -234,7 +234,8 @@ async fn partitioners_and_rotation_cut_and_name_files() {
             ]
             .concat(),
             numbers(0..4),
-            "t/year=1970/month=01/day=01/hour=05/t+0+0+0.json: 0 t/year=1970/month=01/day=01/hour=06/t+0+1+2.json: 1 2 ",
+            "t/year=1970/month=01/day=01/hour=05/t+0+0+0.json: 0 \
+             t/year=1970/month=01/day=01/hour=06/t+0+1+2.json: 1 2 ",
         ),
         (
             &[

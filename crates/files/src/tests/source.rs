@@ -354,7 +354,8 @@ async fn a_preview_shows_what_is_wrong() {
     }
 }
 
-/// Reads one file, and compares its records and its status. A setting that begins with a dot is one of the CSV reader.
+/// Reads one file, and compares its records and its status. A setting that begins with a dot is one
+/// of the CSV reader.
 async fn check(file: (&str, &str), more: Pairs<'_>, records: &str, status: &str) {
     let folder = folder(&[file]);
     let mut settings = settings(

@@ -1,7 +1,7 @@
 //! Collects into ordered maps and sets by insertion.
 //!
-//! `collect()` into a `BTreeMap` sorts first, and each call compiles a copy of the sort of its own: about 10 KB of machine code.
-//! Insertion is compiled once for each type of map.
+//! `collect()` into a `BTreeMap` sorts first, and each call compiles a copy of the sort of its own:
+//! about 10 KB of machine code. Insertion is compiled once for each type of map.
 
 use std::collections::{BTreeMap, BTreeSet};
 

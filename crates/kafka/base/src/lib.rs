@@ -1,10 +1,11 @@
 //! Kafka's numbers as types, so that two of them cannot be swapped unseen.
 //!
-//! Nothing here decides anything: a newtype has its value, an order, a text form, and only the arithmetic
-//! that means something. `Offset - Offset` is a count; `Offset + Offset` does not compile.
+//! Nothing here decides anything: a newtype has its value, an order, a text form, and only the
+//! arithmetic that means something. `Offset - Offset` is a count; `Offset + Offset` does not
+//! compile.
 //!
-//! [`CollectOrdered`] and [`ColdSort`] stand in for the functions of the standard library that cost the most build time.
-//! [`hex`] and [`varint`] are the small encodings that many crates need.
+//! [`CollectOrdered`] and [`ColdSort`] stand in for the functions of the standard library that cost
+//! the most build time. [`hex`] and [`varint`] are the small encodings that many crates need.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

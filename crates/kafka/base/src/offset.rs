@@ -1,6 +1,7 @@
 use std::fmt;
 
-/// Position of a record in a partition's log. Valid offsets start at zero; Kafka writes "none" as -1.
+/// Position of a record in a partition's log. Valid offsets start at zero; Kafka writes "none" as
+/// -1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Offset(pub i64);
 
@@ -15,7 +16,8 @@ impl Offset {
     /// The offset `count` records further on.
     ///
     /// # Panics
-    /// If the sum leaves the range of `i64`, which takes 292,000 years at a million records per millisecond.
+    /// If the sum leaves the range of `i64`, which takes 292,000 years at a million records per
+    /// millisecond.
     #[must_use]
     pub fn plus(self, count: i64) -> Self {
         Self(

@@ -1,7 +1,8 @@
 //! A stable sort that is compiled once, for code off the hot paths.
 //!
-//! The standard library compiles its sort anew for each closure. This one sorts positions through a function pointer, and then moves
-//! the items. That costs an allocation, and an indirect call for each comparison.
+//! The standard library compiles its sort anew for each closure. This one sorts positions through a
+//! function pointer, and then moves the items. That costs an allocation, and an indirect call for
+//! each comparison.
 
 use std::cmp::Ordering;
 

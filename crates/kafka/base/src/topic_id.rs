@@ -1,7 +1,8 @@
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
 
-/// Names a topic for good: a topic deleted and created again under the same name has another id (KIP-516).
+/// Names a topic for good: a topic deleted and created again under the same name has another id
+/// (KIP-516).
 ///
 /// Its text form is Kafka's: base64 with the URL alphabet and no padding, 22 characters.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -24,7 +25,8 @@ const TEXT_LENGTH: usize = 22;
 
 impl fmt::Display for TopicId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // 128 bits are 21 full characters and 2 bits; the last character carries those in its high end.
+        // 128 bits are 21 full characters and 2 bits; the last character carries those in its high
+        // end.
         let bits = self.0.as_u128();
         let mut text = [0u8; TEXT_LENGTH];
         for (i, slot) in text.iter_mut().enumerate() {

@@ -82,7 +82,8 @@ impl ApiKey {
         self.api().first..=self.api().last
     }
 
-    /// The versions whose form is settled: Kafka does not advertise a latest version that may still change.
+    /// The versions whose form is settled: Kafka does not advertise a latest version that may still
+    /// change.
     pub fn stable_versions(self) -> RangeInclusive<i16> {
         self.api().first..=self.api().last - i16::from(self.api().unstable)
     }
@@ -107,8 +108,8 @@ impl ApiKey {
         if self.is_flexible(version) { 2 } else { 1 }
     }
 
-    /// A client must read the answer to ApiVersions before it knows which versions there are, so that answer
-    /// keeps the oldest header (KIP-511).
+    /// A client must read the answer to ApiVersions before it knows which versions there are, so
+    /// that answer keeps the oldest header (KIP-511).
     pub fn response_header_version(self, version: i16) -> i16 {
         match self {
             Self::ApiVersions => 0,

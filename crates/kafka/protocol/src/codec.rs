@@ -1,4 +1,5 @@
-//! What the generated code leans on: the traits of messages, and the few shapes that fields come in.
+//! What the generated code leans on: the traits of messages, and the few shapes that fields come
+//! in.
 use crate::ApiKey;
 use std::{fmt::Debug, ops::RangeInclusive};
 
@@ -8,7 +9,8 @@ pub(crate) use wire::{
     DecodeError, EncodeError, LengthCounter, Reader, RecordBytes, SegmentWriter, Sink, Text,
 };
 
-/// Something with a version and an encoding of its own: a request, a response, a header, a persistent record.
+/// Something with a version and an encoding of its own: a request, a response, a header, a
+/// persistent record.
 pub trait Message: Sized + Default + Debug + Clone + PartialEq {
     /// Kafka's name of the message, such as `FetchRequest`.
     const NAME: &'static str;
@@ -235,7 +237,8 @@ pub(crate) fn null_if<T>(allowed: bool, value: Option<T>) -> Result<Option<T>, D
     }
 }
 
-// Structs one by one: a nullable one has a byte before it, -1 or 1; as a tagged field a varint, 0 or 1.
+// Structs one by one: a nullable one has a byte before it, -1 or 1; as a tagged field a varint, 0
+// or 1.
 
 pub(crate) fn read_nullable_struct<T: Fields>(
     r: &mut Reader,

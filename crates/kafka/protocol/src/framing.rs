@@ -1,4 +1,5 @@
-//! What surrounds a message: headers, the length prefix of a frame, and the prefixes of stored records.
+//! What surrounds a message: headers, the length prefix of a frame, and the prefixes of stored
+//! records.
 //!
 //! The form of a header follows from key and version, so nobody chooses a header version by hand.
 use crate::{
@@ -79,7 +80,8 @@ pub fn decode_response<R: Request>(
 const FRAME_VERSION: u32 = 1;
 
 impl MetadataRecord {
-    /// The value of a record in the metadata log: frame version, key and version as varints, then the body.
+    /// The value of a record in the metadata log: frame version, key and version as varints, then
+    /// the body.
     pub fn to_frame(&self, version: i16) -> Result<Bytes, EncodeError> {
         let mut writer = SegmentWriter::new();
         writer.put_varint(FRAME_VERSION);
@@ -89,7 +91,8 @@ impl MetadataRecord {
         writer.into_bytes()
     }
 
-    /// Decodes a record value of the metadata log: frame version, record key, version, and the record.
+    /// Decodes a record value of the metadata log: frame version, record key, version, and the
+    /// record.
     pub fn from_frame(frame: Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(frame);
         match reader.read_varint()? {
@@ -117,7 +120,8 @@ fn short(reader: &mut Reader, what: &'static str) -> Result<i16, DecodeError> {
     })
 }
 
-/// The key of a coordinator's record: the number of its kind, then the body, which has but one version.
+/// The key of a coordinator's record: the number of its kind, then the body, which has but one
+/// version.
 pub fn to_record_key<K: Record>(key: &K) -> Result<Bytes, EncodeError> {
     prefixed(K::KEY, key, *K::VERSIONS.end())
 }

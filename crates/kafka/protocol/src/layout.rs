@@ -1,4 +1,5 @@
-//! What stored messages consist of, as data: for whoever shows them without a line of code for each.
+//! What stored messages consist of, as data: for whoever shows them without a line of code for
+//! each.
 //!
 //! The tables are in [`crate::layouts`].
 

@@ -1,4 +1,5 @@
-//! What bytes nobody vouches for may cost: decoding them allocates no more than a small multiple of their length.
+//! What bytes nobody vouches for may cost: decoding them allocates no more than a small multiple of
+//! their length.
 //!
 //! One test in a program of its own, because it counts every allocation of the process.
 #![allow(clippy::unwrap_used, reason = "a test may fail")]
@@ -39,8 +40,9 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// Bytes of memory for a byte of the frame. An array of structs whose strings are all empty costs the most: 32 bytes
-/// in memory for one on the wire, once more while the vector grows, and nothing is reserved beyond that.
+/// Bytes of memory for a byte of the frame. An array of structs whose strings are all empty costs
+/// the most: 32 bytes in memory for one on the wire, once more while the vector grows, and nothing
+/// is reserved beyond that.
 const PER_BYTE: usize = 72;
 /// The frame itself, the error, the first few elements of a vector.
 const BESIDES: usize = 4096;

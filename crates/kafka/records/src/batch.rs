@@ -4,10 +4,12 @@ use crate::{
 use bytes::Bytes;
 use std::ops::Deref;
 
-/// One batch where it lies: its header, decoded once, and a reference to its bytes. A clone costs a reference count.
+/// One batch where it lies: its header, decoded once, and a reference to its bytes. A clone costs a
+/// reference count.
 ///
-/// It reads as its header does: `batch.base_offset`, `batch.last_offset()`. It is never changed; whoever stores a
-/// batch patches a copy of [`header`](Self::header) and writes that before [`body`](Self::body).
+/// It reads as its header does: `batch.base_offset`, `batch.last_offset()`. It is never changed;
+/// whoever stores a batch patches a copy of [`header`](Self::header) and writes that before
+/// [`body`](Self::body).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordBatch {
     header: BatchHeader,
@@ -91,8 +93,8 @@ impl Deref for RecordBatch {
 
 /// The batches that lie one after another in a piece of a log or in the answer to a fetch.
 ///
-/// Ends where the bytes end, also in the middle of a batch, as a fetch may cut the last one off: see
-/// [`partial_tail`](Self::partial_tail). Ends after the first error.
+/// Ends where the bytes end, also in the middle of a batch, as a fetch may cut the last one off:
+/// see [`partial_tail`](Self::partial_tail). Ends after the first error.
 #[derive(Clone, Debug)]
 pub struct Batches {
     rest: Bytes,
@@ -108,8 +110,8 @@ impl Batches {
         }
     }
 
-    /// Bytes that have not been given out. After the end: the length of a batch that is cut off, or 0. After an
-    /// error: what begins with the bad batch.
+    /// Bytes that have not been given out. After the end: the length of a batch that is cut off,
+    /// or 0. After an error: what begins with the bad batch.
     pub fn remaining(&self) -> &Bytes {
         &self.rest
     }

@@ -22,8 +22,9 @@ pub struct NewRecord<'a> {
 
 /// Writes one batch, record by record.
 ///
-/// Records are encoded as they come and compressed together by [`build`](Self::build). Offsets follow one another
-/// from the base offset on, unless a record is [put at its own](Self::append_at).
+/// Records are encoded as they come and compressed together by [`build`](Self::build). Offsets
+/// follow one another from the base offset on, unless a record is [put at its
+/// own](Self::append_at).
 #[derive(Clone, Debug)]
 pub struct BatchBuilder {
     codec: Codec,
@@ -80,8 +81,8 @@ impl BatchBuilder {
         }
     }
 
-    /// A batch in the place of another, for some of its records (log compaction): same offsets covered, producer,
-    /// flags, and leader epoch. [`keep`](Self::keep) the records.
+    /// A batch in the place of another, for some of its records (log compaction): same offsets
+    /// covered, producer, flags, and leader epoch. [`keep`](Self::keep) the records.
     ///
     /// Its codec is the other's at the default level, or none if that is unknown.
     pub fn replacing(original: &BatchHeader) -> Self {
@@ -186,8 +187,8 @@ impl BatchBuilder {
         self.header.record_count
     }
 
-    /// Size of the batch as it would be without compression. A producer compares this, times the ratio that it has
-    /// seen, with `batch.size`.
+    /// Size of the batch as it would be without compression. A producer compares this, times the
+    /// ratio that it has seen, with `batch.size`.
     pub fn uncompressed_size(&self) -> usize {
         self.batch.len()
     }

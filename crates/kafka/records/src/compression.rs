@@ -1,12 +1,13 @@
 //! The codecs of a batch's records.
 //!
-//! Inflating appends to a buffer of the caller and stops with [`Error::TooLarge`] once more than the caller's limit
-//! would come out. Lengths inside the compressed data are claims: a claim that the data is too short to keep is
-//! refused before anything is reserved, so that memory follows the output and not the claim. [`Inflater`] and [`Encoder`]
-//! do the same piece by piece and never hold all that comes out.
+//! Inflating appends to a buffer of the caller and stops with [`Error::TooLarge`] once more than
+//! the caller's limit would come out. Lengths inside the compressed data are claims: a claim that
+//! the data is too short to keep is refused before anything is reserved, so that memory follows the
+//! output and not the claim. [`Inflater`] and [`Encoder`] do the same piece by piece and never hold
+//! all that comes out.
 //!
-//! Levels are KIP-390's. Snappy has none; LZ4's is accepted and has no effect, as the block compressor has only its
-//! fast mode.
+//! Levels are KIP-390's. Snappy has none; LZ4's is accepted and has no effect, as the block
+//! compressor has only its fast mode.
 mod encoder;
 mod gzip;
 mod lz4;
@@ -104,7 +105,8 @@ impl Compression {
     }
 }
 
-/// As [`Compression::inflate`], of LZ4 in a message of format v0, whose head has a checksum that nobody can rely on.
+/// As [`Compression::inflate`], of LZ4 in a message of format v0, whose head has a checksum that
+/// nobody can rely on.
 pub fn inflate_lz4_of_v0(compressed: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Error> {
     let mut output = Output {
         start: out.len(),
@@ -157,7 +159,8 @@ impl Codec {
         }
     }
 
-    /// A level outside [`Compression::levels`] becomes the nearest inside; where there are none it has no effect.
+    /// A level outside [`Compression::levels`] becomes the nearest inside; where there are none it
+    /// has no effect.
     pub fn with_level(compression: Compression, level: i32) -> Self {
         let level = compression
             .levels()

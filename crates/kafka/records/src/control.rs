@@ -1,10 +1,11 @@
-//! Control records: what brokers write into a log beside the data. A control batch holds one; consumers are not
-//! shown it.
+//! Control records: what brokers write into a log beside the data. A control batch holds one;
+//! consumers are not shown it.
 //!
-//! Its key is a version and a type. The value of a version that is newer than known is read as the newest known,
-//! and an unknown type is skipped, as Kafka does.
+//! Its key is a version and a type. The value of a version that is newer than known is read as the
+//! newest known, and an unknown type is skipped, as Kafka does.
 //!
-//! Sources: KIP-98 (end of a transaction), KIP-595 (leader change), KIP-630 (snapshots), KIP-853 (voters).
+//! Sources: KIP-98 (end of a transaction), KIP-595 (leader change), KIP-630 (snapshots), KIP-853
+//! (voters).
 use crate::{BatchBuilder, Compression, Error, NO_SEQUENCE, Record, builder::NewRecord};
 use base::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId};
 use bytes::Bytes;

@@ -1,7 +1,8 @@
 //! Pure: leader epochs that a disk has changed.
 //!
-//! The checksum of a batch does not cover its leader epoch, because the leader writes it into what a producer has sent. But
-//! epochs never go back from one batch to the next, so its neighbours tell what it was. One that lies between theirs stays.
+//! The checksum of a batch does not cover its leader epoch, because the leader writes it into what
+//! a producer has sent. But epochs never go back from one batch to the next, so its neighbours tell
+//! what it was. One that lies between theirs stays.
 use crate::{Batches, HEADER_LEN, patch::set_partition_leader_epoch};
 use base::LeaderEpoch;
 use bytes::{Bytes, BytesMut};
@@ -9,8 +10,8 @@ use bytes::{Bytes, BytesMut};
 /// More elections than there can be before somebody hears of them.
 const FAR: i32 = 1000;
 
-/// Returns the epoch that a batch had, if it cannot be the one that it says. `before` and `behind` are those of its neighbours,
-/// and `newest` is that of the current leader, as far as known.
+/// Returns the epoch that a batch had, if it cannot be the one that it says. `before` and `behind`
+/// are those of its neighbours, and `newest` is that of the current leader, as far as known.
 fn true_epoch(
     said: LeaderEpoch,
     before: LeaderEpoch,

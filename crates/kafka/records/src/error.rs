@@ -1,8 +1,8 @@
 use crate::{ControlType, compression::Compression};
 use std::io;
 
-/// Why bytes are no record batch. Every variant is about the bytes; none is about what a topic accepts, for which
-/// see [`crate::validate`].
+/// Why bytes are no record batch. Every variant is about the bytes; none is about what a topic
+/// accepts, for which see [`crate::validate`].
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// There are only this many bytes, fewer than a header has.
@@ -16,7 +16,8 @@ pub enum Error {
     Magic(i8),
     /// The batch's offsets are negative or overflow.
     #[error(
-        "base offset {base_offset} and last offset delta {last_offset_delta} are no range of offsets"
+        "base offset {base_offset} and last offset delta {last_offset_delta} are no range of \
+         offsets"
     )]
     OffsetRange {
         /// The base offset in the header.

@@ -32,7 +32,8 @@ const MIN_BATCH_LENGTH: i32 = (HEADER_LEN - LOG_OVERHEAD) as i32;
 /// The decoded header of a batch: a plain value, to be read, changed and written back.
 ///
 /// Changing base offset or partition leader epoch leaves the CRC valid; after any other change call
-/// [`set_crc`](Self::set_crc), which [`set_log_append_time`](Self::set_log_append_time) does by itself.
+/// [`set_crc`](Self::set_crc), which [`set_log_append_time`](Self::set_log_append_time) does by
+/// itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
     /// The offset from which the records' offset deltas count.
@@ -262,13 +263,14 @@ impl BatchHeader {
         self.crc = self.compute_crc(body);
     }
 
-    /// Gives every record the time at which the broker appends the batch (`message.timestamp.type=LogAppendTime`).
+    /// Gives every record the time at which the broker appends the batch
+    /// (`message.timestamp.type=LogAppendTime`).
     pub fn set_log_append_time(&mut self, now_ms: i64, body: &[u8]) {
         self.set_max_timestamp(TimestampType::LogAppendTime, now_ms, body);
     }
 
-    /// Sets whose clock the timestamps are from, and the greatest of them. The CRC is computed only if that changes
-    /// something.
+    /// Sets whose clock the timestamps are from, and the greatest of them. The CRC is computed only
+    /// if that changes something.
     pub fn set_max_timestamp(
         &mut self,
         timestamp_type: TimestampType,
@@ -283,8 +285,9 @@ impl BatchHeader {
         self.set_crc(body);
     }
 
-    /// The batch that compaction leaves when all records are gone but the producer's last sequence, or the end of a
-    /// transaction, must still be known. It covers the same offsets and has no body.
+    /// The batch that compaction leaves when all records are gone but the producer's last sequence,
+    /// or the end of a transaction, must still be known. It covers the same offsets and has no
+    /// body.
     #[must_use]
     pub fn emptied(&self) -> Self {
         let attributes = self
@@ -316,7 +319,8 @@ pub(crate) fn crc32c(head: &[u8], tail: &[u8]) -> u32 {
     digest.finalize() as u32
 }
 
-/// The length of a batch with a body of `body_len` bytes, unless that is more than the format can say.
+/// The length of a batch with a body of `body_len` bytes, unless that is more than the format can
+/// say.
 pub(crate) fn batch_length(body_len: usize) -> Option<i32> {
     i32::try_from(body_len).ok()?.checked_add(MIN_BATCH_LENGTH)
 }

@@ -1,4 +1,5 @@
-//! Changes to a batch where it lies, for those who hold its bytes and not a [`BatchHeader`](crate::BatchHeader).
+//! Changes to a batch where it lies, for those who hold its bytes and not a
+//! [`BatchHeader`](crate::BatchHeader).
 //!
 //! Nothing is moved or copied. The body is asked for only where the CRC covers what changes.
 use crate::{

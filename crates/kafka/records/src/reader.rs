@@ -11,9 +11,10 @@ pub(crate) mod compaction;
 
 /// Goes through the records of a batch, compressed or not, in memory that does not grow with them.
 ///
-/// It shows where a record stands and not what it holds; for keys and values there are [`Records`](crate::Records).
-/// There must be exactly as many records as the header counts, and nothing after them. Offsets are taken as they are,
-/// be they beyond the batch. Ends after the first error.
+/// It shows where a record stands and not what it holds; for keys and values there are
+/// [`Records`](crate::Records). There must be exactly as many records as the header counts, and
+/// nothing after them. Offsets are taken as they are, be they beyond the batch. Ends after the
+/// first error.
 #[derive(Debug)]
 pub struct RecordReader<'a> {
     batch: Placement,
@@ -40,8 +41,8 @@ pub struct RecordSummary {
 }
 
 impl<'a> RecordReader<'a> {
-    /// Of a batch in two pieces. Ends with [`Error::TooLarge`] where compressed records inflate to more than `limit`
-    /// bytes.
+    /// Of a batch in two pieces. Ends with [`Error::TooLarge`] where compressed records inflate to
+    /// more than `limit` bytes.
     pub fn new(header: &BatchHeader, body: &'a [u8], limit: usize) -> Result<Self, Error> {
         Self::open(header, body, limit, None)
     }
@@ -305,7 +306,8 @@ impl Fields for AcrossPieces<'_, '_> {
     fn rest(&self) {}
 }
 
-/// The records of a batch, encoded anew with offsets that count up from 0. `None` if that is more than the encoder takes.
+/// The records of a batch, encoded anew with offsets that count up from 0. `None` if that is more
+/// than the encoder takes.
 pub(crate) fn renumber(
     mut encoder: Encoder,
     header: &BatchHeader,
@@ -342,7 +344,8 @@ pub(crate) fn renumber(
     Ok(encoder.finish().ok())
 }
 
-/// Reads a record to its offset and writes the same with another offset into `head`. Returns how much follows.
+/// Reads a record to its offset and writes the same with another offset into `head`. Returns how
+/// much follows.
 fn read_head(input: &mut Input<'_>, index: i32, head: &mut Vec<u8>) -> Result<usize, RecordFault> {
     let mut record = AcrossPieces {
         input,

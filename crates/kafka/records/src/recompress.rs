@@ -6,8 +6,9 @@ use crate::{
 
 /// The same batch under another codec (a topic's `compression.type` other than `producer`).
 ///
-/// Offsets, timestamps, producer and flags stay; compression, length and CRC change. The records are not looked at, and no
-/// more than a piece of them is held inflated. They may inflate to `limit` bytes.
+/// Offsets, timestamps, producer and flags stay; compression, length and CRC change. The records
+/// are not looked at, and no more than a piece of them is held inflated. They may inflate to
+/// `limit` bytes.
 pub fn recompress(batch: &RecordBatch, codec: Codec, limit: usize) -> Result<RecordBatch, Error> {
     // An empty batch has no body that a codec could have written.
     let codec = if batch.record_count == 0 {

@@ -43,8 +43,9 @@ impl Records {
         RecordIter::new(&self.header, &self.body)
     }
 
-    /// The record where `cursor` stands, which goes on to the next: a walk like that of [`Records::iter`] that borrows nothing
-    /// between its steps. A cursor belongs to the records that it began with.
+    /// The record where `cursor` stands, which goes on to the next: a walk like that of
+    /// [`Records::iter`] that borrows nothing between its steps. A cursor belongs to the records
+    /// that it began with.
     #[inline]
     pub fn next_at(&self, cursor: &mut Cursor) -> Option<Result<Record<'_>, Error>> {
         let mut iter = self.iter();
@@ -94,7 +95,8 @@ pub struct Cursor {
     index: i32,
 }
 
-/// Goes through records that lie inflated in one slice, without an allocation. Ends after the first error.
+/// Goes through records that lie inflated in one slice, without an allocation. Ends after the first
+/// error.
 ///
 /// There must be exactly as many records as the header counts, and nothing after them.
 #[derive(Clone, Debug)]
@@ -287,7 +289,8 @@ pub(crate) struct RawRecord<B> {
 }
 
 impl<B> RawRecord<B> {
-    /// Reads what follows a record's length. This is the only place that knows the order of its fields.
+    /// Reads what follows a record's length. This is the only place that knows the order of its
+    /// fields.
     #[inline]
     pub(crate) fn from(fields: &mut impl Fields<Bytes = B>) -> Result<Self, RecordFault> {
         let attributes = fields.byte()?;
@@ -329,7 +332,8 @@ fn check_headers(count: i32, fields: &mut impl Fields) -> Result<(), RecordFault
     Ok(())
 }
 
-/// The headers of a record (KIP-82): in order, keys neither unique nor empty-checked, values nullable.
+/// The headers of a record (KIP-82): in order, keys neither unique nor empty-checked, values
+/// nullable.
 ///
 /// They were checked when the record was read, so to go through them cannot fail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

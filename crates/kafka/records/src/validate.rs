@@ -1,8 +1,9 @@
 //! Decides what a leader accepts from a producer, and what it stores of it.
 //!
-//! Nothing is believed that a header says about its records: as Kafka does, the broker walks all of them, inflating as it
-//! goes. One [`RecordReader`] serves every check and the change of codec, so a batch is inflated once, and never held
-//! inflated. The depth is a choice for others, who may trust the sender:
+//! Nothing is believed that a header says about its records: as Kafka does, the broker walks all of
+//! them, inflating as it goes. One [`RecordReader`] serves every check and the change of codec, so
+//! a batch is inflated once, and never held inflated. The depth is a choice for others, who may
+//! trust the sender:
 //!
 //! | | header | uncompressed | all |
 //! |---|---|---|---|
@@ -11,18 +12,21 @@
 //! | every timestamp, number of records, their encoding, max timestamp | no | if uncompressed | yes |
 //! | every record of a compacted topic has a key | yes | yes | yes |
 //!
-//! The CRC comes first: damage on the way is [`Kind::Corrupt`] whichever field it met, and the producer sends again.
+//! The CRC comes first: damage on the way is [`Kind::Corrupt`] whichever field it met, and the
+//! producer sends again.
 //!
-//! What is stored differs from what came in these cases: the header of a topic with log append time; a max timestamp
-//! that the walk proves wrong; a mark of log append time, which is the broker's to set; records whose offsets do not
-//! count up, which are numbered anew; another codec. The rest of the bytes is never touched.
+//! What is stored differs from what came in these cases: the header of a topic with log append
+//! time; a max timestamp that the walk proves wrong; a mark of log append time, which is the
+//! broker's to set; records whose offsets do not count up, which are numbered anew; another codec.
+//! The rest of the bytes is never touched.
 //!
-//! Not here: `max.message.bytes`, zstd before Produce v7, sequences and epochs, and error codes. Their callers know
-//! the configuration, the version and the producer state.
+//! Not here: `max.message.bytes`, zstd before Produce v7, sequences and epochs, and error codes.
+//! Their callers know the configuration, the version and the producer state.
 //!
-//! Differences from Kafka, which are here on purpose: a batch that is shorter than its length says is damaged and not
-//! invalid. Kafka leaves wrong offsets in uncompressed records, and fails to number compressed ones anew. It does not notice
-//! in a compressed batch that a record's length is not that of its fields, which consumers do.
+//! Differences from Kafka, which are here on purpose: a batch that is shorter than its length says
+//! is damaged and not invalid. Kafka leaves wrong offsets in uncompressed records, and fails to
+//! number compressed ones anew. It does not notice in a compressed batch that a record's length is
+//! not that of its fields, which consumers do.
 //!
 //! Sources: KIP-32, KIP-467 (errors per record), KIP-937 (timestamps before and after).
 use crate::{
@@ -81,14 +85,16 @@ impl Default for Rules {
     }
 }
 
-/// A batch to be stored: the header to be written, once it has its base offset and leader epoch, before the body.
+/// A batch to be stored: the header to be written, once it has its base offset and leader epoch,
+/// before the body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidatedBatch {
     /// The header to store.
     pub header: BatchHeader,
     /// The records, compressed as the header says.
     pub body: Bytes,
-    /// What the producer is told: when the batch was appended, or -1 if the records keep their own time.
+    /// What the producer is told: when the batch was appended, or -1 if the records keep their own
+    /// time.
     pub log_append_time_ms: i64,
 }
 
@@ -253,8 +259,8 @@ fn kind_of_unreadable(error: &Error) -> Kind {
     }
 }
 
-/// The batch that a produce request has for a partition, which must be exactly one. What follows it is left out, as long as
-/// that is no other batch.
+/// The batch that a produce request has for a partition, which must be exactly one. What follows it
+/// is left out, as long as that is no other batch.
 ///
 /// Its CRC is looked at only if a field under it makes no sense.
 pub fn one_batch(records: Bytes) -> Result<RecordBatch, ValidationError> {
@@ -314,8 +320,8 @@ pub fn for_produce(
     for_produce_within(batch, rules, usize::MAX, now_ms)
 }
 
-/// The same, where a batch that is encoded anew may become `max_size` bytes long. Beyond, it is refused as too large, and
-/// no more than that was held of it.
+/// The same, where a batch that is encoded anew may become `max_size` bytes long. Beyond, it is
+/// refused as too large, and no more than that was held of it.
 pub fn for_produce_within(
     batch: &RecordBatch,
     rules: &Rules,

@@ -1,7 +1,7 @@
 //! Zigzag varints at the front of a slice, the integers inside a record.
 //!
-//! As in Kafka, bits beyond the width of the type are dropped; a number that goes on after its longest form is an
-//! error.
+//! As in Kafka, bits beyond the width of the type are dropped; a number that goes on after its
+//! longest form is an error.
 use crate::error::RecordFault;
 use base::varint::to_zigzag;
 

@@ -1,7 +1,7 @@
 //! Counts what the hot path allocates: nothing that grows with the batch.
 //!
-//! A test binary of its own, because it has its own allocator. It counts what the thread of a test allocates, since the
-//! one that runs the tests allocates, too.
+//! A test binary of its own, because it has its own allocator. It counts what the thread of a test
+//! allocates, since the one that runs the tests allocates, too.
 #![allow(unsafe_code)]
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
@@ -152,7 +152,8 @@ fn a_bomb_is_stopped_at_the_limit() {
             "{compression}"
         );
 
-        // Twice the limit for a buffer that doubles, once more while it moves, and the codec's own tables.
+        // Twice the limit for a buffer that doubles, once more while it moves, and the codec's own
+        // tables.
         let peak = peak_of(inflate);
         assert!(
             peak < 4 * LIMIT,

@@ -73,7 +73,8 @@ fn the_limit_is_exact() {
 #[test]
 fn a_frame_that_is_cut_off_is_no_frame() {
     for (name, codec, frame) in frames() {
-        // Where one member or frame ends and the next begins is no end that can be told from the real one.
+        // Where one member or frame ends and the next begins is no end that can be told from the
+        // real one.
         let boundary =
             |end: usize| name.contains("two") && inflate(codec, &frame[..end], 1 << 20).is_ok();
         for end in places(&frame).filter(|end| !boundary(*end)) {
@@ -115,7 +116,8 @@ fn refuses_an_lz4_frame_that_kafka_refuses() {
     };
 
     for changes in [
-        // Legacy magic, another version, a reserved bit, a size of 16 KiB, a dictionary, a wrong checksum.
+        // Legacy magic, another version, a reserved bit, a size of 16 KiB, a dictionary, a wrong
+        // checksum.
         &[(0, 0x02), (1, 0x21), (2, 0x4c)][..],
         &[(4, 0xa0)],
         &[(4, 0x62)],

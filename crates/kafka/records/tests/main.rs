@@ -1,4 +1,5 @@
-//! All tests of batches and codecs in one program, because linking many costs more than running them.
+//! All tests of batches and codecs in one program, because linking many costs more than running
+//! them.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 mod codecs;

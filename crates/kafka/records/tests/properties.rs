@@ -1,8 +1,8 @@
 //! Round trips, and a second opinion from the codec of the crate `kafka-protocol`.
 //!
-//! Known faults of that codec, kept out of its way here: it keeps the last of several headers of one key, never sets
-//! the bit of log append time, cannot write an empty batch, cannot write sequences that wrap, and overflows on
-//! timestamps that are far apart.
+//! Known faults of that codec, kept out of its way here: it keeps the last of several headers of
+//! one key, never sets the bit of log append time, cannot write an empty batch, cannot write
+//! sequences that wrap, and overflows on timestamps that are far apart.
 use crate::reference_batch::Owned;
 use base::{Offset, ProducerEpoch, ProducerId};
 use bytes::{Bytes, BytesMut};

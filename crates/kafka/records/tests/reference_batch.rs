@@ -51,8 +51,8 @@ impl From<&Record<'_>> for Owned {
     }
 }
 
-/// Missing key, empty value, repeated and empty header keys, null header value, time that runs back; behind a codec
-/// also a value that is longer than the codecs' blocks.
+/// Missing key, empty value, repeated and empty header keys, null header value, time that runs
+/// back; behind a codec also a value that is longer than the codecs' blocks.
 pub(crate) fn data(compression: Compression) -> Vec<Owned> {
     let bytes = |text: &str| Some(text.as_bytes().to_vec());
     let header =

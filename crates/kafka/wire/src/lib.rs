@@ -1,22 +1,27 @@
 //! Kafka's primitive encoding, both directions, for bytes that nobody vouches for.
 //!
-//! [`Reader`] takes values off the front of a reference-counted buffer. Strings, byte fields and records come
-//! back as slices of that buffer: decoding copies nothing but integers. [`Sink`] is where values are written;
-//! [`LengthCounter`] measures without writing, and [`SegmentWriter`] gathers what is small in one buffer and keeps
-//! what is large (record batches above all) by reference, ready for one vectored write.
+//! [`Reader`] takes values off the front of a reference-counted buffer. Strings, byte fields and
+//! records come back as slices of that buffer: decoding copies nothing but integers. [`Sink`] is
+//! where values are written; [`LengthCounter`] measures without writing, and [`SegmentWriter`]
+//! gathers what is small in one buffer and keeps what is large (record batches above all) by
+//! reference, ready for one vectored write.
 //!
-//! Kafka has two forms of every length: fixed width, and since KIP-482 ("flexible versions") an unsigned
-//! varint holding the length plus one. Methods that depend on it take `flexible: bool`.
+//! Kafka has two forms of every length: fixed width, and since KIP-482 ("flexible versions") an
+//! unsigned varint holding the length plus one. Methods that depend on it take `flexible: bool`.
 //!
 //! Invariants:
-//! - No input makes a reader panic, and a reader that failed has allocated no more than a small multiple of the
-//!   bytes it was given: a length is believed only up to what remains, an element costs at least one byte, an
-//!   array above [`MAX_ARRAY_ELEMENTS`] or a tag section above [`MAX_TAGGED_FIELDS`] is refused unread.
-//! - What a sink accepts, a reader of the same form returns. What Kafka has no form for is an [`EncodeError`].
+//! - No input makes a reader panic, and a reader that failed has allocated no more than a small
+//!   multiple of the bytes it was given: a length is believed only up to what remains, an element
+//!   costs at least one byte, an array above [`MAX_ARRAY_ELEMENTS`] or a tag section above
+//!   [`MAX_TAGGED_FIELDS`] is refused unread.
+//! - What a sink accepts, a reader of the same form returns. What Kafka has no form for is an
+//!   [`EncodeError`].
 //!
-//! Deliberately absent: messages, versions, schemas (crate `protocol`), record batches (crate `records`).
+//! Deliberately absent: messages, versions, schemas (crate `protocol`), record batches (crate
+//! `records`).
 //!
-//! Sources: the protocol guide of Kafka 4.4, KIP-482, and the decoder limits introduced with Kafka 4.4.
+//! Sources: the protocol guide of Kafka 4.4, KIP-482, and the decoder limits introduced with Kafka
+//! 4.4.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

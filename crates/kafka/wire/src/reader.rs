@@ -5,8 +5,8 @@ use crate::{
 use bytes::{Buf, Bytes};
 use uuid::Uuid;
 
-/// Memory reserved for an array before it is read, for each byte that remains. An honest element takes about so
-/// much more in memory than on the wire.
+/// Memory reserved for an array before it is read, for each byte that remains. An honest element
+/// takes about so much more in memory than on the wire.
 const RESERVED_PER_BYTE: usize = 4;
 
 /// Takes Kafka's primitive types off the front of a buffer.
@@ -209,9 +209,9 @@ impl Reader {
         Ok(Some(elements))
     }
 
-    /// Reads a struct's tagged fields. `known` is given each tag with the bytes of its value, and says whether
-    /// it knew the tag; the value of a tag it does not know is skipped, that of one it does know must be read
-    /// to its end.
+    /// Reads a struct's tagged fields. `known` is given each tag with the bytes of its value, and
+    /// says whether it knew the tag; the value of a tag it does not know is skipped, that of one it
+    /// does know must be read to its end.
     pub fn read_tagged_fields(
         &mut self,
         mut known: impl FnMut(u32, &mut Self) -> Result<bool, DecodeError>,

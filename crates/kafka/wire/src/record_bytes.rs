@@ -3,11 +3,12 @@ use std::fmt;
 
 /// What a `records` field holds: bytes that may lie in several places, in order.
 ///
-/// A produce request gives one chunk, a slice of the request. A fetch response gathers many: a batch whose
-/// header was patched is its new header followed by its old body. Where the cuts lie has no meaning, so two
-/// values are equal when their bytes are.
+/// A produce request gives one chunk, a slice of the request. A fetch response gathers many: a
+/// batch whose header was patched is its new header followed by its old body. Where the cuts lie
+/// has no meaning, so two values are equal when their bytes are.
 ///
-/// What is sent need not be in memory: [`room`](Self::room) stands for bytes that the sender puts into the message.
+/// What is sent need not be in memory: [`room`](Self::room) stands for bytes that the sender puts
+/// into the message.
 #[derive(Clone, Default)]
 pub struct RecordBytes {
     /// Apart from the others, so that the common single chunk costs no allocation.
@@ -39,7 +40,8 @@ impl RecordBytes {
         }
     }
 
-    /// Bytes that belong here and are for the sender to fill in; none where everything is in the chunks.
+    /// Bytes that belong here and are for the sender to fill in; none where everything is in the
+    /// chunks.
     pub fn room(&self) -> usize {
         self.room
     }

@@ -1,19 +1,20 @@
 use crate::{EncodeError, Sink};
 use bytes::{Bytes, BytesMut};
 
-/// Shared bytes from this length on are kept by reference. Below it a copy costs less than one more entry in
-/// the vectored write.
+/// Shared bytes from this length on are kept by reference. Below it a copy costs less than one more
+/// entry in the vectored write.
 const SHARED_FROM: usize = 1024;
 /// Enough for most answers that hold no records.
 const INITIAL_CAPACITY: usize = 512;
 const LENGTH_PREFIX: usize = 4;
-/// A buffer of this size gives back what it has to spare: the message may wait long until it is read.
+/// A buffer of this size gives back what it has to spare: the message may wait long until it is
+/// read.
 const TRIMMED_FROM: usize = 16 << 10;
 
 /// Gathers a message as a list of segments for one vectored write.
 ///
-/// Everything small goes into one growing buffer; large shared bytes are only noted with the place where they
-/// belong. The buffer is cut at those places once, at the end.
+/// Everything small goes into one growing buffer; large shared bytes are only noted with the place
+/// where they belong. The buffer is cut at those places once, at the end.
 #[derive(Debug, Default)]
 pub struct SegmentWriter {
     buffer: BytesMut,
@@ -32,7 +33,8 @@ impl SegmentWriter {
         }
     }
 
-    /// A writer whose segments begin with their own 32-bit length, as every request and response does.
+    /// A writer whose segments begin with their own 32-bit length, as every request and response
+    /// does.
     pub fn framed() -> Self {
         let mut writer = Self::new();
         writer.put_i32(0);
@@ -52,8 +54,8 @@ impl SegmentWriter {
         self.len() == 0
     }
 
-    /// What was written, in order. An empty segment stands for room that was left, and for nothing else: whoever sends the
-    /// segments sends there what belongs into it.
+    /// What was written, in order. An empty segment stands for room that was left, and for nothing
+    /// else: whoever sends the segments sends there what belongs into it.
     pub fn into_segments(mut self) -> Result<Vec<Bytes>, EncodeError> {
         if self.framed {
             let length = self.len() - LENGTH_PREFIX;

@@ -20,7 +20,8 @@ pub trait Sink {
         }
     }
 
-    /// Leaves room for bytes that are put there later. A sink that has everything in one place fills it with zeros.
+    /// Leaves room for bytes that are put there later. A sink that has everything in one place
+    /// fills it with zeros.
     fn leave_room(&mut self, length: usize) {
         (0..length).for_each(|_| self.put_slice(&[0]));
     }

@@ -25,7 +25,8 @@ impl Text {
         Self(Bytes::copy_from_slice(text.as_bytes()))
     }
 
-    /// The text that Java reads from bytes: what is no UTF-8 becomes U+FFFD, as in Kafka's brokers and clients.
+    /// The text that Java reads from bytes: what is no UTF-8 becomes U+FFFD, as in Kafka's brokers
+    /// and clients.
     pub fn from_utf8_lossy(bytes: Bytes) -> Self {
         if std::str::from_utf8(&bytes).is_ok() {
             Self(bytes)
@@ -63,7 +64,8 @@ impl Text {
     }
 }
 
-/// One U+FFFD for each fault. Half of a surrogate pair is one fault, where Rust's own function counts its bytes.
+/// One U+FFFD for each fault. Half of a surrogate pair is one fault, where Rust's own function
+/// counts its bytes.
 fn replaced(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     let mut bytes_of_surrogate = 0;

@@ -1,8 +1,10 @@
 //! Transformations and a predicate for Connect whose logic is SQL.
 //!
-//! `rules` reads the settings, `program` compiles them for a schema, and `schemas` converts between Connect's data and SQL's.
+//! `rules` reads the settings, `program` compiles them for a schema, and `schemas` converts between
+//! Connect's data and SQL's.
 //!
-//! Invariants: a field that passes through keeps its schema and its value. An error in an expression is the record's error, never NULL.
+//! Invariants: a field that passes through keeps its schema and its value. An error in an
+//! expression is the record's error, never NULL.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

@@ -178,7 +178,8 @@ struct Programs {
     is_tombstone: bool,
     condition: Option<Computation>,
     topic: Option<Computation>,
-    /// They are compiled for the first record that meets the condition, since other records can lack their fields.
+    /// They are compiled for the first record that meets the condition, since other records can
+    /// lack their fields.
     projections: Option<[Option<Projection>; 2]>,
 }
 
@@ -249,7 +250,8 @@ impl Sql {
         for name in config.list("drop") {
             if !name.starts_with('`') && (name.contains('.') || name.contains("->")) {
                 return Err(Error::new(format!(
-                    "`drop` cannot reach {name} inside the field; use `select`, or backticks if this is one name"
+                    "`drop` cannot reach {name} inside the field; use `select`, or backticks if \
+                     this is one name"
                 )));
             }
             rules.dropped.push(name.trim_matches('`').to_owned());
@@ -290,7 +292,8 @@ impl Sql {
             && !config.settings().contains_key("tombstones")
         {
             tracing::warn!(
-                "the transformation Sql leaves tombstones with their old key and topic; set `tombstones` to `evaluate`, `drop` or `keep`"
+                "the transformation Sql leaves tombstones with their old key and topic; set \
+                 `tombstones` to `evaluate`, `drop` or `keep`"
             );
         }
         Self::new(rules, &config.lowercase("tombstones"))

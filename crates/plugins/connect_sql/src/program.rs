@@ -115,7 +115,8 @@ fn metadata(pseudocolumn: &str, record: &Record) -> Value {
     }
 }
 
-/// An expression with the inputs that it reads. An input without a path is declared, and not in the schema.
+/// An expression with the inputs that it reads. An input without a path is declared, and not in the
+/// schema.
 pub(crate) struct Computation {
     setting: &'static str,
     columns: Vec<Field>,
@@ -145,7 +146,8 @@ impl Computation {
             let kind = kind.or_else(|| pseudocolumn(name).map(|_| SqlType::String));
 
             if let Some(kind) = kind.filter(|_| columns.iter().all(|known| known.name != name)) {
-                // A value of another kind is a sign of the wrong converter, and no record with absent fields.
+                // A value of another kind is a sign of the wrong converter, and no record with
+                // absent fields.
                 if path.is_none()
                     && record
                         .value
@@ -459,7 +461,8 @@ fn check_spelling(field: &Value, written: Option<&str>) -> Result<()> {
     match field.as_str().zip(written) {
         Some((field, written)) if field != written && field.eq_ignore_ascii_case(written) => {
             Err(Error::new(format!(
-                "the names {written} and {field} differ only in case; write {field}, or add it to `drop`"
+                "the names {written} and {field} differ only in case; write {field}, or add it \
+                 to `drop`"
             )))
         }
         _ => Ok(()),

@@ -68,7 +68,8 @@ pub(crate) fn invalid(setting: &'static str) -> impl Fn(text::Error) -> Error {
     move |error| Error::new(format!("`{setting}`: {}", located(&error)))
 }
 
-/// Reads `a.b` as `a->b`. As in Debezium, `value.b` and `key.b` are fields of the value and the key.
+/// Reads `a.b` as `a->b`. As in Debezium, `value.b` and `key.b` are fields of the value and the
+/// key.
 fn without_qualifiers(expression: &Expression) -> Expression {
     expression.rewrite(&mut |part| {
         let Expression::Column {
@@ -253,7 +254,8 @@ fn functions(text: &str) -> Result<Functions> {
             }) = definition.export()
             {
                 return Err(Error::new(format!(
-                    "`functions`: write AS '{module}@HASH', so that all tasks run one version; `mainstem module list` shows the hash"
+                    "`functions`: write AS '{module}@HASH', so that all tasks run one version; \
+                     `mainstem module list` shows the hash"
                 )));
             }
 

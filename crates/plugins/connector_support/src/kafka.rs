@@ -52,7 +52,8 @@ pub async fn consumer(
     ))
 }
 
-/// Requires what a connector's own client uses. It has the worker's login unless `servers_key` is set, and the settings behind `prefix`.
+/// Requires what a connector's own client uses. It has the worker's login unless `servers_key` is
+/// set, and the settings behind `prefix`.
 pub fn require_resources(
     config: &Config,
     (servers_key, prefix): (&str, &str),

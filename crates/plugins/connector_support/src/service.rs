@@ -11,7 +11,8 @@ use web::{ErrorKind, Request, Response, StatusCode};
 /// Maximum number of characters of a response that an error shows.
 const MAX_SHOWN: usize = 500;
 
-/// Sends a request to `service`. An outage is a retriable error, and every other status is returned.
+/// Sends a request to `service`. An outage is a retriable error, and every other status is
+/// returned.
 pub async fn send(service: &str, request: Request) -> Result<Response> {
     unless_outage(service, attempt(service, request).await?)
 }
@@ -97,7 +98,8 @@ pub fn refusal(key: &str, message: impl Into<String>) -> Error {
     Finding::new(key, message).into()
 }
 
-/// Returns how many of these sizes go into one request of at most `max_bytes`. The first always does.
+/// Returns how many of these sizes go into one request of at most `max_bytes`. The first always
+/// does.
 pub fn leading(sizes: impl Iterator<Item = usize>, max_bytes: usize) -> usize {
     let mut total = 0;
     sizes

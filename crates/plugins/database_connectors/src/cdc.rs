@@ -1,11 +1,14 @@
-//! Change data capture: reads the log of a database, with the class names, settings, events and offsets of Debezium.
+//! Change data capture: reads the log of a database, with the class names, settings, events and
+//! offsets of Debezium.
 //!
-//! Invariants: each change behind the connector's first start is sent in the order of the commits, and once if the worker writes
-//! transactions. The database may release its log only up to an offset that the worker has committed. An offset names the history of its log, and
-//! a gap fails the task until somebody accepts it.
+//! Invariants: each change behind the connector's first start is sent in the order of the commits,
+//! and once if the worker writes transactions. The database may release its log only up to an
+//! offset that the worker has committed. An offset names the history of its log, and a gap fails
+//! the task until somebody accepts it.
 //!
-//! `reader` decides what is read next, from a `database`. `snapshot` and `incremental` read rows, `table` and `field` convert them, and
-//! `events` makes the records. `signals` steer the incremental snapshots.
+//! `reader` decides what is read next, from a `database`. `snapshot` and `incremental` read rows,
+//! `table` and `field` convert them, and `events` makes the records. `signals` steer the
+//! incremental snapshots.
 
 mod connector;
 mod database;

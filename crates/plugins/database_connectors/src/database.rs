@@ -1,4 +1,5 @@
-//! What all connectors for databases share: JDBC URLs, connections with TLS, and the names, columns and values of tables.
+//! What all connectors for databases share: JDBC URLs, connections with TLS, and the names, columns
+//! and values of tables.
 //!
 //! Nothing here knows the settings of a connector, or its offsets.
 

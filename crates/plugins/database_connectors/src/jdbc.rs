@@ -1,14 +1,16 @@
-//! Databases: `JdbcSourceConnector` copies rows into topics, `JdbcSinkConnector` copies records into tables.
+//! Databases: `JdbcSourceConnector` copies rows into topics, `JdbcSinkConnector` copies records
+//! into tables.
 //!
-//! Names of classes, settings, source offsets and types in records are those of Confluent's JDBC connector, so that
-//! its configurations and offset topics go on here. The databases are PostgreSQL, MySQL, MariaDB and SQLite.
+//! Names of classes, settings, source offsets and types in records are those of Confluent's JDBC
+//! connector, so that its configurations and offset topics go on here. The databases are
+//! PostgreSQL, MySQL, MariaDB and SQLite.
 //!
-//! Two things are different on purpose. The source misses no row that commits late; see the module `gate`. The sink takes JSON
-//! without a schema where the table exists.
+//! Two things are different on purpose. The source misses no row that commits late; see the module
+//! `gate`. The sink takes JSON without a schema where the table exists.
 //!
-//! What must be right is decided without a database: which statement runs (`select`, `write`), which rows are safe to read
-//! (`gate`), what a record does to which row (`plan`), and where a source resumes (`position`). Connections and values are in
-//! the module `database`.
+//! What must be right is decided without a database: which statement runs (`select`, `write`),
+//! which rows are safe to read (`gate`), what a record does to which row (`plan`), and where a
+//! source resumes (`position`). Connections and values are in the module `database`.
 
 mod absent;
 mod change_event;

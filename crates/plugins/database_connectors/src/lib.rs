@@ -6,7 +6,8 @@
 //! Invariants:
 //! - The position of a JDBC source never passes a row that can still appear.
 //! - A JDBC sink commits its rows before it reports them as written.
-//! - A database releases its log only up to a committed offset, and a gap in the log fails the task.
+//! - A database releases its log only up to a committed offset, and a gap in the log fails the
+//!   task.
 //!
 //! Programs depend on `mainstem-connectors`, which exports the connectors.
 #![forbid(unsafe_code)]

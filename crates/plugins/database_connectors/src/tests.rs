@@ -1,4 +1,5 @@
-//! `MAINSTEM_WRITE_DOCS=1 cargo test -p mainstem-database-connectors --lib reference` writes the reference page again.
+//! `MAINSTEM_WRITE_DOCS=1 cargo test -p mainstem-database-connectors --lib reference` writes the
+//! reference page again.
 
 use crate::database::{address::Dialect, parameters};
 use std::{fs, path::Path};

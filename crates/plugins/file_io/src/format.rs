@@ -52,7 +52,8 @@ impl ReadFormat {
 }
 
 pub trait Reader: Send {
-    /// Finds the schema of a file that declares none, before its first record is read. Returns `false` if it needs another call.
+    /// Finds the schema of a file that declares none, before its first record is read. Returns
+    /// `false` if it needs another call.
     ///
     /// `survey` has what is known from the time before the file grew.
     fn survey(&mut self, _survey: &mut json::Survey, _deadline: Instant) -> Result<bool, Fault> {
@@ -67,7 +68,8 @@ pub trait Reader: Send {
         None
     }
 
-    /// Moves a new reader behind the first `records`, or as near to that as it can without reading them. Returns how many it has passed.
+    /// Moves a new reader behind the first `records`, or as near to that as it can without reading
+    /// them. Returns how many it has passed.
     fn skip(&mut self, records: u64, bookmark: Option<Bookmark>) -> u64;
 
     /// Whether the last record was ended by the end of the file, and not by a line break.
@@ -130,7 +132,8 @@ impl WriteFormat {
         let needed = |format: &str| {
             schema.ok_or_else(|| {
                 format!(
-                    "{format} needs values with a schema; use a converter that has schemas, or JsonFormat"
+                    "{format} needs values with a schema; use a converter that has schemas, or \
+                     JsonFormat"
                 )
             })
         };

@@ -9,7 +9,8 @@ pub use host::clock::now_ms;
 use jiff::tz::TimeZone;
 use std::fmt::Display;
 
-/// Settings with these prefixes have an effect only if the setting with this key has one of these values.
+/// Settings with these prefixes have an effect only if the setting with this key has one of these
+/// values.
 pub type Condition = (
     &'static [&'static str],
     &'static str,

@@ -37,7 +37,8 @@ pub trait Store: Send + Sync {
     /// Writes a file durably, with the folders above it. Others may see it before it is whole.
     fn write(&self, path: &str, content: &mut dyn Read) -> Result<()>;
 
-    /// Creates a small file that is whole from the start. Fails with [`ErrorKind::Exists`] if the name is taken.
+    /// Creates a small file that is whole from the start. Fails with [`ErrorKind::Exists`] if the
+    /// name is taken.
     ///
     /// A crash can leave a file whose name is `path` with a suffix.
     fn create(&self, path: &str, content: &[u8]) -> Result<()>;
@@ -48,12 +49,14 @@ pub trait Store: Send + Sync {
     /// Deletes a file, if it is there.
     fn delete(&self, path: &str) -> Result<()>;
 
-    /// Whether the store knows that somebody has the file open for writing. It takes the right to change the folder.
+    /// Whether the store knows that somebody has the file open for writing. It takes the right to
+    /// change the folder.
     fn is_being_written(&self, _path: &str) -> Result<bool> {
         Ok(false)
     }
 
-    /// Whether a file may be the part that an open file shows of itself, so that its time says nothing.
+    /// Whether a file may be the part that an open file shows of itself, so that its time says
+    /// nothing.
     fn may_be_partial(&self, _entry: &Entry) -> bool {
         false
     }
@@ -138,7 +141,8 @@ pub struct Location {
 }
 
 impl Location {
-    /// Parses a URI, or a path in the worker's file system. The error is the rest of a sentence about the setting.
+    /// Parses a URI, or a path in the worker's file system. The error is the rest of a sentence
+    /// about the setting.
     pub fn parse(text: &str) -> std::result::Result<Self, String> {
         let at = |store: &str, path: &str| {
             Ok(Self {
@@ -242,7 +246,8 @@ impl Access {
             Some(("s3" | "s3a" | "s3n", bucket)) => self.s3.config().usage(bucket),
             Some(("gs", _)) => self.gcs.config.usage(),
             Some(("az", _)) => self.azure.config.usage(),
-            // The client reads the worker's Hadoop settings and Kerberos tickets, and can claim to be any user.
+            // The client reads the worker's Hadoop settings and Kerberos tickets, and can claim to
+            // be any user.
             Some(_) => return resources::require_feature("hdfs"),
         };
         resources::require_cloud(&usage.urls, &usage.files, &usage.roles)

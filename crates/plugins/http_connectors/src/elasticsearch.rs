@@ -1,7 +1,9 @@
-//! A sink for Elasticsearch and OpenSearch, with the settings of Confluent's and Aiven's connectors.
+//! A sink for Elasticsearch and OpenSearch, with the settings of Confluent's and Aiven's
+//! connectors.
 //!
-//! A record becomes a document whose id is its key, and whose external version is its offset. The index refuses a version that is
-//! not higher than the one it has. So neither a record that comes again nor a task that was replaced brings an old value back.
+//! A record becomes a document whose id is its key, and whose external version is its offset. The
+//! index refuses a version that is not higher than the one it has. So neither a record that comes
+//! again nor a task that was replaced brings an old value back.
 
 mod aiven;
 mod bulk;
@@ -71,7 +73,8 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
         choice(
             "elastic.security.protocol",
             &["PLAINTEXT", "SSL"],
-            "`SSL` demands URLs with `https://`. Certificates are set with Kafka's `ssl.*` settings behind `elastic.https.`.",
+            "`SSL` demands URLs with `https://`. Certificates are set with Kafka's `ssl.*` \
+             settings behind `elastic.https.`.",
         ),
         flag(
             "key.ignore",
@@ -90,20 +93,29 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
             false,
             "Whether the index guesses its mapping, even if the records have a schema.",
         ),
-        optional_list("topic.schema.ignore", "Topics for which `schema.ignore` is true."),
+        optional_list(
+            "topic.schema.ignore",
+            "Topics for which `schema.ignore` is true.",
+        ),
         flag(
             "compact.map.entries",
             true,
-            "Whether a map with string keys becomes an object. Other maps become arrays of `key` and `value`.",
+            "Whether a map with string keys becomes an object. Other maps become arrays of `key` \
+             and `value`.",
         )
         .importance(Low),
         choice(
             "write.method",
             &["insert", "upsert"],
-            "`insert` replaces the document. `upsert` replaces the fields that the record has, and has no version.",
+            "`insert` replaces the document. `upsert` replaces the fields that the record has, \
+             and has no version.",
         ),
-        choice("index.write.method", &["insert", "upsert"], "Aiven's name of `write.method`.")
-            .importance(Low),
+        choice(
+            "index.write.method",
+            &["insert", "upsert"],
+            "Aiven's name of `write.method`.",
+        )
+        .importance(Low),
         optional(
             "external.version.header",
             "Header with the version of the document. Default: the record's offset.",
@@ -116,7 +128,8 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
         choice(
             "behavior.on.malformed.documents",
             &["fail", "warn", "ignore", "report"],
-            "With `fail` and `report`, a document that the index refuses is a bad record. The others skip it with a warning.",
+            "With `fail` and `report`, a document that the index refuses is a bad record. The \
+             others skip it with a warning.",
         ),
         flag(
             "drop.invalid.message",
@@ -125,17 +138,29 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
         ),
         optional(
             "data.stream.type",
-            "The first part of the name of a data stream, such as `logs`. Default: write to an index.",
+            "The first part of the name of a data stream, such as `logs`. Default: write to an \
+             index.",
         ),
         optional("data.stream.dataset", "The second part of that name."),
-        text("data.stream.namespace", "${topic}", "The third part of that name."),
+        text(
+            "data.stream.namespace",
+            "${topic}",
+            "The third part of that name.",
+        ),
         optional_list(
             "data.stream.timestamp.field",
-            "Fields of which the first that is there becomes `@timestamp`. Default: the record's timestamp.",
+            "Fields of which the first that is there becomes `@timestamp`. Default: the record's \
+             timestamp.",
         ),
         choice(
             "external.resource.usage",
-            &["DISABLED", "INDEX", "ALIAS_INDEX", "DATASTREAM", "ALIAS_DATASTREAM"],
+            &[
+                "DISABLED",
+                "INDEX",
+                "ALIAS_INDEX",
+                "DATASTREAM",
+                "ALIAS_DATASTREAM",
+            ],
             "What `topic.to.external.resource.mapping` names. It must exist, and is not created.",
         )
         .importance(Low),
@@ -143,14 +168,31 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
             "topic.to.external.resource.mapping",
             "Pairs `TOPIC:NAME`. Default: the topic's name in lower case.",
         ),
-        optional_list("topic.index.map", "Pairs `TOPIC:INDEX`, for indexes that the sink may create.")
-            .importance(Low),
-        int("batch.size", 2000, "Maximum number of records in a request.").at_least(1).importance(Low),
-        int("bulk.size.bytes", 5_242_880, "A request takes no further record beyond this size.")
+        optional_list(
+            "topic.index.map",
+            "Pairs `TOPIC:INDEX`, for indexes that the sink may create.",
+        )
+        .importance(Low),
+        int(
+            "batch.size",
+            2000,
+            "Maximum number of records in a request.",
+        )
+        .at_least(1)
+        .importance(Low),
+        int(
+            "bulk.size.bytes",
+            5_242_880,
+            "A request takes no further record beyond this size.",
+        )
+        .at_least(1)
+        .importance(Low),
+        int("connection.timeout.ms", 10_000, "Maximum time to connect.")
             .at_least(1)
             .importance(Low),
-        int("connection.timeout.ms", 10_000, "Maximum time to connect.").at_least(1).importance(Low),
-        int("read.timeout.ms", 60_000, "Maximum time for a request.").at_least(1).importance(Low),
+        int("read.timeout.ms", 60_000, "Maximum time for a request.")
+            .at_least(1)
+            .importance(Low),
     ];
 
     let policy = Policy::new()

@@ -1,7 +1,7 @@
 //! Sinks for the two databases of Google's Firebase: Firestore and the Realtime Database.
 //!
-//! Both store a record under a name that comes from its key, or else from its place in the topic. So a record that comes again after
-//! a crash overwrites itself.
+//! Both store a record under a name that comes from its key, or else from its place in the topic.
+//! So a record that comes again after a crash overwrites itself.
 
 mod credentials;
 mod document;
@@ -27,7 +27,8 @@ pub fn firestore_sink() -> ConnectorPlugin {
             text(
                 "collection",
                 "${topic}",
-                "Collection for the documents, or the path of a subcollection. `${topic}` stands for the record's topic.",
+                "Collection for the documents, or the path of a subcollection. `${topic}` stands \
+                 for the record's topic.",
             )
             .non_empty()
             .importance(High),
@@ -36,17 +37,29 @@ pub fn firestore_sink() -> ConnectorPlugin {
             text(
                 "insert.mode",
                 "set",
-                "`set` replaces the document. `update` replaces the fields that the record has, and keeps the others.",
+                "`set` replaces the document. `update` replaces the fields that the record has, \
+                 and keeps the others.",
             )
             .one_of(&["set", "update"]),
         )
-        .define(optional("gcp.firebase.project.id", "The project. Default: that of the service account, then `$GOOGLE_CLOUD_PROJECT`."))
-        .define(text("firestore.database", "(default)", "The database in the project.").non_empty())
+        .define(optional(
+            "gcp.firebase.project.id",
+            "The project. Default: that of the service account, then `$GOOGLE_CLOUD_PROJECT`.",
+        ))
+        .define(
+            text(
+                "firestore.database",
+                "(default)",
+                "The database in the project.",
+            )
+            .non_empty(),
+        )
         .define(
             text(
                 "firestore.url",
                 "https://firestore.googleapis.com",
-                "Address of Firestore. An emulator has one with `http://`, and needs no credentials.",
+                "Address of Firestore. An emulator has one with `http://`, and needs no \
+                 credentials.",
             )
             .importance(Low),
         )
@@ -54,12 +67,18 @@ pub fn firestore_sink() -> ConnectorPlugin {
             text(
                 "firestore.positions.collection",
                 "_connect_positions",
-                "Collection with one document for each partition, which keeps a replaced task from writing.",
+                "Collection with one document for each partition, which keeps a replaced task \
+                 from writing.",
             )
             .non_empty()
             .importance(Low),
         )
-        .define(choice("firestore.precise.timestamps", &["integer", "timestamp"], "How Debezium's timestamps are stored, which Parquet and ORC also give. A timestamp of Firestore ends at microseconds."))
+        .define(choice(
+            "firestore.precise.timestamps",
+            &["integer", "timestamp"],
+            "How Debezium's timestamps are stored, which Parquet and ORC also give. A timestamp \
+             of Firestore ends at microseconds.",
+        ))
         .with_policy(Policy::new());
     ConnectorPlugin::sink(
         "io.mainstem.connect.firebase.FirestoreSinkConnector",
@@ -69,18 +88,21 @@ pub fn firestore_sink() -> ConnectorPlugin {
     .with_connector(firestore::Task::new)
 }
 
-/// Returns `FirebaseSinkConnector`, which writes records to the Realtime Database. It has the settings of Confluent's.
+/// Returns `FirebaseSinkConnector`, which writes records to the Realtime Database. It has the
+/// settings of Confluent's.
 pub fn realtime_sink() -> ConnectorPlugin {
     let definition = with_credentials()
         .define(required(
             "gcp.firebase.database.reference",
-            "Address of the database with the path below which each topic gets a node. That of an emulator begins with `http://` and ends with `?ns=NAME`.",
+            "Address of the database with the path below which each topic gets a node. That of \
+             an emulator begins with `http://` and ends with `?ns=NAME`.",
         ))
         .define(
             text(
                 "insert.mode",
                 "update",
-                "`set` replaces the node of the record's key. `update` replaces the fields that the record has, and keeps the others. `push` adds a child for each record.",
+                "`set` replaces the node of the record's key. `update` replaces the fields that \
+                 the record has, and keeps the others. `push` adds a child for each record.",
             )
             .one_of(&["set", "update", "push"]),
         )
@@ -101,9 +123,13 @@ fn with_credentials() -> ConfigDef {
         .define(
             optional(
                 "gcp.firebase.credentials.path",
-                "File on each worker with Google's credentials, in JSON. Default: the application default credentials.",
+                "File on each worker with Google's credentials, in JSON. Default: the \
+                 application default credentials.",
             )
             .importance(High),
         )
-        .define(secret("gcp.firebase.credentials.json", "The content of that file, in place of its path."))
+        .define(secret(
+            "gcp.firebase.credentials.json",
+            "The content of that file, in place of its path.",
+        ))
 }

@@ -1,7 +1,8 @@
 //! A sink and a source for HTTP services, with the settings of Confluent's and Aiven's connectors.
 //!
-//! A sink's task sends one request at a time, so the records of a partition arrive in order. They can arrive twice. Each request has the
-//! headers `Kafka-Topic`, `Kafka-Partition` and `Kafka-Offset`, by which a service can recognise that.
+//! A sink's task sends one request at a time, so the records of a partition arrive in order. They
+//! can arrive twice. Each request has the headers `Kafka-Topic`, `Kafka-Partition` and
+//! `Kafka-Offset`, by which a service can recognise that.
 
 mod aiven;
 mod body;

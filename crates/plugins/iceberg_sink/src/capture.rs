@@ -1,4 +1,5 @@
-//! Stops a task before its table can differ from the captured one. Each such case is a loss, which a person can accept.
+//! Stops a task before its table can differ from the captured one. Each such case is a loss, which
+//! a person can accept.
 
 use super::{
     offsets::{self, Cursor},
@@ -69,8 +70,9 @@ impl CaptureChecks {
                 .any(|at| *at.topic == *topic && at.partition > 0)
         {
             let message = format!(
-                "{topic} has keys of the types {types}, so the events of a row are in different partitions, and an older one can win; \
-                 accept the loss, and if the sink was behind at that change, take an incremental snapshot"
+                "{topic} has keys of the types {types}, so the events of a row are in different \
+                 partitions, and an older one can win; accept the loss, and if the sink was \
+                 behind at that change, take an incremental snapshot"
             );
             plan.accepted
                 .check(&format!("keys {types} in {topic}"), &message)?;
@@ -81,11 +83,13 @@ impl CaptureChecks {
                 return Ok(());
             }
             let message = format!(
-                "the column {column} of {topic} {cause}, and the database sends no events for the rows that {} already has; \
-                 accept the loss, and send those rows again with an incremental snapshot or an UPDATE",
+                "the column {column} of {topic} {cause}, and the database sends no events for \
+                 the rows that {} already has; accept the loss, and send those rows again with an \
+                 incremental snapshot or an UPDATE",
                 table.name
             );
-            plan.accepted.check(&format!("{}.{column} {cause}", table.name), &message)
+            plan.accepted
+                .check(&format!("{}.{column} {cause}", table.name), &message)
         })
     }
 
@@ -97,7 +101,8 @@ impl CaptureChecks {
         (!plan.has_null_setting).then(|| {
             format!(
                 "the converter can turn nulls in {column} into its default; give this connector \
-                 value.converter.replace.null.with.default=false, or value.converter.ignore.default.for.nullables=true"
+                 value.converter.replace.null.with.default=false, or \
+                 value.converter.ignore.default.for.nullables=true"
             )
         })
     }
@@ -115,7 +120,8 @@ fn property(topic: &str, table: &Table) -> String {
     format!("{PREFIX}{topic}/{}", table.branch)
 }
 
-/// Returns whether the id columns are known to be the event's key. Otherwise an update can change the id.
+/// Returns whether the id columns are known to be the event's key. Otherwise an update can change
+/// the id.
 pub(super) fn check_key(event: &Event<'_>, ids: &Ids, table: &Table, plan: &Plan) -> Result<bool> {
     let (Change::Write(row) | Change::Delete(row)) = event.change else {
         return Ok(true);
@@ -137,8 +143,9 @@ pub(super) fn check_key(event: &Event<'_>, ids: &Ids, table: &Table, plan: &Plan
     // The key of a document is always called `id`.
     if count > 0 && event.source_table().is_some() {
         let message = format!(
-            "the id columns of {} are not those of the events' key ({}), so updates and deletes can miss their rows; make them the \
-             same, with id-columns or the source's message.key.columns. Accept this only if the ids never change, and deletes have them",
+            "the id columns of {} are not those of the events' key ({}), so updates and deletes \
+             can miss their rows; make them the same, with id-columns or the source's \
+             message.key.columns. Accept this only if the ids never change, and deletes have them",
             table.name,
             Vec::from_iter(names().map(|name| name.as_str())).join(", ")
         );
@@ -165,8 +172,9 @@ pub(super) fn check_truncate(
 
     if !is_alone {
         let message = format!(
-            "{source} was truncated, but {} gets rows from several partitions, or from a renamed topic, so it is unknown which ones go; \
-             accept the loss, delete all rows with a query engine, and take a snapshot",
+            "{source} was truncated, but {} gets rows from several partitions, or from a renamed \
+             topic, so it is unknown which ones go; accept the loss, delete all rows with a query \
+             engine, and take a snapshot",
             table.name
         );
         plan.accepted.check(

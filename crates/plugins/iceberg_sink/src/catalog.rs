@@ -26,7 +26,8 @@ pub(super) trait Catalog: Send + Sync {
     /// Creates a table with its namespace, unless it exists.
     fn create(&self, name: &str, definition: &Definition) -> Result<()>;
 
-    /// Returns `false` if another commit came first. Only the next load tells for sure whether the update was applied.
+    /// Returns `false` if another commit came first. Only the next load tells for sure whether the
+    /// update was applied.
     fn commit(&self, name: &str, base: &Version, update: &Update) -> Result<bool>;
 
     /// Whether readers can ask this catalog themselves. Otherwise the worker serves its tables.
@@ -70,7 +71,8 @@ pub(super) fn open(config: &Config) -> Result<Arc<dyn Catalog>> {
                 return Err(refusal(
                     key,
                     format!(
-                        "is {kind}; use rest, glue or hadoop. Hive, Nessie and BigQuery also have REST endpoints"
+                        "is {kind}; use rest, glue or hadoop. Hive, Nessie and BigQuery also \
+                         have REST endpoints"
                     ),
                 ));
             }

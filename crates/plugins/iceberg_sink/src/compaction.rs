@@ -1,6 +1,7 @@
 //! Merges small files and applies position deletes, within one partition each.
 //!
-//! Only files of a similar size are merged, so a row is rewritten a few times in all. The deletes that remain become one file.
+//! Only files of a similar size are merged, so a row is rewritten a few times in all. The deletes
+//! that remain become one file.
 
 use super::{
     data_file::{Layout, OpenFile, upload_deletes},
@@ -38,7 +39,8 @@ pub(super) fn run(table: &mut Table, overrides: &Settings, deadline: Instant) ->
         .any(|file| file.content == Content::EqualityDeletes || file.format != PARQUET)
     {
         return Err(Error::new(
-            "it has equality deletes, or files that are not Parquet; let a query engine rewrite those",
+            "it has equality deletes, or files that are not Parquet; let a query engine rewrite \
+             those",
         ));
     }
 
@@ -122,7 +124,8 @@ impl Rewrite {
         Ok(())
     }
 
-    /// Gives up if an input is gone, or if there are new deletes, whose rows would come back. `seen` has the files that it began with.
+    /// Gives up if an input is gone, or if there are new deletes, whose rows would come back.
+    /// `seen` has the files that it began with.
     fn commit(&self, table: &mut Table, seen: &[Arc<ContentFile>]) -> Result<()> {
         let id = snapshot::new_id();
         let seen = seen.iter().map(|file| file.path.as_str()).collect_set();

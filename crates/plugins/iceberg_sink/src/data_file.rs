@@ -1,4 +1,5 @@
-//! Writes Parquet files with field ids. Rows wait in a local spool, and are encoded during the upload.
+//! Writes Parquet files with field ids. Rows wait in a local spool, and are encoded during the
+//! upload.
 
 use super::{
     scan::Deletes,

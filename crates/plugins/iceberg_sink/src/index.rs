@@ -1,7 +1,8 @@
 //! Finds the file and position of each key of a table with upserts.
 //!
-//! The index is derived data on the local disk, and belongs to a snapshot. It catches up by reading the id columns of files that it does
-//! not know. An entry for a row that somebody else has deleted is harmless: the row is deleted once more.
+//! The index is derived data on the local disk, and belongs to a snapshot. It catches up by reading
+//! the id columns of files that it does not know. An entry for a row that somebody else has deleted
+//! is harmless: the row is deleted once more.
 
 use super::{
     scan,
@@ -157,7 +158,8 @@ impl Index {
         }
     }
 
-    /// Moves the index to the table's newest snapshot. After a retriable error, the next call goes on.
+    /// Moves the index to the table's newest snapshot. After a retriable error, the next call goes
+    /// on.
     pub(super) fn catch_up(&mut self, table: &mut Table, id_columns: &[Column]) -> Result<()> {
         let started = Instant::now();
         let head = table.head()?.map(|head| head.id);

@@ -1,10 +1,11 @@
 //! The sink for Iceberg tables, with the class and the settings of Apache's.
 //!
-//! Rows wait in local spools. A commit uploads them, and adds the files and the offsets to a table in one atomic step.
+//! Rows wait in local spools. A commit uploads them, and adds the files and the offsets to a table
+//! in one atomic step.
 //!
 //! Invariants:
-//! - Offsets change only together with a snapshot, and a snapshot names its parent. So of two tasks with the same partition, one fails
-//!   to commit, drops its rows and reads again.
+//! - Offsets change only together with a snapshot, and a snapshot names its parent. So of two tasks
+//!   with the same partition, one fails to commit, drops its rows and reads again.
 //! - A commit whose outcome is unknown deletes nothing. The next attempt looks for its snapshot id.
 //! - Deletes are position deletes, which all readers apply.
 //!

@@ -1,7 +1,8 @@
 //! Pure: how far each topic partition is in each table.
 //!
-//! A table has the offsets as properties, which outlive its snapshots. Their keys name the topic's id, so no offset applies to another
-//! topic of the same name. The consumer group has a copy in its bookmarks, which shows when a table has gone back.
+//! A table has the offsets as properties, which outlive its snapshots. Their keys name the topic's
+//! id, so no offset applies to another topic of the same name. The consumer group has a copy in its
+//! bookmarks, which shows when a table has gone back.
 
 use super::{rows::change::LogPosition, spec::metadata::Metadata};
 use base::CollectOrdered;
@@ -49,7 +50,8 @@ impl Position {
 
         let invalid = || {
             Error::new(format!(
-                "the table's property {key} is damaged; remove it to go on at the offset of the consumer group"
+                "the table's property {key} is damaged; remove it to go on at the offset of the \
+                 consumer group"
             ))
         };
         metadata
@@ -141,7 +143,8 @@ impl Cursor {
         self.last_delete = [0, 1].map(|index| self.last_delete[index].max(position[index]));
     }
 
-    /// Whether a change is older than a delete that the table has. A source repeats such events after a crash.
+    /// Whether a change is older than a delete that the table has. A source repeats such events
+    /// after a crash.
     pub(super) fn is_repeated(&self, position: LogPosition) -> bool {
         position[0] <= self.last_delete[0] && position[1] <= self.last_delete[1]
     }

@@ -134,7 +134,8 @@ impl Plan {
                 return Err(refusal(
                     ROUTE_FIELD,
                     format!(
-                        "is set, so {name} would get no records; set iceberg.table.{name}.route-regex"
+                        "is set, so {name} would get no records; set \
+                         iceberg.table.{name}.route-regex"
                     ),
                 ));
             }
@@ -157,7 +158,8 @@ impl Plan {
         self.tables.is_empty()
     }
 
-    /// The first task may never see a dynamic table. Upkeep by several tasks is safe, and only wastes work.
+    /// The first task may never see a dynamic table. Upkeep by several tasks is safe, and only
+    /// wastes work.
     pub(super) fn runs_upkeep(&self) -> bool {
         self.has_upkeep && (self.is_first_task || self.is_dynamic())
     }
@@ -224,7 +226,8 @@ impl TableOptions {
             else {
                 return Err(refusal(
                     &format!("iceberg.table.{key}"),
-                    "is unknown; a table has commit-branch, id-columns, partition-by and route-regex",
+                    "is unknown; a table has commit-branch, id-columns, partition-by and \
+                     route-regex",
                 ));
             };
             all.insert(name.to_owned(), Self::new(config.settings(), name)?);
@@ -244,7 +247,8 @@ impl TableOptions {
             refusal(
                 key,
                 format!(
-                    "is {terms}; use columns, year(c), month(c), day(c), hour(c), bucket(c, N) and truncate(c, N)"
+                    "is {terms}; use columns, year(c), month(c), day(c), hour(c), bucket(c, N) \
+                     and truncate(c, N)"
                 ),
             )
         };

@@ -1,4 +1,5 @@
-//! Reads a table's Parquet files by field ids, so that renamed, added and promoted columns come out right.
+//! Reads a table's Parquet files by field ids, so that renamed, added and promoted columns come out
+//! right.
 
 use super::{
     data_file::delete_schema,

@@ -36,7 +36,8 @@ fn table_keys() -> Vec<Key> {
         ),
         optional(
             "iceberg.tables.route-field",
-            "The field that names a record's table, or that each `iceberg.table.NAME.route-regex` is matched with.",
+            "The field that names a record's table, or that each \
+             `iceberg.table.NAME.route-regex` is matched with.",
         ),
         flag(
             "iceberg.tables.auto-create-enabled",
@@ -66,7 +67,8 @@ fn table_keys() -> Vec<Key> {
         flag(
             "iceberg.tables.rounding-enabled",
             false,
-            "Whether floats, decimals and times lose the digits that their column cannot hold, as in Apache's sink.",
+            "Whether floats, decimals and times lose the digits that their column cannot hold, \
+             as in Apache's sink.",
         ),
         flag(
             "iceberg.tables.upsert-mode-enabled",
@@ -79,7 +81,8 @@ fn table_keys() -> Vec<Key> {
         ),
         optional(
             "iceberg.tables.default-id-columns",
-            "The columns that identify a row. Default: the table's identifier fields, which upserts take from the first key.",
+            "The columns that identify a row. Default: the table's identifier fields, which \
+             upserts take from the first key.",
         ),
         optional(
             "iceberg.tables.default-partition-by",
@@ -99,7 +102,8 @@ fn table_keys() -> Vec<Key> {
         flag(
             "iceberg.tables.upkeep-enabled",
             true,
-            "Whether the sink compacts files, merges manifests, expires snapshots and deletes its orphans.",
+            "Whether the sink compacts files, merges manifests, expires snapshots and deletes \
+             its orphans.",
         ),
         number(
             "iceberg.tables.max-count",
@@ -120,7 +124,8 @@ fn catalog_keys() -> Vec<Key> {
     vec![
         optional(
             "iceberg.catalog.type",
-            "`hadoop` for a folder or a bucket, `rest` or `glue`. Default: `rest` if there is a URI, otherwise `hadoop`.",
+            "`hadoop` for a folder or a bucket, `rest` or `glue`. Default: `rest` if there is a \
+             URI, otherwise `hadoop`.",
         ),
         optional(
             "iceberg.catalog.catalog-impl",

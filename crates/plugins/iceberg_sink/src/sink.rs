@@ -1,6 +1,7 @@
 //! Routes a task's records to their tables, and decides when to commit and where to read again.
 //!
-//! Each table skips the records that it has. So a batch can come twice, and any doubt is settled by a rewind.
+//! Each table skips the records that it has. So a batch can come twice, and any doubt is settled by
+//! a rewind.
 
 use super::{
     plan::Plan,
@@ -43,7 +44,8 @@ pub(super) struct Sink {
 enum Obstacle {
     Rejection(String),
     Rewind,
-    /// A table has the offsets up to this record. A seek behind it makes the worker check that the topic still has that record.
+    /// A table has the offsets up to this record. A seek behind it makes the worker check that the
+    /// topic still has that record.
     Comparison(Fingerprint),
 }
 
@@ -239,7 +241,8 @@ impl Sink {
         Ok(rejection.map(Obstacle::Rejection))
     }
 
-    /// Seeks behind `last`, and back with the next call, since another table may lack the records in between.
+    /// Seeks behind `last`, and back with the next call, since another table may lack the records
+    /// in between.
     fn compare(&mut self, records: &[SinkRecord], index: usize, last: Fingerprint) -> SinkReply {
         let mut reply = self.reply(records, index);
         let at = &records[index].at;
@@ -252,7 +255,8 @@ impl Sink {
         reply
     }
 
-    /// Returns the reply to a batch whose first `taken` records are done. The others are read again.
+    /// Returns the reply to a batch whose first `taken` records are done. The others are read
+    /// again.
     fn reply(&mut self, records: &[SinkRecord], taken: usize) -> SinkReply {
         for last in records[..taken]
             .chunk_by(|a, b| a.at == b.at)
@@ -345,7 +349,8 @@ impl Sink {
         progress.dropped_records = self.dropped;
         progress.warnings = self.writers.warnings(plan);
         if plan.has_upserts && self.dropped > 0 && !self.has_deletes {
-            let warning = "tombstones without a key or a route delete no rows; send deletes with iceberg.tables.cdc-field";
+            let warning = "tombstones without a key or a route delete no rows; send deletes with \
+                 iceberg.tables.cdc-field";
             progress.warnings.insert(0, warning.to_owned());
         }
         progress.warnings.truncate(MAX_WARNINGS);

@@ -1,6 +1,8 @@
-//! Pure: follows the columns of a captured table, to notice an `ALTER TABLE` that has changed rows without sending them.
+//! Pure: follows the columns of a captured table, to notice an `ALTER TABLE` that has changed rows
+//! without sending them.
 //!
-//! The sink cannot work out those values. A field's default is the column's present one, and a function such as `now()` shows as zero.
+//! The sink cannot work out those values. A field's default is the column's present one, and a
+//! function such as `now()` shows as zero.
 
 use super::{rows::change::LogPosition, spec::items};
 use connect_api::Result;
@@ -13,7 +15,8 @@ pub(super) const PREFIX: &str = "mainstem.columns/";
 
 #[derive(Default)]
 pub(super) struct SourceColumns {
-    /// The newest columns. Each has `name`, `type`, and `filled` if adding it gives all rows a value.
+    /// The newest columns. Each has `name`, `type`, and `filled` if adding it gives all rows a
+    /// value.
     columns: Vec<Json>,
     /// Of an event with these columns. Other partitions can still bring older ones.
     position: Option<LogPosition>,
@@ -48,7 +51,8 @@ impl SourceColumns {
             .is_some_and(|last| Schema::same(last, schema))
     }
 
-    /// Takes the schema of a key. If it differs from the last, this returns both types in a fixed order.
+    /// Takes the schema of a key. If it differs from the last, this returns both types in a fixed
+    /// order.
     pub(super) fn observe_key(&mut self, schema: &Schema) -> Option<String> {
         let types = Vec::from_iter(describe(schema).iter().map(|column| column["type"].clone()));
         let old = std::mem::replace(&mut self.key, types);
@@ -67,7 +71,8 @@ impl SourceColumns {
             .map(|it| it.name.as_str())
     }
 
-    /// Takes the schema of a row. Calls `report` with each column that is wrong in earlier rows, and with the cause.
+    /// Takes the schema of a row. Calls `report` with each column that is wrong in earlier rows,
+    /// and with the cause.
     pub(super) fn observe(
         &mut self,
         schema: &Arc<Schema>,

@@ -1,4 +1,5 @@
-//! Merges data files by copying their row groups. That costs a small part of decoding and encoding their rows.
+//! Merges data files by copying their row groups. That costs a small part of decoding and encoding
+//! their rows.
 
 use super::{
     data_file::Layout,
@@ -26,7 +27,8 @@ use std::{
 /// Smaller row groups would slow queries down. A larger file takes too much memory.
 const FILE_SIZES: RangeInclusive<i64> = (1 << 20)..=(32 << 20);
 
-/// Merges those files of one partition that have the present schema, and removes them from `inputs`. None has deletes.
+/// Merges those files of one partition that have the present schema, and removes them from
+/// `inputs`. None has deletes.
 pub(super) fn merge(
     table: &mut Table,
     layout: &Layout,

@@ -134,7 +134,8 @@ impl Storage {
             .filter(|root| !is_within(&location, root))
         {
             return Err(Error::new(format!(
-                "{uri} is outside the warehouse {root}; a table that was moved needs its paths rewritten"
+                "{uri} is outside the warehouse {root}; a table that was moved needs its paths \
+                 rewritten"
             )));
         }
 

@@ -19,7 +19,8 @@ pub(super) struct Table {
     pub(super) name: String,
     pub(super) branch: String,
     pub(super) version: Version,
-    /// Whether the table was replaced, or its offsets have moved. What was prepared for it is then void.
+    /// Whether the table was replaced, or its offsets have moved. What was prepared for it is then
+    /// void.
     pub(super) is_stale: bool,
     catalog: Arc<dyn Catalog>,
     /// The live files of each manifest, without their details.
@@ -71,7 +72,8 @@ impl Table {
         Error::retriable(format!("the table {} {reason}", self.name))
     }
 
-    /// Offers an update, and loads the table again. Only the new metadata tells for sure whether it was applied.
+    /// Offers an update, and loads the table again. Only the new metadata tells for sure whether it
+    /// was applied.
     pub(super) fn propose(&mut self, update: &Update) -> Result<()> {
         if !self.catalog.commit(&self.name, &self.version, update)? {
             std::thread::sleep(Duration::from_millis(
@@ -83,7 +85,8 @@ impl Table {
 
     pub(super) fn contention(&self) -> Error {
         Error::retriable(format!(
-            "other writers of {} came first {ATTEMPTS} times; use fewer tasks, or commit less often",
+            "other writers of {} came first {ATTEMPTS} times; use fewer tasks, or commit less \
+             often",
             self.name
         ))
     }
@@ -103,7 +106,8 @@ impl Table {
         format!("{:08x}-6d73-8", crc32(self.metadata().uuid.as_bytes()))
     }
 
-    /// Names a file as the Java library does, with a UUID in the middle. Some table buckets refuse other names.
+    /// Names a file as the Java library does, with a UUID in the middle. Some table buckets refuse
+    /// other names.
     pub(super) fn new_path(&self, kind: &str, prefix: &str, suffix: &str) -> String {
         let marker = self.file_marker();
         let random = uuid::Uuid::new_v4().to_string();

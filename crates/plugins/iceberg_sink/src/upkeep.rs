@@ -1,4 +1,5 @@
-//! Schedules the upkeep of one table. A failure never stops the writing: it shows in the status, and is tried again.
+//! Schedules the upkeep of one table. A failure never stops the writing: it shows in the status,
+//! and is tried again.
 
 use super::{compaction, expiry, table::Table};
 use connect_api::config_def::Settings;

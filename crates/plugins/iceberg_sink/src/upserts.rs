@@ -1,4 +1,5 @@
-//! The keys that a table's next commit changes. Their old rows are looked up anew for each attempt, since a compaction moves rows.
+//! The keys that a table's next commit changes. Their old rows are looked up anew for each attempt,
+//! since a compaction moves rows.
 
 use super::{
     batch::Batch,
@@ -23,7 +24,8 @@ use std::{
 
 /// The memory of a change, apart from the bytes of its key.
 const CHANGE_SIZE: usize = 112;
-/// A commit can come between the delete and the create of a changed key. So many of those deletes outlive it.
+/// A commit can come between the delete and the create of a changed key. So many of those deletes
+/// outlive it.
 const MAX_KEPT_KEY_CHANGES: usize = 100;
 
 /// The id columns in one schema.
@@ -41,9 +43,14 @@ impl Ids {
             .iter()
             .map(|id| all.iter().position(|it| it.id == *id && is_exact(&it.kind)))
             .collect();
-        let indexes = indexes.filter(|indexes| !indexes.is_empty()).ok_or_else(|| {
-            Error::new("upserts need id columns at the top level, of primitive types other than float and double; set iceberg.tables.default-id-columns")
-        })?;
+        let indexes = indexes
+            .filter(|indexes| !indexes.is_empty())
+            .ok_or_else(|| {
+                Error::new(
+                    "upserts need id columns at the top level, of primitive types other than float \
+                 and double; set iceberg.tables.default-id-columns",
+                )
+            })?;
         Ok(Self {
             columns: indexes.iter().map(|index| all[*index].clone()).collect(),
             indexes,
@@ -90,7 +97,8 @@ struct PartialRow {
     earlier: Earlier,
     /// Leads to the row under its old key.
     key_change: Option<LogPosition>,
-    /// If such an update finds no row, its delete was applied before, and is going to be repeated too.
+    /// If such an update finds no row, its delete was applied before, and is going to be repeated
+    /// too.
     is_repeated: bool,
 }
 
@@ -208,7 +216,8 @@ impl Upserts {
         }
     }
 
-    /// Completes the deferred updates from the earlier rows of their keys, and adds them to the batch.
+    /// Completes the deferred updates from the earlier rows of their keys, and adds them to the
+    /// batch.
     pub(super) fn complete(
         &mut self,
         table: &mut Table,
@@ -231,8 +240,9 @@ impl Upserts {
                 batch.layout.schema.children()[*index].name
             );
             let message = format!(
-                "an update leaves out the value of {column}, and the table has no earlier row with its id; set REPLICA IDENTITY FULL \
-                 in the database. If you accept the loss, such values become null"
+                "an update leaves out the value of {column}, and the table has no earlier row \
+                 with its id; set REPLICA IDENTITY FULL in the database. If you accept the loss, \
+                 such values become null"
             );
             accepted.check(&format!("unavailable values of {column}"), &message)?;
         }
@@ -296,7 +306,8 @@ impl Upserts {
         Ok(())
     }
 
-    /// Uploads the deletes of all rows that the changes replace, in the table's newest snapshot and among the new files.
+    /// Uploads the deletes of all rows that the changes replace, in the table's newest snapshot and
+    /// among the new files.
     pub(super) fn upload_deletes(
         &mut self,
         table: &mut Table,

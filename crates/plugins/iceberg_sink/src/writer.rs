@@ -216,7 +216,8 @@ impl Writer {
         }
     }
 
-    /// Changes the table's schema so that a row fits. A row that would not fit even then changes nothing.
+    /// Changes the table's schema so that a row fits. A row that would not fit even then changes
+    /// nothing.
     fn evolve(&mut self, view: View<'_>, plan: &Plan) -> Result<Rejection> {
         for _ in 0..ATTEMPTS {
             let (schema, last_id) = match self.extended_schema(view, plan) {
@@ -269,7 +270,8 @@ impl Writer {
         self.batch.follow(&self.table, &plan.write_properties)
     }
 
-    /// Makes all rows visible. After an error, no row may be written before a call has succeeded, since the commit may have landed.
+    /// Makes all rows visible. After an error, no row may be written before a call has succeeded,
+    /// since the commit may have landed.
     pub(super) fn commit(&mut self, plan: &Plan) -> Result<()> {
         self.table.refresh()?;
         for _ in 0..ATTEMPTS {
@@ -313,7 +315,8 @@ impl Writer {
                 continue;
             };
             let message = format!(
-                "the table {name} was rolled back to the sequence number {before}, so it lacks records that its offsets cover"
+                "the table {name} was rolled back to the sequence number {before}, so it lacks \
+                 records that its offsets cover"
             );
             plan.accepted.check(
                 &format!("{name} rolled back to {before} before {after}"),

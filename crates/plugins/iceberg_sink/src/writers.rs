@@ -78,7 +78,8 @@ impl Writers {
         for (at, assignment) in assignments {
             if let Some(offset) = assignment.observe(name, writer.map(|it| &it.cursors[at])) {
                 let warning = format!(
-                    "the table {name} was restored or dropped, so {at} is written again from offset {offset}"
+                    "the table {name} was restored or dropped, so {at} is written again from \
+                     offset {offset}"
                 );
                 tracing::warn!(target: LOG_TARGET, "{warning}");
                 self.regression = Some(warning);
@@ -191,6 +192,7 @@ impl Writers {
 
 pub(super) fn missing_table(name: &str) -> Error {
     Error::new(format!(
-        "the table {name} does not exist; create it, or set iceberg.tables.auto-create-enabled=true"
+        "the table {name} does not exist; create it, or set \
+         iceberg.tables.auto-create-enabled=true"
     ))
 }

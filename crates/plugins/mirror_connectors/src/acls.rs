@@ -1,4 +1,5 @@
-//! Pure: which ACLs of the source the target gets. An allow never comes without the denies that limit it.
+//! Pure: which ACLs of the source the target gets. An allow never comes without the denies that
+//! limit it.
 
 use base::CollectOrdered;
 use client::admin::{
@@ -10,8 +11,8 @@ const WILDCARD: &str = "*";
 
 /// Returns the ACLs for the time of copying, in which only the mirror may write.
 ///
-/// `remote_name` is `None` for a topic that is not copied. Unless an allow for all topics is copied, a deny for many becomes one for
-/// each copy, and leaves the target's own topics alone.
+/// `remote_name` is `None` for a topic that is not copied. Unless an allow for all topics is
+/// copied, a deny for many becomes one for each copy, and leaves the target's own topics alone.
 pub(super) fn while_copying(
     source: &[AclBinding],
     topics: &[&str],
@@ -71,7 +72,8 @@ pub(super) fn while_copying(
     copies
 }
 
-/// Repeats the ACL of a group for each member that the source keeps. The target lacks these memberships, or knows no groups at all.
+/// Repeats the ACL of a group for each member that the source keeps. The target lacks these
+/// memberships, or knows no groups at all.
 fn for_members(acl: &AclBinding, source: &[AclBinding]) -> Vec<AclBinding> {
     let is_membership = |it: &&AclBinding| {
         it.pattern.resource_type == AclResourceType::User
@@ -89,7 +91,8 @@ fn for_members(acl: &AclBinding, source: &[AclBinding]) -> Vec<AclBinding> {
         .collect()
 }
 
-/// Returns the ACLs that clients need after a move, unchanged. `is_moved` says whether a pattern concerns them.
+/// Returns the ACLs that clients need after a move, unchanged. `is_moved` says whether a pattern
+/// concerns them.
 pub(super) fn after_move(
     source: &[AclBinding],
     is_moved: &dyn Fn(&ResourcePattern) -> bool,

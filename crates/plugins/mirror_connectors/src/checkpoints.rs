@@ -1,4 +1,5 @@
-//! Translates the offsets of groups, writes them as checkpoints, and commits them for groups that have not moved yet.
+//! Translates the offsets of groups, writes them as checkpoints, and commits them for groups that
+//! have not moved yet.
 
 use super::{
     clusters::{self, ClientType, Side},
@@ -203,8 +204,8 @@ impl Task {
                     None => earliest(&clients.target, &remote).await?,
                 };
 
-                // Thinned runs give a lower offset than before, and the earlier one is still right. It is not if the copy
-                // was created again.
+                // Thinned runs give a lower offset than before, and the earlier one is still right.
+                // It is not if the copy was created again.
                 if last.is_none_or(|last| !runs.right_offsets(upstream).contains(&last.downstream))
                 {
                     changed.push((
@@ -219,7 +220,8 @@ impl Task {
                 }
             }
         }
-        // A partition whose records have all expired has no offset syncs. Its groups must not miss the first ones in the target.
+        // A partition whose records have all expired has no offset syncs. Its groups must not miss
+        // the first ones in the target.
         let unused = never_written(
             &clients.target,
             untranslated

@@ -100,7 +100,8 @@ pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
             && producer_policy().knows(name)
         {
             let reason = format!(
-                "it reaches only the producer of offset syncs; records follow `producer.override.{name}`"
+                "it reaches only the producer of offset syncs; records follow \
+                 `producer.override.{name}`"
             );
             return Some(Verdict::NoEffect(Notice::new(key, reason)));
         }
@@ -114,7 +115,8 @@ pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
     settings.iter().filter_map(judge).collect()
 }
 
-/// Returns the settings of a client. Those for its type win over those for its cluster, and those for both win over all.
+/// Returns the settings of a client. Those for its type win over those for its cluster, and those
+/// for both win over all.
 pub(super) fn settings(config: &Config, side: Side, client: ClientType) -> Result<Settings> {
     let mut own: Vec<_> = config
         .settings()
@@ -177,8 +179,8 @@ pub(super) async fn target(config: &Config) -> Result<Admin> {
     if let Some(worker) = config.clients() {
         let written = kafka::admin(&connection(&worker.producer)).await?;
         if cluster_id(&written) != cluster_id(&target) {
-            let message = "is not the cluster to which the worker writes; run the worker on the target, or set \
-                           producer.override.bootstrap.servers";
+            let message = "is not the cluster to which the worker writes; run the worker on the target, or \
+                 set producer.override.bootstrap.servers";
             return Err(refusal("target.cluster.bootstrap.servers", message));
         }
     }
@@ -194,7 +196,8 @@ pub(super) fn replicas(config: &Config, key: &str, default: i16, admin: &Admin) 
         .filter(|it| *it > 0)
 }
 
-/// Creates a compacted topic with one partition, unless it exists. `key` is the setting with its replication factor.
+/// Creates a compacted topic with one partition, unless it exists. `key` is the setting with its
+/// replication factor.
 pub(super) async fn create_internal(
     admin: &Admin,
     config: &Config,

@@ -1,6 +1,7 @@
 //! Compares the two clusters of a flow: before it starts, and before its clients cut over.
 //!
-//! All is read from the clusters, so the mirror need not run. What cannot be read is a finding, and never counts as equal.
+//! All is read from the clusters, so the mirror need not run. What cannot be read is a finding, and
+//! never counts as equal.
 
 mod copies;
 mod groups;
@@ -188,12 +189,14 @@ impl Comparison {
         findings
     }
 
-    /// Returns at least one finding for each area. Clients can cut over if all [are safe](Severity::is_safe).
+    /// Returns at least one finding for each area. Clients can cut over if all [are
+    /// safe](Severity::is_safe).
     pub async fn status(&self) -> Vec<Finding> {
         self.compare(Stage::Cutover).await
     }
 
-    /// Gives the target the settings and ACLs that had to wait for the last record, and returns them.
+    /// Gives the target the settings and ACLs that had to wait for the last record, and returns
+    /// them.
     pub async fn finish(&self) -> Result<Vec<Finding>> {
         let mut findings = self.status().await;
         if let Some(open) = findings

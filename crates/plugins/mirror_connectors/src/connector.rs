@@ -227,7 +227,8 @@ impl Connector for SourceConnector {
                     || offset.get("offset").and_then(serde_json::Value::as_i64) < Some(-1) =>
             {
                 Err(Error::new(
-                    "a partition needs `cluster`, `topic` and `partition`, and an offset needs `offset`, that of the last copied record",
+                    "a partition needs `cluster`, `topic` and `partition`, and an offset needs \
+                     `offset`, that of the last copied record",
                 ))
             }
             _ => Ok(()),

@@ -1,4 +1,5 @@
-//! Pure: turns the settings of MirrorMaker's dedicated mode, `mm2.properties`, into workers and their connectors.
+//! Pure: turns the settings of MirrorMaker's dedicated mode, `mm2.properties`, into workers and
+//! their connectors.
 
 use super::plugins;
 use base::CollectOrdered;
@@ -40,7 +41,8 @@ pub struct Flow {
     pub name: String,
     /// The alias of the target.
     pub target: String,
-    /// The settings of the worker. Its group and topics have the names that Apache Kafka's MirrorMaker uses.
+    /// The settings of the worker. Its group and topics have the names that Apache Kafka's
+    /// MirrorMaker uses.
     pub worker: Settings,
     /// The settings of each connector, with its `name`.
     pub connectors: Vec<Settings>,
@@ -235,8 +237,8 @@ mod tests {
 
     #[test]
     fn each_setting_reaches_its_part() {
-        let more = "a->b.enabled=true a->b.topics=x topics=y groups=g b.producer.linger.ms=5 a.security.protocol=SSL \
-                    offset.storage.replication.factor=1 typo=1";
+        let more = "a->b.enabled=true a->b.topics=x topics=y groups=g b.producer.linger.ms=5 \
+             a.security.protocol=SSL offset.storage.replication.factor=1 typo=1";
         let [
             Flow {
                 worker, connectors, ..

@@ -1,8 +1,10 @@
 //! MirrorMaker 2: copies topics and the offsets of groups from one cluster to another.
 //!
-//! `MirrorSourceConnector` copies records, and notes in an offset sync where each has landed. `MirrorCheckpointConnector` translates
-//! the offsets of groups with these notes. `MirrorHeartbeatConnector` shows that a flow is alive. Source offsets, topic names and
-//! the records of the internal topics are those of Apache Kafka's, so each can take over from the other.
+//! `MirrorSourceConnector` copies records, and notes in an offset sync where each has landed.
+//! `MirrorCheckpointConnector` translates the offsets of groups with these notes.
+//! `MirrorHeartbeatConnector` shows that a flow is alive. Source offsets, topic names and the
+//! records of the internal topics are those of Apache Kafka's, so each can take over from the
+//! other.
 //!
 //! A [`Comparison`] reads both clusters, and says what a client would miss in the target.
 //!

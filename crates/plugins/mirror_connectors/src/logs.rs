@@ -134,7 +134,8 @@ impl LogReader {
         Ok(logs)
     }
 
-    /// Returns the partitions that have another record in the place of their sample. Compaction may have removed it.
+    /// Returns the partitions that have another record in the place of their sample. Compaction may
+    /// have removed it.
     pub(super) async fn diverged(
         &self,
         samples: &BTreeMap<TopicPartition, Sample>,

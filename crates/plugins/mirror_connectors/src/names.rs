@@ -98,7 +98,8 @@ impl ReplicationPolicy {
         }
     }
 
-    /// Whether the copy of a topic has the alias in its name. Heartbeats do, or two flows would share a topic.
+    /// Whether the copy of a topic has the alias in its name. Heartbeats do, or two flows would
+    /// share a topic.
     fn has_alias(&self, topic: &str) -> bool {
         !self.keeps_names || topic.ends_with(HEARTBEATS) && !self.is_move
     }

@@ -61,7 +61,8 @@ impl OffsetSyncs {
         }
     }
 
-    /// Notes the records of a partition. A transformation can send some elsewhere, where their offsets mean nothing for a group.
+    /// Notes the records of a partition. A transformation can send some elsewhere, where their
+    /// offsets mean nothing for a group.
     pub(super) async fn note(
         &mut self,
         at: &TopicPartition,
@@ -88,7 +89,8 @@ impl OffsetSyncs {
         Ok(())
     }
 
-    /// Flushes, and waits for the delivery. A task that stops is dropped right after its last commit, and its producer with it.
+    /// Flushes, and waits for the delivery. A task that stops is dropped right after its last
+    /// commit, and its producer with it.
     pub(super) async fn deliver(&mut self) -> Result<()> {
         self.flush().await?;
         if let Some(producer) = self.producer.as_ref().filter(|_| !self.is_stalled) {

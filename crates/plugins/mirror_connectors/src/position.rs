@@ -1,4 +1,5 @@
-//! Pure: how far a partition is copied, and whether that still holds for the logs that are there now.
+//! Pure: how far a partition is copied, and whether that still holds for the logs that are there
+//! now.
 
 use super::names::ReplicationPolicy;
 use client::{TopicId, TopicPartition, consumer::ConsumedRecord};
@@ -6,7 +7,8 @@ use connect_api::record::{Document, document};
 use crc_fast::{CrcAlgorithm::Crc32Iscsi, Digest};
 use std::fmt;
 
-/// The member of a source offset with its [`History`]. Apache Kafka's MirrorMaker neither writes nor reads it.
+/// The member of a source offset with its [`History`]. Apache Kafka's MirrorMaker neither writes
+/// nor reads it.
 const HISTORY: &str = "history";
 
 /// A partition as a cluster has it now.
@@ -34,7 +36,8 @@ pub(super) struct History {
     pub sample: Option<Sample>,
 }
 
-/// A record of the last batch that was copied. A restored cluster has the same topic ids, and can repeat leader epochs.
+/// A record of the last batch that was copied. A restored cluster has the same topic ids, and can
+/// repeat leader epochs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Sample {
     pub offset: i64,
@@ -77,7 +80,8 @@ impl Position {
         })
     }
 
-    /// Whether it counts for the topic that gets the copies now. Releases that stored no history renamed some topics in a move.
+    /// Whether it counts for the topic that gets the copies now. Releases that stored no history
+    /// renamed some topics in a move.
     pub(super) fn is_of_copy(&self, topic: &str, policy: &ReplicationPolicy) -> bool {
         self.history != History::default() || !policy.only_move_keeps_name(topic)
     }

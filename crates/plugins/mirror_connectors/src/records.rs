@@ -1,4 +1,5 @@
-//! Pure: the keys and values of offset syncs, checkpoints and heartbeats, as Apache Kafka's `RemoteClusterUtils` reads them.
+//! Pure: the keys and values of offset syncs, checkpoints and heartbeats, as Apache Kafka's
+//! `RemoteClusterUtils` reads them.
 
 use super::translation::Run;
 use bytes::{Buf, BufMut, Bytes};
@@ -9,7 +10,8 @@ use connect_api::{
 };
 use std::sync::Arc;
 
-/// The header of an offset sync with the first upstream offset of its run. Apache Kafka's MirrorMaker neither writes nor reads it.
+/// The header of an offset sync with the first upstream offset of its run. Apache Kafka's
+/// MirrorMaker neither writes nor reads it.
 pub(super) const RUN_START: &[u8] = b"mainstem.run.start";
 const VERSION: i16 = 0;
 
@@ -53,7 +55,8 @@ pub(super) fn read_offset_sync(record: &ConsumedRecord) -> Option<(TopicPartitio
     ))
 }
 
-/// The offset of a group in the source, and the offset in the target from which it misses no record.
+/// The offset of a group in the source, and the offset in the target from which it misses no
+/// record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Checkpoint {
     pub upstream: i64,

@@ -1,4 +1,5 @@
-//! The settings of the three connectors. People give all of them the same, so each accepts those of the others.
+//! The settings of the three connectors. People give all of them the same, so each accepts those of
+//! the others.
 
 use super::clusters;
 use connect_api::config_def::{
@@ -110,7 +111,8 @@ fn old_name(name: &str, new: &str) -> Key {
 
 fn replicas(name: &str, of: &str, default: u8) -> Key {
     let doc = format!(
-        "Replication factor of {of}. -1 is the cluster's default. Default: {default}, or the number of brokers if that is less."
+        "Replication factor of {of}. -1 is the cluster's default. Default: {default}, or the \
+         number of brokers if that is less."
     );
     Key::new(name, Type::Short).optional().at_least(-1).doc(doc)
 }
@@ -121,13 +123,15 @@ fn common() -> Vec<Key> {
         text(
             "source.cluster.alias",
             "source",
-            "Name of the source cluster. Its address and login are client settings behind `source.cluster.`, such as `source.cluster.bootstrap.servers`.",
+            "Name of the source cluster. Its address and login are client settings behind \
+             `source.cluster.`, such as `source.cluster.bootstrap.servers`.",
         )
         .importance(High),
         text(
             "target.cluster.alias",
             "target",
-            "Name of the target cluster. Its client settings are behind `target.cluster.`. Default: those of the worker.",
+            "Name of the target cluster. Its client settings are behind `target.cluster.`. \
+             Default: those of the worker.",
         ),
         Key::new("replication.policy.class", Type::Class)
             .default("org.apache.kafka.connect.mirror.DefaultReplicationPolicy")
@@ -137,14 +141,23 @@ fn common() -> Vec<Key> {
                 "io.strimzi.kafka.connect.mirror.IdentityReplicationPolicy",
             ])
             .importance(High)
-            .doc("The default puts the source's alias before the name of each topic. `IdentityReplicationPolicy` keeps the names."),
+            .doc(
+                "The default puts the source's alias before the name of each topic. \
+                 `IdentityReplicationPolicy` keeps the names.",
+            ),
         flag(
             "mainstem.move",
             false,
-            "Whether the target replaces the source, as with `mainstem mirror --from`. Copies then keep the replication factor, the cleanup \
-             policy and at least the limits that are in force in the source, and heartbeats are topics like any other.",
+            "Whether the target replaces the source, as with `mainstem mirror --from`. Copies \
+             then keep the replication factor, the cleanup policy and at least the limits that \
+             are in force in the source, and heartbeats are topics like any other.",
         ),
-        text("replication.policy.separator", ".", "The text behind that alias.").importance(Low),
+        text(
+            "replication.policy.separator",
+            ".",
+            "The text behind that alias.",
+        )
+        .importance(Low),
         flag(
             "replication.policy.internal.topic.separator.enabled",
             true,
@@ -166,7 +179,8 @@ fn topic_keys() -> Vec<Key> {
         choice(
             "offset-syncs.topic.location",
             &["source", "target"],
-            "The cluster with the topic of offset syncs. With `target`, nothing is written to the source.",
+            "The cluster with the topic of offset syncs. With `target`, nothing is written to \
+             the source.",
         ),
         replicas("offset-syncs.topic.replication.factor", "that topic", 3),
     ]
@@ -183,11 +197,20 @@ fn source_keys() -> Vec<Key> {
         patterns(
             "mainstem.purged.topics",
             ".*-repartition, .*-subscription-(registration|response).*-topic",
-            "the topics whose consumers delete what they have processed, as Kafka Streams does. Deleted records are no loss there",
+            "the topics whose consumers delete what they have processed, as Kafka Streams does. \
+             Deleted records are no loss there",
         ),
-        flag("refresh.topics.enabled", true, "Whether new topics and partitions are looked for."),
+        flag(
+            "refresh.topics.enabled",
+            true,
+            "Whether new topics and partitions are looked for.",
+        ),
         interval("refresh.topics.interval.seconds", "600", "these searches"),
-        flag("sync.topic.configs.enabled", true, "Whether changes of a topic's settings are copied."),
+        flag(
+            "sync.topic.configs.enabled",
+            true,
+            "Whether changes of a topic's settings are copied.",
+        ),
         interval("sync.topic.configs.interval.seconds", "600", "these copies"),
         patterns(
             "config.properties.exclude",
@@ -203,14 +226,20 @@ fn source_keys() -> Vec<Key> {
         flag(
             "sync.topic.acls.enabled",
             true,
-            "Whether ACLs that name a topic are copied, with the denials that limit them. Rights to write are left out.",
+            "Whether ACLs that name a topic are copied, with the denials that limit them. Rights \
+             to write are left out.",
         ),
         interval("sync.topic.acls.interval.seconds", "600", "these copies"),
-        flag("emit.offset-syncs.enabled", true, "Whether offset syncs are written. Checkpoints need them."),
+        flag(
+            "emit.offset-syncs.enabled",
+            true,
+            "Whether offset syncs are written. Checkpoints need them.",
+        ),
         long(
             "offset.lag.max",
             100,
-            "Number of records after which an offset sync is written at once, and not within a second.",
+            "Number of records after which an offset sync is written at once, and not within a \
+             second.",
         )
         .at_least(0)
         .importance(Low),

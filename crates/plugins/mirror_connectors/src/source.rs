@@ -1,6 +1,7 @@
 //! Reads partitions of the source.
 //!
-//! Positions are compared with both clusters whenever the task connects. So at each sign of a gap, it connects again.
+//! Positions are compared with both clusters whenever the task connects. So at each sign of a gap,
+//! it connects again.
 
 mod monitor;
 mod partitions;
@@ -204,7 +205,8 @@ impl Task {
             changed.extend((partition.history != old).then(|| at.clone()));
         }
 
-        // The connector takes such a topic away when it next looks at the source. Until then the others go on.
+        // The connector takes such a topic away when it next looks at the source. Until then the
+        // others go on.
         self.progress.warnings = missing
             .iter()
             .map(|topic| format!("the source no longer has the topic {topic}"))
@@ -226,7 +228,8 @@ impl Task {
         }
     }
 
-    /// Reads the samples of some partitions again, if that is due. Returns whether all are unchanged.
+    /// Reads the samples of some partitions again, if that is due. Returns whether all are
+    /// unchanged.
     async fn verify(
         &mut self,
         source: &LogReader,
@@ -457,7 +460,8 @@ impl SourceTask for Task {
         })
     }
 
-    /// Passes the markers at the end of a partition. Otherwise their deletion would look like a gap.
+    /// Passes the markers at the end of a partition. Otherwise their deletion would look like a
+    /// gap.
     fn take_positions(&mut self) -> SourceOffsets {
         let mut passed = SourceOffsets::new();
         let Some(connection) = &mut self.connection else {

@@ -65,7 +65,8 @@ impl Rules {
         })
     }
 
-    /// Returns the changes before records are copied. `target` is empty for a topic that does not exist yet.
+    /// Returns the changes before records are copied. `target` is empty for a topic that does not
+    /// exist yet.
     pub(super) fn while_copying(
         &self,
         source: &[ConfigEntry],

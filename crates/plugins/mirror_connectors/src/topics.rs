@@ -47,7 +47,8 @@ impl Topics {
         let target = clusters::target(config).await?;
         let policy = ReplicationPolicy::new(config);
         if policy.keeps_names && clusters::cluster_id(&source) == clusters::cluster_id(&target) {
-            let message = "has the id of the target, so each record would be copied to its own topic without end";
+            let message = "has the id of the target, so each record would be copied to its own topic \
+                 without end";
             return Err(refusal("source.cluster.bootstrap.servers", message));
         }
         Ok(Self {
@@ -67,7 +68,8 @@ impl Topics {
             && !self.policy.excludes(topic)
     }
 
-    /// Creates what the target lacks. Returns the partitions that can be copied, and why the others cannot.
+    /// Creates what the target lacks. Returns the partitions that can be copied, and why the others
+    /// cannot.
     pub(super) async fn refresh(
         &self,
         known: &PartitionCounts,
@@ -146,7 +148,8 @@ impl Topics {
             .is_err_and(|error| error.code() == Some(ErrorCode::INVALID_CONFIG));
 
         if is_refused {
-            // The source may be another product, with settings of its own. The cleanup policy cannot wait.
+            // The source may be another product, with settings of its own. The cleanup policy
+            // cannot wait.
             new.configs.retain(|(key, _)| key == "cleanup.policy");
             created = self
                 .target
@@ -157,7 +160,8 @@ impl Topics {
         match created {
             Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(failure(
                 &format!(
-                    "create the topic {remote}; look at replication.factor and the rights of the user"
+                    "create the topic {remote}; look at replication.factor and the rights of the \
+                     user"
                 ),
                 error,
             )),
@@ -166,7 +170,8 @@ impl Topics {
         }
     }
 
-    /// Changes the settings that differ, one by one, so that one that the target refuses does not hold up the others.
+    /// Changes the settings that differ, one by one, so that one that the target refuses does not
+    /// hold up the others.
     pub(super) async fn copy_settings(&self, topic: &str) -> Result<()> {
         let remote = self.policy.remote_topic(topic);
         let mut result = Ok(());

@@ -1,7 +1,8 @@
 //! Pure: translates offsets of the source to offsets of the target.
 //!
-//! Markers, compaction and repeats after a crash shift the offsets. Between two shifts lies a [`Run`], in which the translation is
-//! exact. Elsewhere it is the offset behind the run before: a group then reads some records again, and misses none.
+//! Markers, compaction and repeats after a crash shift the offsets. Between two shifts lies a
+//! [`Run`], in which the translation is exact. Elsewhere it is the offset behind the run before: a
+//! group then reads some records again, and misses none.
 
 use std::ops::RangeInclusive;
 
@@ -60,7 +61,8 @@ impl RunTracker {
 pub(super) struct Runs(Vec<Run>);
 
 impl Runs {
-    /// Adds the newest run. It replaces what is known from its first offset on, because those records were copied again.
+    /// Adds the newest run. It replaces what is known from its first offset on, because those
+    /// records were copied again.
     pub(super) fn add(&mut self, run: Run) {
         // The topic in the target was created again if its offsets go back.
         let downstream_first = run.downstream_last - (run.last - run.first);
@@ -89,13 +91,15 @@ impl Runs {
         }
     }
 
-    /// Returns the offset in the target for the next record to read. `None` if it lies before all runs.
+    /// Returns the offset in the target for the next record to read. `None` if it lies before all
+    /// runs.
     pub(super) fn translate(&self, upstream: i64) -> Option<i64> {
         let run = self.0[..self.0.partition_point(|run| run.first <= upstream)].last()?;
         Some(run.downstream_last + 1 - (run.last + 1 - upstream).max(0))
     }
 
-    /// Returns the offsets in the target that can stand for one of the source. Between two runs, there are several.
+    /// Returns the offsets in the target that can stand for one of the source. Between two runs,
+    /// there are several.
     pub(super) fn right_offsets(&self, upstream: i64) -> RangeInclusive<i64> {
         let next = self
             .0

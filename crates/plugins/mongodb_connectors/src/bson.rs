@@ -1,4 +1,5 @@
-//! Pure: BSON values, with their binary form and their forms in JSON. Every type keeps its bits, also the deprecated ones.
+//! Pure: BSON values, with their binary form and their forms in JSON. Every type keeps its bits,
+//! also the deprecated ones.
 
 mod binary;
 pub(super) mod decimal;

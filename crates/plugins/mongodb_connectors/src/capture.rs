@@ -1,4 +1,5 @@
-//! Copies collections and follows a change stream. A [`Plan`] says what to read, and a [`Format`] makes the records.
+//! Copies collections and follows a change stream. A [`Plan`] says what to read, and a [`Format`]
+//! makes the records.
 
 mod position;
 mod requests;
@@ -62,10 +63,12 @@ pub(super) enum Effect {
 }
 
 pub(super) trait Format: Send + Sync {
-    /// Returns the stages that copy a collection, or `None` to leave it out. `signal` is that of [`Effect::Copy`], or empty.
+    /// Returns the stages that copy a collection, or `None` to leave it out. `signal` is that of
+    /// [`Effect::Copy`], or empty.
     fn copy_pipeline(&self, namespace: &Namespace, signal: &str) -> Option<Vec<Bson>>;
 
-    /// Appends the records for an event, or for a document that is `copied` from a collection. After an error, it has appended none.
+    /// Appends the records for an event, or for a document that is `copied` from a collection.
+    /// After an error, it has appended none.
     fn convert(
         &mut self,
         document: &mut Document,

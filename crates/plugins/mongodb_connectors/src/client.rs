@@ -1,6 +1,7 @@
 //! A client with one connection, to a member of a replica set or to a router.
 //!
-//! It repeats nothing. After an outage it drops the connection, and the next request selects a server again.
+//! It repeats nothing. After an outage it drops the connection, and the next request selects a
+//! server again.
 
 mod compression;
 mod connection;
@@ -34,14 +35,16 @@ pub(super) use uri::Uri;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-/// For this long after a timeout, requests get twice the time. So a request that is only slow ends at last.
+/// For this long after a timeout, requests get twice the time. So a request that is only slow ends
+/// at last.
 const SLOW_PERIOD: Duration = Duration::from_secs(3600);
 /// MongoDB 4.2, the first with `startAfter`.
 const MIN_WIRE_VERSION: i64 = 8;
 const MAX_HOSTS: usize = 100;
 /// Lets the connector of a team reach hosts that its connection string does not list.
 const DISCOVERY: &str = "mongodb.discovery";
-/// Codes of network errors, elections, shutdowns, timeouts, stale routing, lost cursors and a full disk.
+/// Codes of network errors, elections, shutdowns, timeouts, stale routing, lost cursors and a full
+/// disk.
 const OUTAGES: &[i64] = &[
     6, 7, 24, 43, 46, 50, 63, 64, 89, 91, 112, 133, 134, 136, 150, 175, 189, 202, 234, 237, 262,
     9001, 10107, 11600, 11601, 11602, 13388, 13435, 13436, 14031, 16500,
@@ -114,7 +117,8 @@ pub(super) struct Client {
     tls: Option<Tls>,
     may_discover: bool,
     preference: ReadPreference,
-    /// The members that the last server named. They count beside the hosts of the connection string.
+    /// The members that the last server named. They count beside the hosts of the connection
+    /// string.
     members: Vec<String>,
     connection: Option<Connection>,
     /// When a request timed out last, and after how long.
@@ -183,7 +187,8 @@ impl Client {
     /// Fails for an outage. Any other error is in the response; see [`check`].
     pub(super) fn send<'a>(&'a mut self, mut request: Request<'a>) -> Step<'a, Result<Document>> {
         Box::pin(async move {
-            // If this future is dropped, the connection goes with it, and no later request gets its response.
+            // If this future is dropped, the connection goes with it, and no later request gets its
+            // response.
             let mut connection = self.take_connection().await?;
             if connection.hello.is_true("secondary") {
                 request = request.with("$readPreference", Document::of("mode", "primaryPreferred"));
@@ -203,7 +208,8 @@ impl Client {
                 .or(longer)
                 .unwrap_or(REQUEST_TIMEOUT);
 
-            // A write without a session must not go on behind its repetition, or it would overwrite later records.
+            // A write without a session must not go on behind its repetition, or it would overwrite
+            // later records.
             if request.sequence.is_some() && request.command.get("lsid").is_none() {
                 request = request.with(
                     "maxTimeMS",
@@ -249,7 +255,8 @@ impl Client {
         }
     }
 
-    /// Fails as in an outage if the server does not fit any more. A cursor outlives an election, also on a member that is cut off.
+    /// Fails as in an outage if the server does not fit any more. A cursor outlives an election,
+    /// also on a member that is cut off.
     pub(super) async fn check_server(&mut self) -> Result<()> {
         let hello = self.run(Request::admin("isMaster")).await?;
         let Err(reason) = self.rank(&hello) else {

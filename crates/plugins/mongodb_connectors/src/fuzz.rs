@@ -9,7 +9,8 @@ use super::{
     to_connect,
 };
 
-/// Reads the bytes in both forms. What is read must survive the binary form, and be valid JSON in each dialect.
+/// Reads the bytes in both forms. What is read must survive the binary form, and be valid JSON in
+/// each dialect.
 pub fn bson(bytes: &[u8]) {
     drop(Document::decode_response(bytes));
     for document in [

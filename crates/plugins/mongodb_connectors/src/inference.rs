@@ -1,4 +1,5 @@
-//! Pure: infers the schema of a document. All fields are optional, and values of mixed types become JSON texts.
+//! Pure: infers the schema of a document. All fields are optional, and values of mixed types become
+//! JSON texts.
 
 use super::bson::{Bson, Document, decimal};
 use base::ColdSort;
@@ -16,7 +17,8 @@ pub(super) enum Naming {
     Debezium,
 }
 
-/// The last schema. Converters cache their work by a schema's address, so an equal one must be the same.
+/// The last schema. Converters cache their work by a schema's address, so an equal one must be the
+/// same.
 #[derive(Default)]
 pub(super) struct LastSchema(Option<Arc<Schema>>);
 

@@ -1,10 +1,12 @@
-//! MongoDB's source and sink and Debezium's source, with their class names, settings, records and offsets.
+//! MongoDB's source and sink and Debezium's source, with their class names, settings, records and
+//! offsets.
 //!
-//! `bson` and `client` are the driver. `capture` copies collections and follows a change stream for both sources; `source` and `debezium`
-//! only give it their settings and record formats.
+//! `bson` and `client` are the driver. `capture` copies collections and follows a change stream for
+//! both sources; `source` and `debezium` only give it their settings and record formats.
 //!
-//! Invariants: a copy begins only after the position of the change stream is committed. A gap in the oplog fails the task until somebody
-//! accepts it. A sink's `put` returns only after its writes have met the write concern.
+//! Invariants: a copy begins only after the position of the change stream is committed. A gap in
+//! the oplog fails the task until somebody accepts it. A sink's `put` returns only after its writes
+//! have met the write concern.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

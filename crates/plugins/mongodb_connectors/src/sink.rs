@@ -1,7 +1,7 @@
 //! The task of the sink.
 //!
-//! The requests for a `put` outlive an outage. They are sent again with the same session and transaction number, so that MongoDB applies
-//! each once, also after an election.
+//! The requests for a `put` outlive an outage. They are sent again with the same session and
+//! transaction number, so that MongoDB applies each once, also after an election.
 
 mod batch;
 mod changes;
@@ -40,7 +40,8 @@ use std::{
 use topic::Topic;
 
 const MAX_CACHED_TOPICS: usize = 1000;
-/// So many records at the beginning of a partition are compared with the documents that have their ids.
+/// So many records at the beginning of a partition are compared with the documents that have their
+/// ids.
 const COMPARED_RECORDS: usize = 20;
 
 /// What remains to do for a `put`.
@@ -127,7 +128,8 @@ impl Task {
             report::count_dropped(
                 &mut self.progress,
                 format!(
-                    "an event that changes no single document, such as a drop, was not applied to `{namespace}`"
+                    "an event that changes no single document, such as a drop, was not applied \
+                     to `{namespace}`"
                 ),
             );
         }
@@ -184,7 +186,8 @@ impl Task {
         Ok(())
     }
 
-    /// The ids of `KafkaMetaDataStrategy` come again in a topic that was created again, and in another cluster.
+    /// The ids of `KafkaMetaDataStrategy` come again in a topic that was created again, and in
+    /// another cluster.
     async fn check_ids(&mut self, records: &[SinkRecord]) -> Result<()> {
         let runs: Vec<&[SinkRecord]> = records.chunk_by(|a, b| a.at == b.at).collect();
         for run in runs {
@@ -202,8 +205,9 @@ impl Task {
                 {
                     let topic_id = self.topic_ids.get(&*at.topic).map_or("", String::as_str);
                     let message = format!(
-                        "`{namespace}` has another document for offset {} of {at}, as from an earlier topic or another \
-                         cluster; the sink would overwrite those documents",
+                        "`{namespace}` has another document for offset {} of {at}, as from an \
+                         earlier topic or another cluster; the sink would overwrite those \
+                         documents",
                         record.offset
                     );
                     self.accepted

@@ -1,7 +1,7 @@
 //! The primitives of Avro's binary encoding.
 //!
-//! A length in the bytes is believed only as far as there are bytes. What takes no bytes, such as a record without fields,
-//! can be repeated without end; so the values of one record are counted.
+//! A length in the bytes is believed only as far as there are bytes. What takes no bytes, such as a
+//! record without fields, can be repeated without end; so the values of one record are counted.
 
 use crate::{Error, budget::ValueBudget};
 
@@ -106,7 +106,8 @@ impl<'a> Input<'a> {
         })
     }
 
-    /// Advances to the next item of an array or a map. `left` counts the items of the block, and begins as 0.
+    /// Advances to the next item of an array or a map. `left` counts the items of the block, and
+    /// begins as 0.
     #[inline]
     pub(super) fn has_item(&mut self, left: &mut u64) -> Result<bool> {
         if *left == 0 {

@@ -17,9 +17,11 @@ type Result<T> = std::result::Result<T, Error>;
 /// Choices that Confluent's converter has settings for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Style {
-    /// Whether Avro schemas have what only Kafka Connect needs, such as versions (`connect.meta.data`).
+    /// Whether Avro schemas have what only Kafka Connect needs, such as versions
+    /// (`connect.meta.data`).
     pub connect_meta_data: bool,
-    /// Whether enums stay enums, and members of unions have whole names (`enhanced.avro.schema.support`).
+    /// Whether enums stay enums, and members of unions have whole names
+    /// (`enhanced.avro.schema.support`).
     pub enhanced: bool,
     /// Whether a map with optional strings as keys is a map of Avro (`allow.optional.map.keys`).
     pub optional_map_keys: bool,

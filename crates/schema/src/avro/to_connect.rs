@@ -191,7 +191,8 @@ impl Converter<'_> {
         let optional = nodes.iter().any(is_null);
         let structure = structure.build().map_err(|error| {
             Error::schema(format!(
-                "{error}; with `enhanced.avro.schema.support=true`, the members of a union have full names"
+                "{error}; with `enhanced.avro.schema.support=true`, the members of a union have \
+                 full names"
             ))
         })?;
         let schema = structure.with_name(UNION).with_optional(optional);
@@ -235,7 +236,8 @@ fn node(shape: Shape, schema: Schema, parts: &[&Node]) -> Result<Node> {
         + 1;
     if node_count > MAX_NODES || depth > MAX_DEPTH {
         return Err(Error::schema(format!(
-            "it has more than {MAX_NODES} nodes or {MAX_DEPTH} levels after expanding its named types"
+            "it has more than {MAX_NODES} nodes or {MAX_DEPTH} levels after expanding its named \
+             types"
         )));
     }
 

@@ -1,7 +1,8 @@
-//! An Avro schema with all that its text says. Types refer to each other by index, so they may contain themselves.
+//! An Avro schema with all that its text says. Types refer to each other by index, so they may
+//! contain themselves.
 //!
-//! Its results are those of Avro's Java library, which Confluent's registry and serializers call. The tests compare them
-//! with answers that were recorded from it.
+//! Its results are those of Avro's Java library, which Confluent's registry and serializers call.
+//! The tests compare them with answers that were recorded from it.
 
 mod compatibility;
 mod from_json;
@@ -114,7 +115,8 @@ impl Tree {
         matches!(root.kind, Kind::Record { .. }).then(|| root.full_name())
     }
 
-    /// Whether the whole schema is of the type `bytes`. Confluent's serializers write such a value without a length.
+    /// Whether the whole schema is of the type `bytes`. Confluent's serializers write such a value
+    /// without a length.
     pub(super) fn is_bare_bytes(&self) -> bool {
         matches!(self[self.root].kind, Kind::Bytes)
     }
@@ -148,9 +150,11 @@ impl Node {
         split_name(self.full_name()).1
     }
 
-    /// Whether this type, as a reader, has the name of the writer's: without the namespace, or by an alias.
+    /// Whether this type, as a reader, has the name of the writer's: without the namespace, or by
+    /// an alias.
     fn reads_name_of(&self, writer: &Self) -> bool {
-        // Java writes an alias without a namespace with a dot in front if its type has one, so that it never matches.
+        // Java writes an alias without a namespace with a dot in front if its type has one, so that
+        // it never matches.
         let can_match = || writer.full_name().contains('.') || !self.full_name().contains('.');
         let is_alias = |name: &Name| name.aliases.iter().any(|alias| alias == writer.full_name());
         self.short_name() == writer.short_name()

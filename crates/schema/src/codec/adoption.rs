@@ -1,7 +1,8 @@
 //! Writes into a topic whose schemas another program has registered.
 //!
-//! The id is part of a key. With a schema of its own, a writer would never update or delete the other program's records. The
-//! readers of Protobuf know fields by their numbers, which a generated file does not have.
+//! The id is part of a key. With a schema of its own, a writer would never update or delete the
+//! other program's records. The readers of Protobuf know fields by their numbers, which a generated
+//! file does not have.
 use super::{Codec, earlier::is_unwelcome};
 use crate::{
     Error,
@@ -11,7 +12,8 @@ use crate::{
 };
 
 impl Codec {
-    /// Returns the id of the generated schema or of the subject's latest. See [`Mapping::adopts_latest`](crate::Mapping).
+    /// Returns the id of the generated schema or of the subject's latest. See
+    /// [`Mapping::adopts_latest`](crate::Mapping).
     pub(super) fn own_or_latest(
         &self,
         subject: &str,
@@ -34,7 +36,8 @@ impl Codec {
             .map_or_else(register, Ok)
     }
 
-    /// Returns the id of the latest version, if values of `schema` lose nothing in it. A key must also fill all its fields.
+    /// Returns the id of the latest version, if values of `schema` lose nothing in it. A key must
+    /// also fill all its fields.
     fn suitable_latest(&self, subject: &str, schema: &Schema) -> Result<Option<i32>, Error> {
         let Some(latest) = unless_refused(self.registry.latest(subject))? else {
             return Ok(None);

@@ -1,8 +1,9 @@
 //! Decides whether a whole Avro key or value of bytes or a decimal has its length in front.
 //!
-//! The release with data format 2 wrote that length, and Confluent's serializers do not. Without a setting, a record is
-//! read in the only form that it can have. One that fits both forms is an error, unless all records of its schema so far
-//! had no length: about one in 256 of those begins with its own length by chance.
+//! The release with data format 2 wrote that length, and Confluent's serializers do not. Without a
+//! setting, a record is read in the only form that it can have. One that fits both forms is an
+//! error, unless all records of its schema so far had no length: about one in 256 of those begins
+//! with its own length by chance.
 use super::{Codec, Form};
 use crate::{
     Error, SchemaId, avro,
@@ -36,8 +37,9 @@ impl Default for Detector {
     }
 }
 
-const ADVICE: &str = "Set the converter's `mainstem.bytes.with.length` to true if Mainstem with data format 2 wrote the topic, \
-    and to false otherwise. In a program, use `bytes_with_length` or `bytes_without_length`";
+const ADVICE: &str = "Set the converter's `mainstem.bytes.with.length` to true if Mainstem with data format 2 \
+     wrote the topic, and to false otherwise. In a program, use `bytes_with_length` or \
+     `bytes_without_length`";
 
 impl Detector {
     fn has_length(&self, id: SchemaId, found: Length) -> Result<bool, Error> {

@@ -1,4 +1,5 @@
-//! What Connect's converters rely on. The suite `converters` compares random cases with Confluent's.
+//! What Connect's converters rely on. The suite `converters` compares random cases with
+//! Confluent's.
 use super::*;
 use crate::{NullDefaults, registry::Memory};
 

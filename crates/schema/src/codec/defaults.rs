@@ -1,4 +1,5 @@
-//! Replaces null fields by their defaults, which a `.proto` file or an Avro schema without Connect's properties does not have.
+//! Replaces null fields by their defaults, which a `.proto` file or an Avro schema without
+//! Connect's properties does not have.
 use crate::{
     NullDefaults,
     data::{Kind, Schema, Value},

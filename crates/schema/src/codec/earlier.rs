@@ -1,7 +1,8 @@
 //! Finds the id under which a subject has a schema already, in another text.
 //!
-//! The id is part of a key, so another one would move the key to another partition. A subject can have the text of Confluent's
-//! converters, our own, the `.proto` file of the release with data format 2, or a JSON Schema in another order.
+//! The id is part of a key, so another one would move the key to another partition. A subject can
+//! have the text of Confluent's converters, our own, the `.proto` file of the release with data
+//! format 2, or a JSON Schema in another order.
 use super::{Codec, SchemaSource};
 use crate::{
     Error, Mapping, ParsedSchema,
@@ -17,7 +18,8 @@ const INCOMPATIBLE: [i64; 2] = [409, 40901];
 const MAX_COMPARED_VERSIONS: usize = 100;
 
 impl Codec {
-    /// Registers or looks up the definition that was generated for `schema`, unless the subject needs another text.
+    /// Registers or looks up the definition that was generated for `schema`, unless the subject
+    /// needs another text.
     pub(super) fn id_in_subject(
         &self,
         subject: &str,

@@ -1,4 +1,5 @@
-//! Reads and writes the fields of Avro and Protobuf records without a struct around them, as the columns of a row.
+//! Reads and writes the fields of Avro and Protobuf records without a struct around them, as the
+//! columns of a row.
 use super::{Codec, Form, split_prefix};
 use crate::{
     Error, SchemaId,
@@ -7,7 +8,8 @@ use crate::{
 };
 use std::sync::Arc;
 
-/// Reads chosen fields of the records of one schema, in one pass. The others are checked, but not built.
+/// Reads chosen fields of the records of one schema, in one pass. The others are checked, but not
+/// built.
 ///
 /// ```
 /// use mainstem_schema::{Codec, Options, data::{Schema, Value}, registry::{Format, Memory}};
@@ -41,10 +43,12 @@ impl FieldReader {
         record.starts_with(&self.prefix)
     }
 
-    /// Reads a record. `columns` has an entry for each field of the schema: the index in `row` that gets its value, if any.
+    /// Reads a record. `columns` has an entry for each field of the schema: the index in `row` that
+    /// gets its value, if any.
     ///
-    /// Returns `false` if the record is invalid, has another schema, or is no Avro record and no Protobuf message. Some
-    /// columns may have been set by then. [`Codec::decode`] reads such a record, or says what is wrong with it.
+    /// Returns `false` if the record is invalid, has another schema, or is no Avro record and no
+    /// Protobuf message. Some columns may have been set by then. [`Codec::decode`] reads such a
+    /// record, or says what is wrong with it.
     ///
     /// # Panics
     /// If an index is beyond the end of `row`.
@@ -74,7 +78,8 @@ impl From<Protobuf> for FieldReader {
 impl Codec {
     /// Returns a reader for the records that have the schema of this one.
     ///
-    /// It never asks the registry, and returns `None` until [`decode`](Self::decode) has seen the schema.
+    /// It never asks the registry, and returns `None` until [`decode`](Self::decode) has seen the
+    /// schema.
     pub fn field_reader(&self, record: &[u8]) -> Option<FieldReader> {
         let (id, rest) = split_prefix(record).ok()?;
         let (path, payload) = self.split_indexes(rest).ok()?;

@@ -1,5 +1,5 @@
-//! Reads the records of a topic as Confluent's converters do: with the version that their schema has in its subject, or as values
-//! of the latest version.
+//! Reads the records of a topic as Confluent's converters do: with the version that their schema
+//! has in its subject, or as values of the latest version.
 use super::{CacheKey, Codec, Form, split_prefix};
 use crate::{
     Error, SchemaId,
@@ -20,7 +20,8 @@ pub(super) struct TopicReader {
 }
 
 impl Codec {
-    /// Like [`Codec::decode`], but a schema without a version of its own gets the one that it has in the topic's subject.
+    /// Like [`Codec::decode`], but a schema without a version of its own gets the one that it has
+    /// in the topic's subject.
     pub fn decode_in_topic(&self, topic: &str, bytes: &Bytes) -> Result<Data, Error> {
         let reader = match self
             .readers

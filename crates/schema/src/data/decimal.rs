@@ -40,7 +40,8 @@ impl Decimal {
         Self { unscaled, scale }
     }
 
-    /// From the bytes that Connect, Avro and Java's `BigInteger` use: two's complement, the highest byte first.
+    /// From the bytes that Connect, Avro and Java's `BigInteger` use: two's complement, the highest
+    /// byte first.
     pub fn from_signed_bytes(bytes: &[u8], scale: i32) -> Self {
         if bytes.len() > 16 {
             return Self::from_bigint(BigInt::from_signed_bytes_be(bytes), scale);
@@ -139,7 +140,8 @@ impl Decimal {
             return left.cmp(&right);
         }
 
-        // The position of the first digit decides, unless it is the same. So no number grows without need.
+        // The position of the first digit decides, unless it is the same. So no number grows
+        // without need.
         let magnitude = |number: &Self| number.digits().len() as i64 - i64::from(number.scale);
         let by_magnitude = magnitude(self).cmp(&magnitude(other));
         if by_magnitude != Ordering::Equal {
@@ -198,8 +200,8 @@ impl Decimal {
             .expect("Rust reads what Java writes")
     }
 
-    /// Without an exponent, as Java's `toPlainString`. The text is as long as the scale says, so look at the scale
-    /// of an untrusted number first.
+    /// Without an exponent, as Java's `toPlainString`. The text is as long as the scale says, so
+    /// look at the scale of an untrusted number first.
     pub fn to_plain_string(&self) -> String {
         let digits = self.digits();
         let sign = if self.is_negative() { "-" } else { "" };
@@ -275,7 +277,8 @@ fn parse(text: &str) -> Option<Decimal> {
 }
 
 impl fmt::Display for Decimal {
-    /// As Java's `toString`: with an exponent for very small numbers and for those with a negative scale.
+    /// As Java's `toString`: with an exponent for very small numbers and for those with a negative
+    /// scale.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let digits = self.digits();
         let exponent = digits.len() as i64 - 1 - i64::from(self.scale);

@@ -1,4 +1,5 @@
-/// Why a schema or a value cannot be built. The words are those of Kafka Connect's own classes, which people search for.
+/// Why a schema or a value cannot be built. The words are those of Kafka Connect's own classes,
+/// which people search for.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Two fields of a struct have this name.
@@ -34,8 +35,8 @@ pub enum Error {
     InvalidDefault(Box<Error>),
     /// A field path has a backtick that is never closed.
     #[error(
-        "Incomplete backtick pair in path: [{path}], consider adding a backslash before backtick at position {position} \
-         to escape it"
+        "Incomplete backtick pair in path: [{path}], consider adding a backslash before backtick \
+         at position {position} to escape it"
     )]
     OpenBacktick {
         /// The whole path.

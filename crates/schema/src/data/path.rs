@@ -7,7 +7,8 @@ use super::{Error, Field, Schema, Text, View};
 pub enum PathSyntax {
     /// The whole text is the name of a field at the top.
     V1,
-    /// Dots lead into nested fields. A name with dots stands between backticks: `` `host.name`.first ``.
+    /// Dots lead into nested fields. A name with dots stands between backticks: ``
+    /// `host.name`.first ``.
     V2,
 }
 
@@ -41,7 +42,8 @@ impl FieldPath {
         parent.field(last)
     }
 
-    /// Finds the value in a struct or a map. A parent that is null has its default, if there is one.
+    /// Finds the value in a struct or a map. A parent that is null has its default, if there is
+    /// one.
     pub fn in_value<'a>(&self, data: View<'a>) -> Option<View<'a>> {
         let (last, parents) = self.steps.split_last()?;
         let parent = parents
@@ -93,8 +95,8 @@ fn parse_steps(path: &str) -> Result<Vec<Text>, Error> {
     Ok(steps)
 }
 
-/// Reads up to the backtick that ends a name: one before a dot or the end. A backslash makes such a backtick part of the
-/// name. Returns the name and the length with its last backtick.
+/// Reads up to the backtick that ends a name: one before a dot or the end. A backslash makes such a
+/// backtick part of the name. Returns the name and the length with its last backtick.
 fn quoted_step(text: &str) -> Option<(String, usize)> {
     let mut step = String::new();
     let mut start = 0;

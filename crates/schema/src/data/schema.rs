@@ -207,7 +207,8 @@ impl Schema {
 
     /// Returns the schema of an optional string that holds JSON, with bytes in Base64.
     ///
-    /// It stands for what no other schema can describe: a type inside itself, or a value of any type.
+    /// It stands for what no other schema can describe: a type inside itself, or a value of any
+    /// type.
     pub fn json() -> Self {
         Self::string().with_name(names::JSON).optional()
     }
@@ -217,7 +218,8 @@ impl Schema {
         matches!(self.kind, Kind::String) && self.name() == Some(names::JSON)
     }
 
-    /// Another type with the name, version, doc and parameters of this schema. It is required and has no default.
+    /// Another type with the name, version, doc and parameters of this schema. It is required and
+    /// has no default.
     pub fn with_kind(&self, kind: Kind) -> Self {
         let more = self.more.as_ref().map(|more| {
             Box::new(Details {
@@ -426,7 +428,8 @@ pub struct Field {
 #[derive(Clone, Debug)]
 pub struct Fields {
     list: Arc<[Field]>,
-    /// Positions in the order of the names. Empty when there are so few that looking at all is quicker.
+    /// Positions in the order of the names. Empty when there are so few that looking at all is
+    /// quicker.
     by_name: Arc<[u32]>,
 }
 

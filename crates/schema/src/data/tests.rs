@@ -99,7 +99,8 @@ fn values_must_fit_their_schema() {
             ("id", 1_i64.into()),
             ("tags", Value::array([Value::Null]))
         ]),
-        "Invalid value: null used for required element of array field: \"tags\", schema type: STRING"
+        "Invalid value: null used for required element of array field: \"tags\", schema type: \
+         STRING"
     );
     assert_eq!(
         problem(vec![("nome", "x".into())]),
@@ -265,7 +266,8 @@ fn paths_lead_to_nested_fields() {
     }
     assert_eq!(
         steps("x.`a.b").unwrap_err().to_string(),
-        "Incomplete backtick pair in path: [x.`a.b], consider adding a backslash before backtick at position 2 to escape it"
+        "Incomplete backtick pair in path: [x.`a.b], consider adding a backslash before backtick \
+         at position 2 to escape it"
     );
 
     let whole = FieldPath::parse("a.b", PathSyntax::V1).expect("any name");

@@ -49,7 +49,8 @@ impl Blob {
         }
     }
 
-    /// Builds the bytes in a register. The processor stalls when it moves a value that was just written in smaller parts.
+    /// Builds the bytes in a register. The processor stalls when it moves a value that was just
+    /// written in smaller parts.
     #[inline]
     fn inline(content: &[u8]) -> Self {
         let length = content.len();
@@ -181,7 +182,8 @@ impl fmt::Debug for Blob {
     }
 }
 
-/// The bytes of a record, which its strings share. Borrowed bytes are copied when the first long string needs them.
+/// The bytes of a record, which its strings share. Borrowed bytes are copied when the first long
+/// string needs them.
 pub(crate) struct RecordBuffer<'a> {
     pub(crate) bytes: &'a [u8],
     shared: OnceCell<Arc<Bytes>>,
@@ -213,7 +215,8 @@ impl<'a> RecordBuffer<'a> {
         )
     }
 
-    /// Returns `None` if the range is not UTF-8. A text that is not `wanted` is only checked, and returned empty.
+    /// Returns `None` if the range is not UTF-8. A text that is not `wanted` is only checked, and
+    /// returned empty.
     #[inline]
     pub(crate) fn text(&self, range: Range<usize>, wanted: bool) -> Option<Text> {
         let bytes = &self.bytes[range.clone()];
@@ -241,7 +244,8 @@ impl Text {
         Some(Self(Blob::shared(buffer, range)))
     }
 
-    /// Returns the text without a copy or a second check if it borrows from `buffer`, and in a buffer of its own otherwise.
+    /// Returns the text without a copy or a second check if it borrows from `buffer`, and in a
+    /// buffer of its own otherwise.
     #[inline]
     pub fn borrowed_from(buffer: &Arc<Bytes>, text: Cow<'_, str>) -> Self {
         let start = text.as_ptr().addr().wrapping_sub(buffer.as_ptr().addr());

@@ -9,7 +9,8 @@ impl Schema {
         self.validate_at("value", value)
     }
 
-    /// Fails unless the struct's field `name` may have this value. A null means the default where there is one.
+    /// Fails unless the struct's field `name` may have this value. A null means the default where
+    /// there is one.
     pub(super) fn validate_field(&self, name: &str, value: &Value) -> Result<(), Error> {
         let good = match value {
             Value::Null => self.is_optional() || self.default().is_some(),

@@ -74,8 +74,8 @@ impl Value {
         matches!(self, Self::Null)
     }
 
-    /// Replaces this value. In a loop over records it is faster than an assignment, which builds the new value elsewhere,
-    /// calls the destructor, and then copies.
+    /// Replaces this value. In a loop over records it is faster than an assignment, which builds
+    /// the new value elsewhere, calls the destructor, and then copies.
     #[inline(always)]
     pub fn set_with(&mut self, make: impl FnOnce() -> Self) {
         if !matches!(self, Self::Null | Self::Int32(_) | Self::Int64(_)) {

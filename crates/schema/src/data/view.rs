@@ -27,7 +27,8 @@ impl Data {
         Self::default()
     }
 
-    /// Returns a value with its schema. It does not check that they match; [`Schema::validate`] does.
+    /// Returns a value with its schema. It does not check that they match; [`Schema::validate`]
+    /// does.
     pub fn new(schema: impl Into<Arc<Schema>>, value: impl Into<Value>) -> Self {
         Self {
             schema: Some(schema.into()),
@@ -43,7 +44,8 @@ impl Data {
         }
     }
 
-    /// Builds a struct from named values. Fields that are not named get their default, or null if they are optional.
+    /// Builds a struct from named values. Fields that are not named get their default, or null if
+    /// they are optional.
     pub fn structure<N: AsRef<str>>(
         schema: impl Into<Arc<Schema>>,
         values: impl IntoIterator<Item = (N, Value)>,

@@ -1,9 +1,10 @@
-//! Scans plain JSON, which is printable ASCII without a backslash. It needs no check for UTF-8, and each quote begins or ends
-//! a string.
+//! Scans plain JSON, which is printable ASCII without a backslash. It needs no check for UTF-8, and
+//! each quote begins or ends a string.
 
 const ONES: u64 = u64::MAX / 0xff;
 
-/// Whether the bytes are plain. There is no early exit, so that the compiler uses vector instructions.
+/// Whether the bytes are plain. There is no early exit, so that the compiler uses vector
+/// instructions.
 #[inline]
 pub(super) fn is_plain(bytes: &[u8]) -> bool {
     let is_other = |byte: u8| (byte.cast_signed() < 0x20) | (byte == b'\\');
@@ -41,7 +42,8 @@ fn next_quote(bytes: &[u8]) -> Option<usize> {
     Some(words.len() * 8 + rest.iter().position(|byte| *byte == b'"')?)
 }
 
-/// Splits plain bytes into the whole number of at most 18 digits that they begin with, and the rest. That may be a fraction.
+/// Splits plain bytes into the whole number of at most 18 digits that they begin with, and the
+/// rest. That may be a fraction.
 #[inline(always)]
 pub(super) fn integer(bytes: &[u8]) -> Option<(i64, &[u8])> {
     let is_negative = *bytes.first()? == b'-';
@@ -67,7 +69,8 @@ pub(super) fn integer(bytes: &[u8]) -> Option<(i64, &[u8])> {
     })
 }
 
-/// Returns the value and the number of the digits that eight plain bytes begin with, if there are any.
+/// Returns the value and the number of the digits that eight plain bytes begin with, if there are
+/// any.
 #[inline(always)]
 fn leading_digits(bytes: [u8; 8]) -> Option<(i64, usize)> {
     let word = u64::from_le_bytes(bytes) ^ (ONES * u64::from(b'0'));

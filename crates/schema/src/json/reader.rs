@@ -80,7 +80,8 @@ impl<'a> Reader<'a> {
         self.position
     }
 
-    /// Returns another reader of the same input, at an offset that [`Reader::position`] or [`Reader::skip`] returned.
+    /// Returns another reader of the same input, at an offset that [`Reader::position`] or
+    /// [`Reader::skip`] returned.
     #[must_use]
     pub fn at(&self, position: usize) -> Self {
         Self {
@@ -119,15 +120,15 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Advances to the next element of an array, or leaves the array and returns `false`. Pass `first` as `true` to the
-    /// first call for an array, and unchanged to the following ones.
+    /// Advances to the next element of an array, or leaves the array and returns `false`. Pass
+    /// `first` as `true` to the first call for an array, and unchanged to the following ones.
     #[inline]
     pub fn element(&mut self, first: &mut bool) -> Result<bool> {
         self.advance(b']', first)
     }
 
-    /// Advances to the next member of an object and returns its name, or leaves the object and returns `None`. `first` is
-    /// as for [`Reader::element`].
+    /// Advances to the next member of an object and returns its name, or leaves the object and
+    /// returns `None`. `first` is as for [`Reader::element`].
     #[inline]
     pub fn key(&mut self, first: &mut bool) -> Result<Option<Cow<'a, str>>> {
         if !self.advance(b'}', first)? {
@@ -165,7 +166,8 @@ impl<'a> Reader<'a> {
         Ok(start..self.position)
     }
 
-    /// Passes over the name of the next member and its colon, if they are `expected`. Otherwise nothing changes.
+    /// Passes over the name of the next member and its colon, if they are `expected`. Otherwise
+    /// nothing changes.
     #[inline]
     pub(super) fn skip_expected_key(&mut self, expected: &ExpectedKey, first: &mut bool) -> bool {
         let start = match self.rest() {
@@ -181,8 +183,8 @@ impl<'a> Reader<'a> {
         true
     }
 
-    /// Reads a whole number of at most 18 digits that ends a member or an element. Anything else is left for
-    /// [`Reader::token`].
+    /// Reads a whole number of at most 18 digits that ends a member or an element. Anything else is
+    /// left for [`Reader::token`].
     #[inline]
     pub(super) fn plain_integer(&mut self) -> Option<i64> {
         let is_negative = self.peek()? == b'-';
@@ -201,7 +203,8 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Reads a string without escapes from a reader of text. Anything else is left for [`Reader::token`].
+    /// Reads a string without escapes from a reader of text. Anything else is left for
+    /// [`Reader::token`].
     #[inline]
     pub(super) fn plain_string(&mut self) -> Option<&'a str> {
         self.peek().filter(|first| *first == b'"')?;
@@ -441,8 +444,8 @@ impl<'a> Reader<'a> {
         };
         if self.bytes.first() == Some(&0) {
             found.push_str(
-                ". The record begins with a zero byte, as those with a schema in a registry do: use the converter or \
-                 format that wrote it",
+                ". The record begins with a zero byte, as those with a schema in a registry do: \
+                 use the converter or format that wrote it",
             );
         }
         Error(format!("expected {expected} in the JSON, but found {found}").into())
@@ -483,7 +486,8 @@ impl ExpectedKey {
         })
     }
 
-    /// Returns its length if the bytes begin with it. Near the end of the input it may not be found.
+    /// Returns its length if the bytes begin with it. Near the end of the input it may not be
+    /// found.
     #[inline]
     pub(super) fn length_in(&self, bytes: &[u8]) -> Option<usize> {
         let found = bytes.as_chunks::<8>().0.get(..self.words.len())?;

@@ -1,7 +1,7 @@
 //! Reads JSON objects straight into the columns of a row, and writes rows as objects.
 //!
-//! The reader handles what nearly all records look like. It gives up on everything else, errors included, so that its
-//! caller has the rules for those cases in one place.
+//! The reader handles what nearly all records look like. It gives up on everything else, errors
+//! included, so that its caller has the rules for those cases in one place.
 
 use super::{Dialect, Reader, Token, Writer, plain, reader::ExpectedKey};
 use crate::data::Value;
@@ -48,8 +48,8 @@ pub struct ValueReader {
 }
 
 impl ValueReader {
-    /// `convert` gets the JSON text of each value that is neither null nor of the shape. If it returns `None`, the
-    /// [`RowReader`] gives up.
+    /// `convert` gets the JSON text of each value that is neither null nor of the shape. If it
+    /// returns `None`, the [`RowReader`] gives up.
     pub fn new(
         shape: Shape,
         convert: impl Fn(&str) -> Option<Value> + Send + Sync + 'static,
@@ -60,7 +60,8 @@ impl ValueReader {
         }
     }
 
-    /// Reads the most frequent values into their slot, if they have one. Returns `false`, and reads nothing, for others.
+    /// Reads the most frequent values into their slot, if they have one. Returns `false`, and reads
+    /// nothing, for others.
     #[inline]
     fn read_plain(&self, reader: &mut Reader<'_>, slot: Option<&mut Value>) -> bool {
         fn put<T>(
@@ -167,7 +168,8 @@ struct Column {
 }
 
 impl Column {
-    /// Reads the scalar that [plain] bytes begin with, if it is one of the most frequent. Returns the rest.
+    /// Reads the scalar that [plain] bytes begin with, if it is one of the most frequent. Returns
+    /// the rest.
     #[inline(always)]
     fn read_scalar<'a>(&self, bytes: &'a [u8], slot: &mut Value) -> Option<&'a [u8]> {
         let shape = &self.reader.shape;
@@ -203,7 +205,8 @@ impl Column {
     }
 }
 
-/// Reads the members of an object into the columns that have their names, in any case of ASCII letters.
+/// Reads the members of an object into the columns that have their names, in any case of ASCII
+/// letters.
 ///
 /// ```
 /// use mainstem_schema::{data::Value, json::{Dialect, RowReader, Shape, ValueReader}};
@@ -252,8 +255,9 @@ impl RowReader {
 
     /// Reads the object that a text begins with. Columns without a member are left as they are.
     ///
-    /// Returns `false` if the text is not UTF-8, does not begin with a valid object, has two members for one column, or has a
-    /// value that cannot be converted. Some columns may have been set by then.
+    /// Returns `false` if the text is not UTF-8, does not begin with a valid object, has two
+    /// members for one column, or has a value that cannot be converted. Some columns may have been
+    /// set by then.
     #[must_use]
     pub fn read(&self, bytes: &[u8], dialect: &'static Dialect, row: &mut [Value]) -> bool {
         let mut position = 0;
@@ -284,8 +288,8 @@ impl RowReader {
             .is_some()
     }
 
-    /// Reads a member from [plain] bytes, if it belongs to the column `next` or to none. Returns the rest, and whether it had a
-    /// column. The value counts only if a comma or a brace follows.
+    /// Reads a member from [plain] bytes, if it belongs to the column `next` or to none. Returns
+    /// the rest, and whether it had a column. The value counts only if a comma or a brace follows.
     #[inline(always)]
     fn read_plain_member<'a>(
         &self,
@@ -325,8 +329,8 @@ impl RowReader {
         ))
     }
 
-    /// Columns beyond the end of `row` are only checked. If the reader has passed some members, `done` says how many of the
-    /// first columns these were for.
+    /// Columns beyond the end of `row` are only checked. If the reader has passed some members,
+    /// `done` says how many of the first columns these were for.
     fn read_members<'a>(
         &self,
         text: &'a str,
@@ -418,8 +422,8 @@ impl RowWriter {
         }
     }
 
-    /// Appends the object for a row. Returns `false`, with a part appended, at a value that [`write`](Self::write) leaves to its
-    /// caller.
+    /// Appends the object for a row. Returns `false`, with a part appended, at a value that
+    /// [`write`](Self::write) leaves to its caller.
     #[must_use]
     pub fn append_scalars(&self, row: &[Value], out: &mut Vec<u8>) -> bool {
         out.push(b'{');
@@ -439,8 +443,8 @@ impl RowWriter {
 
     /// Returns the object for a row.
     ///
-    /// `other` gets arrays, maps, structs and numbers that are narrower than `Int32` and `Float64`, with the index of their
-    /// column. It appends them, or returns `false` to end with `None`.
+    /// `other` gets arrays, maps, structs and numbers that are narrower than `Int32` and `Float64`,
+    /// with the index of their column. It appends them, or returns `false` to end with `None`.
     pub fn write(
         &self,
         row: &[Value],

@@ -58,8 +58,8 @@ impl<'a, O: Output> Writer<'a, O> {
         self.out.append(json);
     }
 
-    /// Writes a scalar. Dates, times and timestamps are numbers. Bytes are a string in Base64. NaN and the infinities are
-    /// strings too, since JSON has no such numbers.
+    /// Writes a scalar. Dates, times and timestamps are numbers. Bytes are a string in Base64. NaN
+    /// and the infinities are strings too, since JSON has no such numbers.
     ///
     /// # Panics
     /// If the value is an array, a map or a struct.

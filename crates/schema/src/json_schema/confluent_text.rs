@@ -1,11 +1,13 @@
-//! Prints a generated JSON Schema in the order of Confluent's converter, because a registry tells JSON Schemas apart by their text.
+//! Prints a generated JSON Schema in the order of Confluent's converter, because a registry tells
+//! JSON Schemas apart by their text.
 //!
 //! That order comes from the printer of the everit library, and from Java's `HashMap`.
 use crate::document::{self, Content};
 use base::ColdSort;
 use serde_json::{Map, Value as Json};
 
-/// Returns the text of a schema whose defaults are strings of JSON, in which numbers keep their digits.
+/// Returns the text of a schema whose defaults are strings of JSON, in which numbers keep their
+/// digits.
 pub(super) fn print(schema: &Json) -> String {
     let Json::Object(keywords) = schema else {
         return schema.to_string();

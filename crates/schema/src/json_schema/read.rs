@@ -127,7 +127,8 @@ impl Decoder<'_> {
         Ok(Value::Struct(row))
     }
 
-    /// Reads the first member that has the type of the value. Among structs, the one with the most fields in common wins.
+    /// Reads the first member that has the type of the value. Among structs, the one with the most
+    /// fields in common wins.
     fn union(&mut self, members: &[Field]) -> Result<Value> {
         let token = self.reader.clone().token()?;
         let fitting = members
@@ -161,7 +162,8 @@ impl Decoder<'_> {
     }
 }
 
-/// Counts the properties of the next value, at all levels, that each of some schemas has a field for.
+/// Counts the properties of the next value, at all levels, that each of some schemas has a field
+/// for.
 fn count_common_fields(
     reader: &mut Reader<'_>,
     schemas: &[(usize, &Schema)],

@@ -10,7 +10,8 @@ fn json(text: impl AsRef<[u8]>) -> Json {
     serde_json::from_slice(text.as_ref()).unwrap()
 }
 
-/// A value has this JSON, and the JSON is the value. The schema has this text, and the text leads back to it.
+/// A value has this JSON, and the JSON is the value. The schema has this text, and the text leads
+/// back to it.
 #[track_caller]
 fn check(schema: &Schema, text: &str, value: Value, expected: &str) {
     let made = from_connect(schema, Decimals::Numeric);

@@ -96,7 +96,8 @@ impl<'a> Converter<'a> {
         self.finish(schema, id, optional)
     }
 
-    /// Adds the annotations of a node. A default beside a list of types, or beside several keywords, never replaces a null.
+    /// Adds the annotations of a node. A default beside a list of types, or beside several
+    /// keywords, never replaces a null.
     fn finish(&self, schema: Schema, id: NodeId, optional: bool) -> Result<Schema> {
         let schema = annotated(schema, self.tree.annotations(id), optional)?;
         Ok(if schema.is_optional() && self.tree.is_part(id) {
@@ -124,7 +125,8 @@ impl<'a> Converter<'a> {
         self.finish(structure.build()?.with_name(ONE_OF), id, optional)
     }
 
-    /// Returns a struct with the properties of all parts. Without properties, the part that says most about the type.
+    /// Returns a struct with the properties of all parts. Without properties, the part that says
+    /// most about the type.
     fn all(&mut self, id: NodeId, all: &Combination, optional: bool) -> Result<Schema> {
         let tree = self.tree;
         let mut objects = Vec::new();
@@ -201,7 +203,8 @@ impl<'a> Converter<'a> {
         ))
     }
 
-    /// Returns a struct with the properties of some objects. Of two with one name, the last that has a type counts.
+    /// Returns a struct with the properties of some objects. Of two with one name, the last that
+    /// has a type counts.
     fn structure(&mut self, objects: &[&'a Object]) -> Result<Schema> {
         let tree = self.tree;
         let mut fields = HashMap::new();

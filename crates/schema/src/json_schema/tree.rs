@@ -1,9 +1,12 @@
-//! A JSON Schema of the drafts 4 to 2020-12. Schemas refer to each other by index, so they may contain themselves.
+//! A JSON Schema of the drafts 4 to 2020-12. Schemas refer to each other by index, so they may
+//! contain themselves.
 //!
-//! Each node has one kind. An object with keywords of several kinds, such as `type` and `enum`, becomes an `allOf` of
-//! one node for each. Confluent's registry sees schemas so, and its verdicts and paths depend on it.
+//! Each node has one kind. An object with keywords of several kinds, such as `type` and `enum`,
+//! becomes an `allOf` of one node for each. Confluent's registry sees schemas so, and its verdicts
+//! and paths depend on it.
 //!
-//! Not here: fetching a `$ref`. A schema can use only itself, its references and the meta-schemas, which allow anything.
+//! Not here: fetching a `$ref`. A schema can use only itself, its references and the meta-schemas,
+//! which allow anything.
 
 mod compatibility;
 mod explanation;
@@ -41,7 +44,8 @@ pub(super) struct NodeId(usize);
 #[derive(Debug)]
 pub(super) struct Node {
     pub(super) kind: Kind,
-    /// The id, `title`, `description`, `default` and `connect.*`. Only the node of a whole object has them.
+    /// The id, `title`, `description`, `default` and `connect.*`. Only the node of a whole object
+    /// has them.
     annotations: Members,
     /// The node of the whole object from which this one comes.
     owner: NodeId,
@@ -71,7 +75,8 @@ pub(super) enum Kind {
 
 #[derive(Debug, Default)]
 pub(super) struct Number {
-    /// Without a `type`, the keywords apply to values of their type and allow all others. So in the next three.
+    /// Without a `type`, the keywords apply to values of their type and allow all others. So in the
+    /// next three.
     has_type: bool,
     pub(super) is_integer: bool,
     minimum: Option<Decimal>,
@@ -282,7 +287,8 @@ impl Additional {
 }
 
 impl Pattern {
-    /// Returns whether the pattern occurs in a text, or `None` if it cannot be compiled or takes too many steps.
+    /// Returns whether the pattern occurs in a text, or `None` if it cannot be compiled or takes
+    /// too many steps.
     fn occurs_in(&self, text: &str) -> Option<bool> {
         let compiled = self
             .compiled

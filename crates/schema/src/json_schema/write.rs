@@ -147,7 +147,8 @@ impl Encoder {
             return self.value(json, &field.schema, value);
         }
 
-        // A property that cannot be null is left out. So is one that is JSON, whose schema may not allow null.
+        // A property that cannot be null is left out. So is one that is JSON, whose schema may not
+        // allow null.
         let is_present = |(field, value): &(&Field, &Value)| {
             let schema = &field.schema;
             !value.is_null()

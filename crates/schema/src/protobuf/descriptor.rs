@@ -1,7 +1,8 @@
-//! A file as a `FileDescriptorProto`, in which Confluent's clients for Python and .NET send and fetch schemas.
+//! A file as a `FileDescriptorProto`, in which Confluent's clients for Python and .NET send and
+//! fetch schemas.
 //!
-//! The numbers of fields in these modules are those of `google/protobuf/descriptor.proto`. Custom options other than
-//! Confluent's are left out in both directions, as its registry does.
+//! The numbers of fields in these modules are those of `google/protobuf/descriptor.proto`. Custom
+//! options other than Confluent's are left out in both directions, as its registry does.
 
 mod options;
 mod read;

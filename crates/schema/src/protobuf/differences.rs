@@ -1,7 +1,7 @@
 //! Compares two files as Confluent's registry does: messages by name, and fields by number.
 //!
-//! A message in a reference is compared where a field has its type. Such pairs wait in a queue, so that neither cycles
-//! nor long chains of messages deepen the stack.
+//! A message in a reference is compared where a field has its type. Such pairs wait in a queue, so
+//! that neither cycles nor long chains of messages deepen the stack.
 use super::{
     syntax::{Definitions, Enum},
     tree::{Field, File, Message, Scalar, Type},
@@ -81,7 +81,8 @@ struct Comparison<'a> {
 struct Pair {
     messages: (usize, usize),
     is_incompatible: bool,
-    /// What to report for the fields of this type if it is incompatible, and the pairs that have those fields.
+    /// What to report for the fields of this type if it is incompatible, and the pairs that have
+    /// those fields.
     users: Vec<(Change, Option<usize>)>,
 }
 
@@ -286,7 +287,8 @@ impl<'a> Comparison<'a> {
         );
     }
 
-    /// Compares which fields exclude each other. Returns the writer's `oneof`s of which the reader has nothing left.
+    /// Compares which fields exclude each other. Returns the writer's `oneof`s of which the reader
+    /// has nothing left.
     fn oneofs(
         &mut self,
         outer: &str,
@@ -321,7 +323,8 @@ impl<'a> Comparison<'a> {
             {
                 let names: Vec<&str> = known.iter().take(10).map(|field| field.name()).collect();
                 let description = format!(
-                    "the reader's oneof `{}.{name}` holds only one of `{}`, and the writer can set several",
+                    "the reader's oneof `{}.{name}` holds only one of `{}`, and the writer can \
+                     set several",
                     reader.full_name(),
                     names.join("`, `")
                 );

@@ -1,7 +1,7 @@
 //! The `.proto` files that the release with data format 2 generated. They must never change.
 //!
-//! Their maps, decimals and names differ from Confluent's. A subject that has such a file keeps getting it where today's
-//! would be refused or would give keys other bytes.
+//! Their maps, decimals and names differ from Confluent's. A subject that has such a file keeps
+//! getting it where today's would be refused or would give keys other bytes.
 use super::{
     DEFAULT_NAME, META, Nulls, PRECISION, UNION,
     from_connect::{Numbers, checked},

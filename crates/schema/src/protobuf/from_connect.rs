@@ -1,6 +1,7 @@
 //! From Kafka Connect's schemas to `.proto` files.
 //!
-//! Names and numbers are those that Confluent's converter chooses, so that both can write to one subject.
+//! Names and numbers are those that Confluent's converter chooses, so that both can write to one
+//! subject.
 use super::{
     DEFAULT_NAME, ENUM, INTEGER_TYPE, Nulls, PRECISION, TAG, WRAPPER,
     descriptor::has_value_first,
@@ -26,7 +27,8 @@ type Result<T> = std::result::Result<T, Error>;
 
 const WRAPPERS: &str = "google/protobuf/wrappers.proto";
 
-/// Returns the text of a `.proto` file whose first message has the values of a schema of Kafka Connect.
+/// Returns the text of a `.proto` file whose first message has the values of a schema of Kafka
+/// Connect.
 pub fn from_connect(schema: &Schema, nulls: Nulls) -> Result<String> {
     generate(schema, nulls, Mapping::default())
 }
@@ -302,7 +304,8 @@ impl Generator {
         Ok(name)
     }
 
-    /// Defines the message or the enum of a field in its parent, unless an earlier field has done so. Returns its name.
+    /// Defines the message or the enum of a field in its parent, unless an earlier field has done
+    /// so. Returns its name.
     fn define(
         &mut self,
         parent: &mut Parent<'_>,
@@ -472,7 +475,8 @@ fn meta(schema: &Schema) -> Option<ProtoOption> {
     ))
 }
 
-/// Numbers for fields: those that schemas from Protobuf have as a parameter, and else the next free one.
+/// Numbers for fields: those that schemas from Protobuf have as a parameter, and else the next free
+/// one.
 pub(super) struct Numbers {
     /// The numbers in parameters.
     reserved: BTreeSet<i32>,

@@ -1,6 +1,8 @@
-//! Records in Protobuf's standard JSON mapping, as Confluent's console consumer and producer have them.
+//! Records in Protobuf's standard JSON mapping, as Confluent's console consumer and producer have
+//! them.
 //!
-//! Names are in `lowerCamelCase`, integers of 64 bits are strings, and Google's well-known types have their own forms.
+//! Names are in `lowerCamelCase`, integers of 64 bits are strings, and Google's well-known types
+//! have their own forms.
 
 mod encode;
 mod print;

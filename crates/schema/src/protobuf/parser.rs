@@ -482,7 +482,8 @@ impl<'a> Parser<'a> {
         Ok(Constant::List(items))
     }
 
-    /// Reads a message in Protobuf's text format. The values of a field that comes twice become one list.
+    /// Reads a message in Protobuf's text format. The values of a field that comes twice become one
+    /// list.
     fn message_constant(&mut self, end: char) -> Result<Constant> {
         let mut fields = Vec::<(String, Constant)>::new();
         let mut indexes = HashMap::new();

@@ -1,7 +1,9 @@
-//! Prints a `.proto` file with the layout of Confluent's registry, so that both store the same text for a schema.
+//! Prints a `.proto` file with the layout of Confluent's registry, so that both store the same text
+//! for a schema.
 //!
-//! The canonical form keeps names and the order of fields. The normalised form has full names, sorts what has no
-//! meaningful order, and writes entry types as `map<..>`. Messages are never sorted, because records have their indexes.
+//! The canonical form keeps names and the order of fields. The normalised form has full names,
+//! sorts what has no meaningful order, and writes entry types as `map<..>`. Messages are never
+//! sorted, because records have their indexes.
 
 mod options;
 

@@ -157,8 +157,8 @@ impl<'a, 'b> Reader<'a, 'b> {
         Ok(())
     }
 
-    /// Reads those fields again whose message comes in several parts, as when two records were concatenated. The parts
-    /// together are the message.
+    /// Reads those fields again whose message comes in several parts, as when two records were
+    /// concatenated. The parts together are the message.
     #[cold]
     fn merge(
         &mut self,

@@ -123,7 +123,8 @@ pub(super) struct Oneof {
     pub(super) groups: Vec<Group>,
 }
 
-/// A group of proto2. It is printed, but it is no part of the message's type, as in Confluent's registry.
+/// A group of proto2. It is printed, but it is no part of the message's type, as in Confluent's
+/// registry.
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) label: Option<Label>,

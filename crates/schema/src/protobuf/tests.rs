@@ -321,7 +321,8 @@ fn what_has_no_schema_in_connect_is_json() {
 
 #[test]
 fn the_entry_type_of_a_map_has_no_index() {
-    let text = "syntax = \"proto3\"; message E { map<string, string> m = 1; message Paid {} message Refunded {} }";
+    let text = "syntax = \"proto3\"; message E { map<string, string> m = 1; message Paid {} message \
+         Refunded {} }";
     let parse = |which| Protobuf::parse(text, [], which, Nulls::Default).unwrap();
     assert_eq!(
         parse(MessageSelector::At(&[0, 1])).schema().name(),
@@ -369,7 +370,8 @@ fn generated_files_have_the_names_of_confluents_converter() {
 
     // What is read can be written again with the same types.
     let original = parse(
-        "enum E { X = 0; } E a = 1; E b = 2; sint32 c = 3; fixed32 d = 4; oneof o { uint64 e = 5; }",
+        "enum E { X = 0; } E a = 1; E b = 2; sint32 c = 3; fixed32 d = 4; oneof o { uint64 e = \
+         5; }",
     );
     let text = from_connect(original.as_ref().unwrap().schema(), Nulls::Default).unwrap();
     for part in [

@@ -1,4 +1,5 @@
-//! From a message of a [`File`] to Kafka Connect's schema, and to the tables with which its records are read.
+//! From a message of a [`File`] to Kafka Connect's schema, and to the tables with which its records
+//! are read.
 use super::{
     DEFAULT_NAME, ENUM, Enum, Field, INTEGER_TYPE, JsonMessage, META, Message, MessageSelector,
     Nulls, PRECISION, Protobuf, Shape, TAG, Type, UNION, WRAPPER, json,
@@ -242,8 +243,8 @@ impl<'a> Converter<'a> {
         })
     }
 
-    /// Returns the type of the entries, if a field is a map: one of Protobuf, or a list as Confluent's converter writes
-    /// maps. Earlier versions marked such a list with a parameter.
+    /// Returns the type of the entries, if a field is a map: one of Protobuf, or a list as
+    /// Confluent's converter writes maps. Earlier versions marked such a list with a parameter.
     fn entry(&self, field: &tree::Field) -> Option<(usize, &'a tree::Message)> {
         let tree::Type::Message(index) = field.type_ else {
             return None;

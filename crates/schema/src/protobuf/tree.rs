@@ -1,7 +1,9 @@
-//! A Protobuf schema with all that a registry needs to know of it: its text, and its types with their names resolved.
+//! A Protobuf schema with all that a registry needs to know of it: its text, and its types with
+//! their names resolved.
 //!
-//! Types refer to each other by index, so they may contain themselves. As in Confluent's registry, a name may come from
-//! any reference or built-in file, and an import that no type needs may be missing.
+//! Types refer to each other by index, so they may contain themselves. As in Confluent's registry,
+//! a name may come from any reference or built-in file, and an import that no type needs may be
+//! missing.
 
 mod link;
 mod names;
@@ -107,7 +109,8 @@ pub(super) enum Scalar {
 }
 
 impl File {
-    /// Reads the text of a `.proto` file, or a `FileDescriptorProto` in Base64. So it does with the references.
+    /// Reads the text of a `.proto` file, or a `FileDescriptorProto` in Base64. So it does with the
+    /// references.
     pub fn parse(text: &str, references: &[ResolvedReference]) -> Result<Self, ParseError> {
         Self::parse_borrowed(
             text,
@@ -132,8 +135,8 @@ impl File {
         link::link(&main, &references.collect::<Result<Vec<_>, _>>()?)
     }
 
-    /// Checks the rules of Protobuf that other registries do not, so that only new schemas must keep them: no name or
-    /// number is used twice or reserved, and each enum has a value.
+    /// Checks the rules of Protobuf that other registries do not, so that only new schemas must
+    /// keep them: no name or number is used twice or reserved, and each enum has a value.
     pub fn validate(&self) -> Result<(), ParseError> {
         rules::check(&self.source.definitions)
     }
@@ -167,7 +170,8 @@ impl File {
             .collect()
     }
 
-    /// Appends a record in Protobuf's standard JSON mapping. `payload` begins with the message indexes.
+    /// Appends a record in Protobuf's standard JSON mapping. `payload` begins with the message
+    /// indexes.
     ///
     /// A field that the schema lacks is written under its number.
     pub fn to_json(&self, payload: &[u8], out: &mut String) -> Result<(), Error> {
@@ -181,7 +185,8 @@ impl File {
         json::print(self, message.ok_or_else(unknown)?, bytes, out)
     }
 
-    /// Appends the message indexes and the message for a value in JSON. The default is the first message.
+    /// Appends the message indexes and the message for a value in JSON. The default is the first
+    /// message.
     pub fn encode_json(
         &self,
         json: &str,

@@ -1,4 +1,5 @@
-//! Protobuf's binary encoding, and the message indexes that Confluent's serializers put in front of it.
+//! Protobuf's binary encoding, and the message indexes that Confluent's serializers put in front of
+//! it.
 use super::syntax::MAX_DEPTH;
 use crate::Error;
 pub(super) use base::varint::{from_zigzag, to_zigzag, write_varint};

@@ -12,11 +12,11 @@ const ACCEPT: &str = "application/vnd.schemaregistry.v1+json, application/json";
 
 /// A client for the REST API of Confluent's Schema Registry, and of compatible registries.
 ///
-/// Its calls block until the registry has responded. In a multi-threaded runtime of tokio, the other tasks go on meanwhile.
-/// Responses are cached, except for the latest version of a subject.
+/// Its calls block until the registry has responded. In a multi-threaded runtime of tokio, the
+/// other tasks go on meanwhile. Responses are cached, except for the latest version of a subject.
 ///
-/// It executes none of the rules in a schema's `ruleSet`. [`Registry::check_writable`] refuses a schema that has rules for
-/// writing, and rules for reading are logged as a warning.
+/// It executes none of the rules in a schema's `ruleSet`. [`Registry::check_writable`] refuses a
+/// schema that has rules for writing, and rules for reading are logged as a warning.
 pub struct Client {
     config: Config,
     schemas: Cache<SchemaId, CachedSchema>,
@@ -78,7 +78,8 @@ impl Client {
             SchemaId::Id(id) => self.request(&format!("/schemas/ids/{id}"), None, &what),
             SchemaId::Guid(guid) => {
                 match self.request(&format!("/schemas/guids/{guid}"), None, &what) {
-                    // A registry from before GUIDs lacks the path. So does a wrong URL, which another path shows.
+                    // A registry from before GUIDs lacks the path. So does a wrong URL, which
+                    // another path shows.
                     Err(Error::Refused { code: 404, .. }) => self
                         .request("/schemas/types", None, &what)
                         .and_then(|_| Err(Error::NotFound(what()))),
@@ -99,7 +100,8 @@ impl Client {
             && self.schemas.get(&id).is_none()
         {
             tracing::warn!(
-                "the schema with the id {id} has {rule}, which is not executed when records are read"
+                "the schema with the id {id} has {rule}, which is not executed when records are \
+                 read"
             );
         }
 
@@ -165,7 +167,8 @@ impl Client {
         Ok(id)
     }
 
-    /// Sends a GET, or a POST if there is a body, with failover and retries. `what` names what a 404 means is missing.
+    /// Sends a GET, or a POST if there is a body, with failover and retries. `what` names what a
+    /// 404 means is missing.
     fn request(
         &self,
         path: &str,
@@ -284,7 +287,8 @@ impl Registry for Client {
             return Ok(());
         };
         Err(Error::schema(format!(
-            "the schema with the id {id} has {rule}, and rules cannot be executed; write with a schema that has none"
+            "the schema with the id {id} has {rule}, and rules cannot be executed; write with a \
+             schema that has none"
         )))
     }
 
@@ -342,7 +346,8 @@ impl Registry for Client {
             return Ok(());
         }
         Err(Error::Setting(format!(
-            "the schema with the id {id} has migration rules, which cannot be executed; remove `use.latest.version`"
+            "the schema with the id {id} has migration rules, which cannot be executed; remove \
+             `use.latest.version`"
         )))
     }
 
@@ -373,7 +378,8 @@ impl Registry for Client {
     }
 }
 
-/// An outage of the identity provider counts as one of the registry, so that no record is skipped for it.
+/// An outage of the identity provider counts as one of the registry, so that no record is skipped
+/// for it.
 fn token(tokens: &TokenSource, url: &Url) -> Result<String, Error> {
     let outage = |cause: &dyn fmt::Display| Error::Unreachable {
         url: url.to_string(),
@@ -457,7 +463,8 @@ fn parse_response(
     }
 }
 
-/// Whether a 404 is only the server's word for a path that it lacks. That says nothing about a schema or a record.
+/// Whether a 404 is only the server's word for a path that it lacks. That says nothing about a
+/// schema or a record.
 fn is_unknown_path(json: &Json) -> bool {
     matches!(
         json["message"].as_str(),
@@ -489,7 +496,8 @@ fn definition(json: &Json) -> Result<Definition, Error> {
 
 /// Describes the first enabled rule of a schema that has one of these modes, or no mode.
 ///
-/// Migration rules do not count: they apply only when a reader asks for another version than the record's.
+/// Migration rules do not count: they apply only when a reader asks for another version than the
+/// record's.
 fn rule(json: &Json, modes: &[&str]) -> Option<String> {
     let lists = json["ruleSet"]
         .as_object()?

@@ -113,7 +113,8 @@ impl Config {
             .ok_or_else(|| Error::Setting("`schema.registry.url` is empty".to_owned()))
     }
 
-    /// Returns the policy for the client's settings as a converter gets them: with and without `schema.registry.` in front.
+    /// Returns the policy for the client's settings as a converter gets them: with and without
+    /// `schema.registry.` in front.
     pub fn policy() -> Policy {
         Self::prefixed_policy()
             .include("", &common_policy())
@@ -130,28 +131,33 @@ impl Config {
             .include(PREFIX, transport::settings::tls_policy())
     }
 
-    /// Reads the client's settings, with or without `schema.registry.` in front. Returns `None` if there is no URL.
+    /// Reads the client's settings, with or without `schema.registry.` in front. Returns `None` if
+    /// there is no URL.
     ///
-    /// The TLS settings need the prefix, because without it they belong to another connection. A setting of the client that
-    /// [`Config::policy`] refuses is an error. The settings of others are skipped, so the caller must review them all.
+    /// The TLS settings need the prefix, because without it they belong to another connection. A
+    /// setting of the client that [`Config::policy`] refuses is an error. The settings of others
+    /// are skipped, so the caller must review them all.
     pub fn read<'a>(
         settings: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Option<Self>, Error> {
         Settings::collect(&mut settings.into_iter())?.into_config()
     }
 
-    /// Returns the URLs that the client contacts besides the registry: its proxy and its token endpoint. They can have passwords.
+    /// Returns the URLs that the client contacts besides the registry: its proxy and its token
+    /// endpoint. They can have passwords.
     pub fn other_urls(&self) -> &[String] {
         &self.other_urls
     }
 
-    /// Returns the settings that have no effect beside the others, which a policy cannot know. The caller must show them.
+    /// Returns the settings that have no effect beside the others, which a policy cannot know. The
+    /// caller must show them.
     pub fn notices(&self) -> &[Notice] {
         &self.notices
     }
 }
 
-/// The client's settings by their names without the prefix, each with its key as it was given and its value.
+/// The client's settings by their names without the prefix, each with its key as it was given and
+/// its value.
 struct Settings<'a>(BTreeMap<&'a str, (&'a str, &'a str)>);
 
 impl<'a> Settings<'a> {
@@ -229,7 +235,8 @@ impl<'a> Settings<'a> {
         }))
     }
 
-    /// Returns the headers that authenticate a request. Where no source is named, the credentials that are there count.
+    /// Returns the headers that authenticate a request. Where no source is named, the credentials
+    /// that are there count.
     fn authentication(&mut self, urls: &[Url]) -> Result<Vec<(String, String)>, Error> {
         let in_url = urls.iter().find_map(Url::credentials);
         match (
@@ -280,7 +287,8 @@ impl<'a> Settings<'a> {
 
     /// As in Confluent's client, the registry's TLS settings also count for the token endpoint.
     fn token_source(&mut self, url: &str) -> Result<TokenSource, Error> {
-        // With a `file:` URL, whoever writes the settings of a connector could have any file sent to them.
+        // With a `file:` URL, whoever writes the settings of a connector could have any file sent
+        // to them.
         if let Err(reason) = Url::parse_resource(url) {
             let shown = web::without_credentials(url);
             return Err(Error::Setting(format!(
@@ -399,7 +407,8 @@ fn parse_url(text: &str) -> Result<Url, Error> {
     Url::parse(text).map_err(|reason| {
         let shown = web::without_credentials(text);
         Error::Setting(format!(
-            "`{shown}` is not the address of a schema registry, such as http://localhost:8081: {reason}"
+            "`{shown}` is not the address of a schema registry, such as http://localhost:8081: \
+             {reason}"
         ))
     })
 }

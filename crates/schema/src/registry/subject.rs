@@ -23,8 +23,8 @@ pub fn topic_of(subject: &str) -> Option<&str> {
     Some(topic.filter(|topic| !topic.is_empty()).unwrap_or(name))
 }
 
-/// Returns `TOPIC` for a subject `TOPIC-RECORD` of `TopicRecordNameStrategy`. The last part of a record's name must begin with a capital
-/// letter, which tells it from the rest of a topic's name.
+/// Returns `TOPIC` for a subject `TOPIC-RECORD` of `TopicRecordNameStrategy`. The last part of a
+/// record's name must begin with a capital letter, which tells it from the rest of a topic's name.
 pub fn topic_before_record(subject: &str) -> Option<&str> {
     let (topic, record) = split(subject).1.rsplit_once('-')?;
     let is_record = record

@@ -7,7 +7,8 @@ use std::{
     thread,
 };
 
-/// Starts a server that sends these responses, one for each connection. The requests that it got come through the channel.
+/// Starts a server that sends these responses, one for each connection. The requests that it got
+/// come through the channel.
 fn server(responses: Vec<(u16, &'static str)>) -> (SocketAddr, mpsc::Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -519,7 +520,8 @@ fn every_obeyed_setting_is_read() {
 
 #[test]
 fn a_registry_that_is_unreachable_may_come_back() {
-    // A socket that does not listen refuses connections, and keeps other tests from getting its port.
+    // A socket that does not listen refuses connections, and keeps other tests from getting its
+    // port.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let error = client(closed.local_addr().unwrap()).schema(1).unwrap_err();

@@ -127,7 +127,8 @@ fn record(entries: &[(Value, Value)], fields: &Fields) -> Result<Value> {
             None if value.is_null() => {}
             None => {
                 return Err(Error::data(format!(
-                    "the schema has no field `{name}`; add it to the schema, or mark it with `#[serde(skip)]`"
+                    "the schema has no field `{name}`; add it to the schema, or mark it with \
+                     `#[serde(skip)]`"
                 )));
             }
         }

@@ -1,7 +1,7 @@
 //! From a Rust value to a [`Value`] without a schema.
 //!
-//! A struct becomes a map with the names of its fields. A variant with content becomes a [`Value::Struct`] of its name
-//! and its content.
+//! A struct becomes a map with the names of its fields. A variant with content becomes a
+//! [`Value::Struct`] of its name and its content.
 use crate::{
     Error,
     data::{Decimal, Value},

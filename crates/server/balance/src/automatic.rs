@@ -6,14 +6,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Watches for brokers that stay away, and for brokers that have far fewer replicas than the others.
+/// Watches for brokers that stay away, and for brokers that have far fewer replicas than the
+/// others.
 #[derive(Debug, Default)]
 pub struct Trigger {
     away_since: BTreeMap<NodeId, Instant>,
 }
 
 impl Trigger {
-    /// Returns the brokers that have replicas and were away for `timeout`. A broker in maintenance is expected back.
+    /// Returns the brokers that have replicas and were away for `timeout`. A broker in maintenance
+    /// is expected back.
     pub fn lost_brokers(
         &mut self,
         cluster: &Cluster,
@@ -46,12 +48,14 @@ impl Trigger {
             .collect_set()
     }
 
-    /// Whether [`Trigger::plan`] may find work. It needs no sizes, so the caller can leave them out.
+    /// Whether [`Trigger::plan`] may find work. It needs no sizes, so the caller can leave them
+    /// out.
     pub fn has_work(&self, cluster: &Cluster, lost: &BTreeSet<NodeId>) -> bool {
         !lost.is_empty() || !self.underloaded(cluster, lost).is_empty()
     }
 
-    /// Returns the plan that replaces the lost brokers, or else one that fills the brokers with few replicas. It may be empty.
+    /// Returns the plan that replaces the lost brokers, or else one that fills the brokers with few
+    /// replicas. It may be empty.
     pub fn plan(&self, cluster: &Cluster, lost: &BTreeSet<NodeId>) -> Plan {
         let mut replacement = Plan::default();
         if !lost.is_empty() {
@@ -69,7 +73,8 @@ impl Trigger {
             return replacement;
         }
 
-        // Racks or full disks can keep a broker underloaded for ever. That is no reason to move the others' replicas.
+        // Racks or full disks can keep a broker underloaded for ever. That is no reason to move the
+        // others' replicas.
         let balanced = plan(cluster, &Goal::balance());
         let before = cluster.loads();
         let after = balanced.loads_after(cluster);
@@ -86,8 +91,8 @@ impl Trigger {
         }
     }
 
-    /// Returns the brokers with less than three quarters of the average number of replicas. There are none while a broker may still
-    /// come back, or while an operator is at work.
+    /// Returns the brokers with less than three quarters of the average number of replicas. There
+    /// are none while a broker may still come back, or while an operator is at work.
     fn underloaded(&self, cluster: &Cluster, lost: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let is_serviced = cluster
             .brokers

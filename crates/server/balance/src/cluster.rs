@@ -108,7 +108,8 @@ impl Cluster {
             .filter(move |(_, partition)| partition.replicas.contains(&id))
     }
 
-    /// Returns the load of each broker that is registered or has a replica. Running reassignments do not count.
+    /// Returns the load of each broker that is registered or has a replica. Running reassignments
+    /// do not count.
     pub fn loads(&self) -> BTreeMap<NodeId, Load> {
         self.loads_with(|_, partition| partition.origin())
     }
@@ -149,7 +150,8 @@ impl Cluster {
             .map(|(id, _)| id)
     }
 
-    /// Returns the bytes that each broker with known disks can take, besides those that running reassignments still bring.
+    /// Returns the bytes that each broker with known disks can take, besides those that running
+    /// reassignments still bring.
     pub(crate) fn room(&self, min_free: Option<u64>) -> BTreeMap<NodeId, i128> {
         let known = self
             .brokers
@@ -172,7 +174,8 @@ impl Broker {
         self.is_alive && !self.in_maintenance && !self.is_draining
     }
 
-    /// Returns the bytes that it can take. They are negative if any disk is too full, because the broker chooses the disk.
+    /// Returns the bytes that it can take. They are negative if any disk is too full, because the
+    /// broker chooses the disk.
     pub(crate) fn room(&self, min_free: Option<u64>) -> Option<i128> {
         let each = || {
             self.disks

@@ -1,10 +1,11 @@
 //! Carries out a plan in batches.
 //!
-//! The caller describes the cluster again and again, and sends the requests of each [`Step`]. A request may fail or get lost: what
-//! the next description does not show is requested again.
+//! The caller describes the cluster again and again, and sends the requests of each [`Step`]. A
+//! request may fail or get lost: what the next description does not show is requested again.
 //!
-//! A move waits while its new broker is away or lacks room. If a disk fills during a move, the move is cancelled, which frees what
-//! it has copied, and waits for room. The former replicas stay until the new ones are in sync, so none of this loses a record.
+//! A move waits while its new broker is away or lacks room. If a disk fills during a move, the move
+//! is cancelled, which frees what it has copied, and waits for room. The former replicas stay until
+//! the new ones are in sync, so none of this loses a record.
 use crate::{Cluster, Move, Partition, PartitionId, Plan};
 use base::NodeId;
 use std::{
@@ -15,11 +16,13 @@ use std::{
 #[cfg(test)]
 mod tests;
 
-/// Maximum number of partitions that are copied at once. It keeps the lists of throttled replicas within the size of a setting.
+/// Maximum number of partitions that are copied at once. It keeps the lists of throttled replicas
+/// within the size of a setting.
 const MAX_COPYING: usize = 500;
 /// Maximum number of partitions in one request.
 const MAX_PER_STEP: usize = 2000;
-/// A broker that has this many bytes to copy gets no further move. Few moves at a time finish sooner, and free their old disks.
+/// A broker that has this many bytes to copy gets no further move. Few moves at a time finish
+/// sooner, and free their old disks.
 const MAX_BYTES_PER_BROKER: u64 = 4 << 30;
 /// How long the metadata of a broker may lag behind the controller's.
 const METADATA_DELAY: Duration = Duration::from_secs(10);
@@ -291,7 +294,8 @@ impl Execution {
             .cloned()
             .collect();
         if self.open.is_empty() {
-            // A replica that drops out of sync again and again must not keep the execution from ending.
+            // A replica that drops out of sync again and again must not keep the execution from
+            // ending.
             let since = *self.electing_since.get_or_insert(now);
             let is_overdue = now.saturating_duration_since(since) > METADATA_DELAY
                 && step.elect.len() < MAX_PER_STEP;

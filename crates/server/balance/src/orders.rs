@@ -1,4 +1,5 @@
-//! The order that replicas had before a maintenance changed it. A setting of the broker keeps it until the maintenance ends.
+//! The order that replicas had before a maintenance changed it. A setting of the broker keeps it
+//! until the maintenance ends.
 use crate::{Cluster, PartitionId};
 use base::{CollectOrdered, NodeId};
 use std::{collections::BTreeMap, sync::Arc};
@@ -13,7 +14,8 @@ const MAX_BYTES: usize = i16::MAX as usize;
 pub struct ReplicaOrders(BTreeMap<PartitionId, Vec<NodeId>>);
 
 impl ReplicaOrders {
-    /// Returns the orders of a broker's partitions, as they were before any maintenance that still lasts.
+    /// Returns the orders of a broker's partitions, as they were before any maintenance that still
+    /// lasts.
     pub fn of(cluster: &Cluster, broker: NodeId) -> Self {
         let recorded = || {
             cluster
@@ -41,7 +43,8 @@ impl ReplicaOrders {
         )
     }
 
-    /// Returns the value of the setting, such as `orders 1.2=0,2 2.1=1;jobs 1=0`. Topics that do not fit are left out.
+    /// Returns the value of the setting, such as `orders 1.2=0,2 2.1=1;jobs 1=0`. Topics that do
+    /// not fit are left out.
     pub fn to_setting(&self) -> String {
         let mut topics = BTreeMap::<&str, BTreeMap<String, Vec<String>>>::new();
         for (id, order) in &self.0 {

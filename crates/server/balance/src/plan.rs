@@ -6,8 +6,8 @@
 //! | 2 | `spread` | to other racks, then until the brokers have equal counts, then similar sizes |
 //! | 3 | `leaders` | none: it changes the order of the replicas |
 //!
-//! No phase undoes what an earlier one has reached. Equal arguments give equal plans, and a cluster that has carried out its plan
-//! gets an empty one.
+//! No phase undoes what an earlier one has reached. Equal arguments give equal plans, and a cluster
+//! that has carried out its plan gets an empty one.
 use crate::{Cluster, Load, PartitionId, ReplicaOrders};
 use base::{CollectOrdered, NodeId};
 use layout::Layout;
@@ -35,7 +35,8 @@ pub struct Goal {
     pub spread_replicas: bool,
     /// Whether to spread preferred leaders over brokers.
     pub spread_leaders: bool,
-    /// A broker whose partitions get these orders back. Leaders are spread in those of its topics that have none.
+    /// A broker whose partitions get these orders back. Leaders are spread in those of its topics
+    /// that have none.
     pub restore: Option<(NodeId, ReplicaOrders)>,
     /// Whether a partition may end in fewer racks than it had.
     pub allow_fewer_racks: bool,
@@ -80,7 +81,8 @@ impl Goal {
         }
     }
 
-    /// Whether a plan for this goal may copy records. Such a plan includes the reassignments that are running.
+    /// Whether a plan for this goal may copy records. Such a plan includes the reassignments that
+    /// are running.
     pub fn copies(&self) -> bool {
         self.spread_replicas || !self.drain.is_empty() || !self.replication_factors.is_empty()
     }

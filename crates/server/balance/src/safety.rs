@@ -23,7 +23,8 @@ pub enum Risk {
     OnlyReplica(PartitionId),
     /// A partition would refuse writes with `acks=all`.
     #[error(
-        "partition {partition} would have {left} of {replicas} replicas in sync, and needs {needed} (min.insync.replicas)"
+        "partition {partition} would have {left} of {replicas} replicas in sync, and needs \
+         {needed} (min.insync.replicas)"
     )]
     TooFewInSync {
         /// The partition.
@@ -41,7 +42,8 @@ pub enum Risk {
 }
 
 impl Risk {
-    /// Whether waiting cannot help, because there are too few replicas or controllers even when all of them run.
+    /// Whether waiting cannot help, because there are too few replicas or controllers even when all
+    /// of them run.
     pub fn is_permanent(&self) -> bool {
         match self {
             Self::NoMajority { voters, .. } => *voters <= 2,
@@ -54,7 +56,8 @@ impl Risk {
     }
 }
 
-/// Returns the risks of stopping a node. Other brokers in maintenance count as stopped, because they may be at any moment.
+/// Returns the risks of stopping a node. Other brokers in maintenance count as stopped, because
+/// they may be at any moment.
 ///
 /// `min_in_sync` returns `min.insync.replicas` of a topic.
 pub fn risks_of_stopping(

@@ -1,4 +1,5 @@
-//! This node as a member of its cluster: where metadata comes from, requests to the controller, registration and heartbeats.
+//! This node as a member of its cluster: where metadata comes from, requests to the controller,
+//! registration and heartbeats.
 pub(crate) mod balancer;
 pub(crate) mod broker_watch;
 pub(crate) mod controller_client;

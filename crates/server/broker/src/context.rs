@@ -1,4 +1,5 @@
-//! What every other layer may use: the node's settings, ids, metadata and metrics, and a few small tools.
+//! What every other layer may use: the node's settings, ids, metadata and metrics, and a few small
+//! tools.
 pub(crate) mod access_control;
 pub(crate) mod audit_topic;
 pub(crate) mod client_metrics;
@@ -41,7 +42,8 @@ use std::{
 use tokio::sync::watch;
 use wire::Text;
 
-/// The facts about this node that every service needs. It owns no service, so any service can hold it.
+/// The facts about this node that every service needs. It owns no service, so any service can hold
+/// it.
 #[derive(Debug)]
 pub(crate) struct NodeContext {
     pub host: Host,
@@ -180,7 +182,8 @@ impl NodeContext {
         former
     }
 
-    /// Whether other brokers may lead this one's partitions by now. It then serves only those without other replicas.
+    /// Whether other brokers may lead this one's partitions by now. It then serves only those
+    /// without other replicas.
     pub(crate) fn is_isolated(&self) -> bool {
         self.contact() == Contact::Isolated
     }

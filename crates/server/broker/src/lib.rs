@@ -10,18 +10,20 @@
 //! | `api` | `Services`, dispatch, one handler per API |
 //! | `server` | start and shutdown, sockets, the admin port, the metadata publisher |
 //!
-//! A layer uses only those above it in this table, and its modules form no circle. `cargo xtask tidy` checks both. A service gets
-//! the handles that it needs when it is made; only handlers see all of them.
+//! A layer uses only those above it in this table, and its modules form no circle.
+//! `cargo xtask tidy` checks both. A service gets the handles that it needs when it is made; only
+//! handlers see all of them.
 //!
-//! A connection lives on one shard, a thread with a runtime of its own; what crosses shards is either immutable
-//! (the topic table, the metadata image) or short and locked (one partition's append, one group shard's step).
-//! Metadata, group timers, retention and the admin port live on the runtime that [`Broker::start`] is called on.
+//! A connection lives on one shard, a thread with a runtime of its own; what crosses shards is
+//! either immutable (the topic table, the metadata image) or short and locked (one partition's
+//! append, one group shard's step). Metadata, group timers, retention and the admin port live on
+//! the runtime that [`Broker::start`] is called on.
 //!
 //! Invariants:
 //! - What ApiVersions advertises is what `api::dispatch` serves.
 //! - Replies leave a connection in the order of its requests.
-//! - Record bytes are sliced out of the request and written to the log, and read from the log and sliced into
-//!   the reply; they are decoded or copied only where a topic's settings ask for it.
+//! - Record bytes are sliced out of the request and written to the log, and read from the log and
+//!   sliced into the reply; they are decoded or copied only where a topic's settings ask for it.
 //! - A topic is answered as created when it can be used here.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]

@@ -1,4 +1,5 @@
-//! What makes a running node of the other layers: start and shutdown, sockets, the admin port, the metadata publisher.
+//! What makes a running node of the other layers: start and shutdown, sockets, the admin port, the
+//! metadata publisher.
 mod admin;
 mod audit_destination;
 pub(crate) mod broker;

@@ -17,7 +17,8 @@ impl TestServer {
         Self::start_in(tempfile::tempdir().unwrap(), settings).await
     }
 
-    /// Like [`Self::start`]. All servers that are started like this have the same cluster id, and so accept each other's connections.
+    /// Like [`Self::start`]. All servers that are started like this have the same cluster id, and
+    /// so accept each other's connections.
     pub(crate) async fn start_as(node_id: &str, settings: &[(&str, &str)]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let data = folder.path().join("data");

@@ -10,7 +10,8 @@ use std::{
 
 /// The partition a coordinator writes to, as its leader.
 pub trait Log {
-    /// Appends one batch and returns the offset of its first record. Nothing is in the log after a refusal.
+    /// Appends one batch and returns the offset of its first record. Nothing is in the log after a
+    /// refusal.
     fn append(
         &mut self,
         records: &[CoordinatorRecord],
@@ -42,8 +43,9 @@ impl<C: Coordinator> Default for Outcome<C> {
 
 /// Carries out the turns of one coordinator, and holds answers until what they tell is committed.
 ///
-/// A shell is a loop around this: drain the requests into [`Driver::step`], call [`Driver::committed`] when the
-/// high watermark moved, and [`Driver::tick`] when [`Driver::wake_at`] is reached; send what each of them returns.
+/// A shell is a loop around this: drain the requests into [`Driver::step`], call
+/// [`Driver::committed`] when the high watermark moved, and [`Driver::tick`] when
+/// [`Driver::wake_at`] is reached; send what each of them returns.
 #[derive(Debug)]
 pub struct Driver<C: Coordinator> {
     pub(crate) core: C,
@@ -51,7 +53,8 @@ pub struct Driver<C: Coordinator> {
     commit_timeout: Duration,
     /// By the high watermark that lets them go, then by age.
     held: BTreeMap<(Offset, u64), PendingOutput<C>>,
-    /// Commit deadlines of held answers, by age. They share one timeout, so the oldest is due first.
+    /// Commit deadlines of held answers, by age. They share one timeout, so the oldest is due
+    /// first.
     deadlines: BTreeMap<u64, (Instant, Offset)>,
     next_age: u64,
 }

@@ -1,9 +1,10 @@
 //! The contract of replicated coordinators: state that is a function of a log.
 //!
-//! A coordinator owns one partition of an internal topic: groups live in `__consumer_offsets`, transactions in
-//! `__transaction_state`, share state in `__share_group_state`. Its core is a plain state machine behind
-//! [`Coordinator`]. What must survive the broker is changed by replaying records and in no other way, so the
-//! path that loads a partition and the path that serves requests run the same code.
+//! A coordinator owns one partition of an internal topic: groups live in `__consumer_offsets`,
+//! transactions in `__transaction_state`, share state in `__share_group_state`. Its core is a plain
+//! state machine behind [`Coordinator`]. What must survive the broker is changed by replaying
+//! records and in no other way, so the path that loads a partition and the path that serves
+//! requests run the same code.
 //!
 //! # One turn
 //!
@@ -13,25 +14,30 @@
 //!                                       └── refusal ──► refused  ──────────────► answers with an error
 //! ```
 //!
-//! [`Driver`] carries a turn out against a [`Log`]; a shell around it only owns the queue, the clock and the
-//! sockets. The rules that both sides rely on:
+//! [`Driver`] carries a turn out against a [`Log`]; a shell around it only owns the queue, the
+//! clock and the sockets. The rules that both sides rely on:
 //!
-//! 1. A turn is not interrupted: between `step` and `appended` or `refused` the core sees nothing else.
+//! 1. A turn is not interrupted: between `step` and `appended` or `refused` the core sees nothing
+//!    else.
 //! 2. The records of a transition are one batch: all of them are in the log or none is.
-//! 3. `appended` replays the records that `step` returned; a later turn sees their effect although they are not
-//!    committed yet. Within one leader epoch a log only grows, so nothing has to be taken back: when leadership
-//!    goes, the core is dropped, whoever waits is told NOT_COORDINATOR, and the next leader replays the log.
+//! 3. `appended` replays the records that `step` returned; a later turn sees their effect although
+//!    they are not committed yet. Within one leader epoch a log only grows, so nothing has to be
+//!    taken back: when leadership goes, the core is dropped, whoever waits is told NOT_COORDINATOR,
+//!    and the next leader replays the log.
 //! 4. An answer goes out when the high watermark has passed the records of its own transition and
-//!    [`Answer::after`], the end of whatever its content was read from. So no client sees what a failover could
-//!    undo. Effects wait in the same way.
-//! 5. A refused batch changes nothing that was to be replicated. The core undoes what it had prepared in memory
-//!    and every token that the transition answered gets the refusal instead.
-//! 6. A token that a transition does not answer is parked: a later turn answers it, once. A core never loses one.
-//! 7. A caller hands over everything it has received before it ticks, so that nobody is declared silent while a
-//!    sign of life waits in a queue. Time passes for a core only in the `now` of its calls.
+//!    [`Answer::after`], the end of whatever its content was read from. So no client sees what a
+//!    failover could undo. Effects wait in the same way.
+//! 5. A refused batch changes nothing that was to be replicated. The core undoes what it had
+//!    prepared in memory and every token that the transition answered gets the refusal instead.
+//! 6. A token that a transition does not answer is parked: a later turn answers it, once. A core
+//!    never loses one.
+//! 7. A caller hands over everything it has received before it ticks, so that nobody is declared
+//!    silent while a sign of life waits in a queue. Time passes for a core only in the `now` of its
+//!    calls.
 //!
-//! Not here: queues, clocks, threads, the log itself, and snapshots in time. Kafka keeps timelines to read at the
-//! high watermark and to revert; rules 3 and 4 give the same guarantees without a second copy of the state.
+//! Not here: queues, clocks, threads, the log itself, and snapshots in time. Kafka keeps timelines
+//! to read at the high watermark and to revert; rules 3 and 4 give the same guarantees without a
+//! second copy of the state.
 //! Sources: KIP-848 and KIP-98 (who writes what), Kafka's `CoordinatorRuntime` for the problem.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
@@ -46,7 +52,8 @@ use base::{Offset, ProducerEpoch, ProducerId};
 use bytes::Bytes;
 use std::{convert::Infallible, fmt, time::Instant};
 
-/// Both clocks at one moment: timers are judged by the first, timestamps in records come from the second.
+/// Both clocks at one moment: timers are judged by the first, timestamps in records come from the
+/// second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
     /// The monotonic clock.
@@ -200,7 +207,8 @@ pub trait Coordinator {
     type Reply: fmt::Debug;
     /// Why a request failed.
     type Error: fmt::Debug + From<Refusal>;
-    /// Work beyond the log and the answers, such as writing transaction markers. [`Infallible`] where there is none.
+    /// Work beyond the log and the answers, such as writing transaction markers. [`Infallible`]
+    /// where there is none.
     type Effect: fmt::Debug;
 
     /// Takes in a record, from the log or from a transition that was just appended.
@@ -218,7 +226,8 @@ pub trait Coordinator {
         end: EndOfTransaction,
     );
 
-    /// Tells where the log ends, before [`Coordinator::loaded`]. After compaction that can be far behind the last record.
+    /// Tells where the log ends, before [`Coordinator::loaded`]. After compaction that can be far
+    /// behind the last record.
     fn replayed_to(&mut self, _log_end_offset: Offset) {}
 
     /// The log has been replayed to its end; from now on there are requests.
@@ -227,18 +236,20 @@ pub trait Coordinator {
     /// Handles a request. This transition or a later one answers the token.
     fn step(&mut self, now: Now, token: Token, request: Self::Request) -> TransitionOf<Self>;
 
-    /// Acts on the most urgent timer that is due, if any. To be called until [`Coordinator::wake_at`] is ahead.
+    /// Acts on the most urgent timer that is due, if any. To be called until
+    /// [`Coordinator::wake_at`] is ahead.
     fn tick(&mut self, now: Now) -> TransitionOf<Self>;
 
     /// When a tick can next matter. It may be early, never late.
     fn wake_at(&self) -> Option<Instant>;
 
-    /// The records of the last transition were appended, the first at `base_offset`, and were replayed.
-    /// `end_offset` is that of the next record.
+    /// The records of the last transition were appended, the first at `base_offset`, and were
+    /// replayed. `end_offset` is that of the next record.
     fn appended(&mut self, base_offset: Offset, end_offset: Offset);
 
-    /// The records of the last transition were not appended: undo what was prepared for them. The tokens the
-    /// transition answered are the caller's to answer; the transition returned here has no records.
+    /// The records of the last transition were not appended: undo what was prepared for them. The
+    /// tokens the transition answered are the caller's to answer; the transition returned here has
+    /// no records.
     fn refused(&mut self, now: Now, refusal: Refusal) -> TransitionOf<Self>;
 }
 

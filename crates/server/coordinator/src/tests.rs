@@ -131,7 +131,8 @@ enum Do {
     Time(u64),
 }
 
-/// Plays a script with a commit timeout of 100 ms; each line expects `token:reply`, then the effects.
+/// Plays a script with a commit timeout of 100 ms; each line expects `token:reply`, then the
+/// effects.
 #[track_caller]
 fn check(script: &[(Do, &str)]) {
     let start = Instant::now();

@@ -1,11 +1,12 @@
 //! A classic group: members that meet in rounds, and let one of them decide.
 //!
-//! The parts: [`member`] what is kept of one; here the group as a whole, its timers and its record; [`join`],
-//! [`round`], [`sync`] and [`leave`] what the requests do.
+//! The parts: [`member`] what is kept of one; here the group as a whole, its timers and its record;
+//! [`join`], [`round`], [`sync`] and [`leave`] what the requests do.
 //!
-//! A member is heard when it sends anything that belongs to the group, and when it is given an answer it waited
-//! for. While its join or sync waits it counts as alive without a sound, except in its first join: that client may
-//! be gone for good, and gets [`GroupConfig::NEW_MEMBER_JOIN_TIMEOUT`](super::GroupConfig).
+//! A member is heard when it sends anything that belongs to the group, and when it is given an
+//! answer it waited for. While its join or sync waits it counts as alive without a sound, except in
+//! its first join: that client may be gone for good, and gets
+//! [`GroupConfig::NEW_MEMBER_JOIN_TIMEOUT`](super::GroupConfig).
 
 mod convert;
 mod join;
@@ -169,10 +170,11 @@ impl ClassicGroup {
 
     /// Takes over what a group record says, in the log or just written.
     ///
-    /// On the path that serves requests the members are the ones the record was made from, and keep what is not
-    /// in it: waiting requests, timers, protocols that were not chosen.
+    /// On the path that serves requests the members are the ones the record was made from, and keep
+    /// what is not in it: waiting requests, timers, protocols that were not chosen.
     pub(crate) fn restore(&mut self, record: records::GroupMetadata) {
-        // Kafka writes a protocol wherever there are members; a record without one gets a nameless one.
+        // Kafka writes a protocol wherever there are members; a record without one gets a nameless
+        // one.
         let protocol = record
             .protocol
             .or_else(|| (!record.members.is_empty()).then(Text::default));
@@ -274,7 +276,8 @@ impl ClassicGroup {
         self.members.insert(member_id, member);
     }
 
-    /// Takes a member out of every index. Its waiting requests and its timer are the caller's to end.
+    /// Takes a member out of every index. Its waiting requests and its timer are the caller's to
+    /// end.
     fn take_out(&mut self, member_id: &MemberId) -> Option<Member> {
         let member = self.members.remove(member_id)?;
         self.by_age.remove(&member.order);
@@ -297,7 +300,8 @@ impl ClassicGroup {
         Some(member)
     }
 
-    /// The member is gone: whatever it waits for is answered, and the eldest other one leads in its place.
+    /// The member is gone: whatever it waits for is answered, and the eldest other one leads in its
+    /// place.
     fn remove(&mut self, turn: &mut Turn<'_>, member_id: &MemberId) {
         let Some(member) = self.take_out(member_id) else {
             return;
@@ -354,7 +358,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Whether a commit may go ahead. `None` and a negative generation are a client that is in no group.
+    /// Whether a commit may go ahead. `None` and a negative generation are a client that is in no
+    /// group.
     pub(crate) fn validate_commit(
         &self,
         member_id: Option<&MemberId>,
@@ -433,7 +438,8 @@ impl ClassicGroup {
         self.leader.as_ref() == Some(member_id)
     }
 
-    /// The protocol most members prefer, among those that all support; of equals, the one the leader prefers.
+    /// The protocol most members prefer, among those that all support; of equals, the one the
+    /// leader prefers.
     fn select_protocol(&self) -> Option<Text> {
         let is_candidate = |name: &Text| self.supported.get(name) == Some(&self.members.len());
         let mut votes: BTreeMap<&Text, usize> = BTreeMap::new();

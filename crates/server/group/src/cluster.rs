@@ -31,7 +31,8 @@ impl Topic {
         Self::with_racks(name, id, (0..partition_count).map(|_| Vec::new()).collect())
     }
 
-    /// Returns a topic with one partition for each list of racks. A list has an entry for each replica with a rack.
+    /// Returns a topic with one partition for each list of racks. A list has an entry for each
+    /// replica with a rack.
     pub fn with_racks(name: Text, id: TopicId, mut racks: Vec<Vec<Text>>) -> Self {
         racks.iter_mut().for_each(|racks| racks.cold_sort());
         let partition_count = i32::try_from(racks.len()).expect("partitions are counted in i32");
@@ -110,8 +111,8 @@ impl Cluster {
         self.metadata_offset
     }
 
-    /// Returns Kafka's hash of these topics, which must be sorted and distinct (KIP-1101). Those that do not exist are
-    /// left out, and the hash of no topics is 0.
+    /// Returns Kafka's hash of these topics, which must be sorted and distinct (KIP-1101). Those
+    /// that do not exist are left out, and the hash of no topics is 0.
     pub fn metadata_hash(&self, names: impl IntoIterator<Item = impl AsRef<str>>) -> i64 {
         let topics = names
             .into_iter()
@@ -205,8 +206,9 @@ impl Cluster {
     }
 }
 
-/// The bytes are those that Kafka feeds to XXH3: numbers with the low byte first, and text as UTF-16 followed by its
-/// length. With another hash, every group would rebalance when its coordinator moves between Kafka and Mainstem.
+/// The bytes are those that Kafka feeds to XXH3: numbers with the low byte first, and text as
+/// UTF-16 followed by its length. With another hash, every group would rebalance when its
+/// coordinator moves between Kafka and Mainstem.
 fn topic_hash(name: &str, id: TopicId, racks: &[Vec<Text>]) -> i64 {
     const HASH_VERSION: u8 = 0;
     let put_count = |bytes: &mut Vec<u8>, count: usize| bytes.extend((count as u32).to_le_bytes());

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
-/// The settings a shard goes by. They are declared, with their defaults, in [`config::GroupConfig`].
+/// The settings a shard goes by. They are declared, with their defaults, in
+/// [`config::GroupConfig`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct GroupConfig {
     /// Shortest session timeout that a member may request.
@@ -43,8 +44,8 @@ impl Default for GroupConfig {
 }
 
 impl GroupConfig {
-    /// Longest wait of a first join, which no heartbeat accompanies: the client may be gone. Kafka's default of
-    /// an internal setting.
+    /// Longest wait of a first join, which no heartbeat accompanies: the client may be gone.
+    /// Kafka's default of an internal setting.
     pub(crate) const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(300);
 
     pub(crate) fn max_size(&self) -> usize {

@@ -1,7 +1,8 @@
 //! Consumer groups whose partitions the broker assigns (KIP-848).
 //!
-//! Members never meet. Each one sends heartbeats, and each response moves it one step towards the target assignment:
-//! first it gives up what it must, then it gets what no other member holds any more.
+//! Members never meet. Each one sends heartbeats, and each response moves it one step towards the
+//! target assignment: first it gives up what it must, then it gets what no other member holds any
+//! more.
 //!
 //! ```text
 //!             must give up partitions                 has given them up
@@ -13,16 +14,17 @@
 //!
 //! # Invariants
 //!
-//! - No partition is held by two members. A member holds what it is assigned and what it has yet to give up.
+//! - No partition is held by two members. A member holds what it is assigned and what it has yet to
+//!   give up.
 //! - A heartbeat that changes nothing writes nothing, and its cost does not grow with the group.
 //! - A rebalance computes one target and writes a few records for each member. Joins within
 //!   `consumer.assignment.interval.ms` share one target.
 //!
-//! Members of the classic protocol can take part. So a running group can change its protocol one member at a time, in
-//! both directions.
+//! Members of the classic protocol can take part. So a running group can change its protocol one
+//! member at a time, in both directions.
 //!
-//! Sources: KIP-848, KIP-1082 (member ids), KIP-1101 (metadata hash), KIP-1251 (assignment epochs), KIP-1263
-//! (assignment interval).
+//! Sources: KIP-848, KIP-1082 (member ids), KIP-1101 (metadata hash), KIP-1251 (assignment epochs),
+//! KIP-1263 (assignment interval).
 
 mod assign;
 mod classic_members;
@@ -76,10 +78,12 @@ pub(crate) struct ConsumerGroup {
     target: Target<Assignment>,
     /// The topics that each pattern matches.
     matches: BTreeMap<Text, Matches>,
-    /// The log has the record that Kafka 4.0 kept instead of the hash. It needs a tombstone one day.
+    /// The log has the record that Kafka 4.0 kept instead of the hash. It needs a tombstone one
+    /// day.
     has_topics_record: bool,
     index: Index,
-    /// The version of the cluster's topics for which `metadata_hash` is known to hold. Not in the log.
+    /// The version of the cluster's topics for which `metadata_hash` is known to hold. Not in the
+    /// log.
     hash_checked_at: Option<u64>,
     /// Not in the log.
     searches: Searches,
@@ -89,7 +93,8 @@ pub(crate) struct ConsumerGroup {
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Index {
     instances: BTreeMap<InstanceId, MemberId>,
-    /// How many members hold a partition. It can be two while a log is loaded that is being compacted (KAFKA-19862).
+    /// How many members hold a partition. It can be two while a log is loaded that is being
+    /// compacted (KAFKA-19862).
     holders: Counts<TopicPartition>,
     /// How many members are stable in each epoch.
     stable: Counts<i32>,
@@ -194,8 +199,8 @@ impl Members for ConsumerGroup {
         }
     }
 
-    /// A commit can cross the heartbeat that raises the member's epoch. So an older epoch counts for the partitions
-    /// that the member has held ever since (KIP-1251).
+    /// A commit can cross the heartbeat that raises the member's epoch. So an older epoch counts
+    /// for the partitions that the member has held ever since (KIP-1251).
     fn accept_commit(&self, commit: &Commit) -> Result<(), Failure> {
         let Generation(sent) = commit.generation;
         if commit.needs_no_member(self) {

@@ -1,10 +1,13 @@
-//! What goes away by itself: offsets past their retention, offsets of deleted topics, deserted groups.
+//! What goes away by itself: offsets past their retention, offsets of deleted topics, deserted
+//! groups.
 //!
-//! An offset without an expiry of its own is kept for the retention after the group lost its last member, or after
-//! the commit where the group never had members, or reads and no longer reads the topic (KIP-211). What a group
-//! reads is never expired while it has members. A deserted group without offsets goes at the next search.
+//! An offset without an expiry of its own is kept for the retention after the group lost its last
+//! member, or after the commit where the group never had members, or reads and no longer reads the
+//! topic (KIP-211). What a group reads is never expired while it has members. A deserted group
+//! without offsets goes at the next search.
 //!
-//! Work is cut into batches of [`MAX_TOMBSTONES`] with a pause between, so that requests get their turn.
+//! Work is cut into batches of [`MAX_TOMBSTONES`] with a pause between, so that requests get their
+//! turn.
 
 use super::{
     GroupId,

@@ -31,7 +31,8 @@ pub enum Failure {
     },
     /// A heartbeat has an epoch that the member cannot have.
     #[error(
-        "member epoch {sent} was sent, the member is at {current}; it must give up its partitions and join again"
+        "member epoch {sent} was sent, the member is at {current}; it must give up its \
+         partitions and join again"
     )]
     FencedMemberEpoch {
         /// The value in the request.

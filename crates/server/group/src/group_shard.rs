@@ -27,8 +27,8 @@ pub struct GroupShard {
     held_until: Option<Instant>,
 }
 
-/// A tick that is this late says that the broker was away: suspended, stopped, or out of breath. Then members may
-/// have been heard, but not yet by the shard.
+/// A tick that is this late says that the broker was away: suspended, stopped, or out of breath.
+/// Then members may have been heard, but not yet by the shard.
 const LATE: Duration = Duration::from_millis(500);
 /// How long requests get to arrive after that.
 const HOLD: Duration = Duration::from_secs(1);

@@ -36,7 +36,8 @@ pub(crate) struct Groups {
     transactions: BTreeMap<ProducerId, BTreeSet<GroupId>>,
     /// The end of the last record that removed a group: that a group is not there may rest on it.
     removed_to: Offset,
-    /// At least the highest epoch of a share group that was removed. New share groups begin above it.
+    /// At least the highest epoch of a share group that was removed. New share groups begin above
+    /// it.
     pub(crate) removed_share_epoch: i32,
     pub(crate) expiry: Expiry,
     /// See [`Turn::staged`].
@@ -120,7 +121,8 @@ impl Groups {
         }
     }
 
-    /// The high watermark at which what was read from a group, or from its absence, cannot be undone.
+    /// The high watermark at which what was read from a group, or from its absence, cannot be
+    /// undone.
     pub(crate) fn read_to(&self, group_id: &GroupId) -> Offset {
         self.by_id
             .get(group_id)
@@ -497,7 +499,8 @@ impl Groups {
     }
 }
 
-/// A classic member joins an empty group of another kind. Unless it is turned away, the group becomes a classic one.
+/// A classic member joins an empty group of another kind. Unless it is turned away, the group
+/// becomes a classic one.
 fn replace_with_classic(turn: &mut Turn<'_>, token: Token, join: &Join, former: &dyn Members) {
     let group_id = join.group_id.detached();
     let mut classic = ClassicGroup::new(group_id.clone(), Some(turn.now.unix_ms));

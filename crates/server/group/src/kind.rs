@@ -1,11 +1,13 @@
-//! What the kinds of group with a broker-side assignment have in common: consumer, streams and share groups.
+//! What the kinds of group with a broker-side assignment have in common: consumer, streams and
+//! share groups.
 //!
-//! A kind implements [`Kind`] for its records and [`Members`] for the questions that offsets, expiry, deletion and
-//! listing ask. Its stored state changes only in [`Kind::apply`]. A request reads the state and writes records, so a
-//! refused batch leaves nothing to undo.
+//! A kind implements [`Kind`] for its records and [`Members`] for the questions that offsets,
+//! expiry, deletion and listing ask. Its stored state changes only in [`Kind::apply`]. A request
+//! reads the state and writes records, so a refused batch leaves nothing to undo.
 //!
-//! A log that is compacted while it is loaded can lack any record that a later one replaces. So a tombstone without
-//! its group is ignored, and a record of another kind replaces the members but keeps the offsets (KAFKA-17306).
+//! A log that is compacted while it is loaded can lack any record that a later one replaces. So a
+//! tombstone without its group is ignored, and a record of another kind replaces the members but
+//! keeps the offsets (KAFKA-17306).
 
 use super::{
     Commit, Error, Failure, FetchOffsets, GroupId, MemberId,
@@ -116,7 +118,8 @@ pub(crate) trait Members: Any + fmt::Debug + Send + Sync {
 }
 
 impl Commit {
-    /// Whether the group takes it from anybody: from a consumer outside an empty group, or from a producer before KIP-447.
+    /// Whether the group takes it from anybody: from a consumer outside an empty group, or from a
+    /// producer before KIP-447.
     pub(crate) fn needs_no_member(&self, group: &dyn Members) -> bool {
         let epoch = self.generation.0;
         let is_anonymous = epoch == -1 && self.member_id.is_none() && self.instance_id.is_none();
@@ -237,10 +240,11 @@ impl Groups {
             .filter_map(|group| group.membership.get_mut())
     }
 
-    /// Handles a request to a group of this kind. If it fails, it writes nothing and has no effects.
+    /// Handles a request to a group of this kind. If it fails, it writes nothing and has no
+    /// effects.
     ///
-    /// A group that is created takes the place of an empty classic one and keeps its offsets, unless it is a share
-    /// group. It exists once its first record is appended.
+    /// A group that is created takes the place of an empty classic one and keeps its offsets,
+    /// unless it is a share group. It exists once its first record is appended.
     pub(crate) fn with_kind<K: Kind, T>(
         &mut self,
         turn: &mut Turn<'_>,

@@ -1,7 +1,7 @@
 //! Who is in a group, by the kind of the group.
 //!
-//! Offsets, expiry, deletion and listing are the same for every kind, and ask their questions here. Requests that belong to one
-//! kind's protocol match on [`Membership`] themselves.
+//! Offsets, expiry, deletion and listing are the same for every kind, and ask their questions here.
+//! Requests that belong to one kind's protocol match on [`Membership`] themselves.
 
 use super::{
     Commit, Error, Failure, FetchOffsets, GroupId, GroupSummary, GroupType, State,
@@ -16,7 +16,8 @@ use std::any::Any;
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "most groups are classic ones")]
 pub(crate) enum Membership {
-    /// Members use JoinGroup and SyncGroup. A group that only stores offsets is an empty one of these, as in Kafka.
+    /// Members use JoinGroup and SyncGroup. A group that only stores offsets is an empty one of
+    /// these, as in Kafka.
     Classic(ClassicGroup),
     /// The broker computes the assignment.
     Modern(Box<dyn Members>),
@@ -93,8 +94,8 @@ impl Membership {
         }
     }
 
-    /// Checks that the sender may commit. In a classic group and outside a transaction, the commit also counts as a
-    /// heartbeat.
+    /// Checks that the sender may commit. In a classic group and outside a transaction, the commit
+    /// also counts as a heartbeat.
     pub(crate) fn accept_commit(
         &mut self,
         turn: &mut Turn<'_>,

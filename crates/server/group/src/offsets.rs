@@ -11,7 +11,8 @@ use coordinator::EndOfTransaction;
 use std::collections::{BTreeMap, BTreeSet};
 use wire::Text;
 
-/// A committed offset, and the place of its record, by which a transaction that ends late knows what is newer.
+/// A committed offset, and the place of its record, by which a transaction that ends late knows
+/// what is newer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredOffset {
     pub(crate) value: OffsetValue,

@@ -1,7 +1,7 @@
 //! What a client can ask of a group coordinator, and what it is told.
 //!
-//! Each operation is a struct; [`Operation`] ties it to the type of its reply. Versions of the wire show here only
-//! as what they mean: a flag, or an `Option` that old versions leave empty.
+//! Each operation is a struct; [`Operation`] ties it to the type of its reply. Versions of the wire
+//! show here only as what they mean: a flag, or an `Option` that old versions leave empty.
 
 use super::{Error, Generation, GroupId, InstanceId, MemberId, State};
 use base::{LeaderEpoch, Offset, TopicId};
@@ -77,7 +77,8 @@ operations! {
 
 /// JoinGroup: waits until the round ends.
 ///
-/// An error is answered with the member id of the request, except that [`Error::MemberIdRequired`] brings a new one.
+/// An error is answered with the member id of the request, except that [`Error::MemberIdRequired`]
+/// brings a new one.
 #[derive(Clone, Debug, Default)]
 pub struct Join {
     /// The id of the group.
@@ -177,7 +178,8 @@ pub struct SyncReply {
     pub assignment: Bytes,
 }
 
-/// Heartbeat. While the shard loads, the answer is a plain success: nothing is known against the member.
+/// Heartbeat. While the shard loads, the answer is a plain success: nothing is known against the
+/// member.
 #[derive(Clone, Debug, Default)]
 pub struct Heartbeat {
     /// The id of the group.
@@ -223,8 +225,8 @@ pub struct LeaveResult {
 
 /// OffsetCommit and TxnOffsetCommit, for topics that exist and that the client may read.
 ///
-/// For a group that does not exist, [`Error::GroupNotFound`] is ILLEGAL_GENERATION to clients before v9 of
-/// OffsetCommit and v5 of TxnOffsetCommit.
+/// For a group that does not exist, [`Error::GroupNotFound`] is ILLEGAL_GENERATION to clients
+/// before v9 of OffsetCommit and v5 of TxnOffsetCommit.
 #[derive(Clone, Debug, Default)]
 pub struct Commit {
     /// The id of the group.
@@ -280,7 +282,8 @@ pub struct TopicResult {
 
 /// OffsetFetch, for one group.
 ///
-/// Consumers before 3.9 do not expect COORDINATOR_NOT_AVAILABLE here; they understand NOT_COORDINATOR.
+/// Consumers before 3.9 do not expect COORDINATOR_NOT_AVAILABLE here; they understand
+/// NOT_COORDINATOR.
 #[derive(Clone, Debug, Default)]
 pub struct FetchOffsets {
     /// The id of the group.
@@ -353,7 +356,8 @@ pub struct DeleteGroup {
     pub group_id: GroupId,
 }
 
-/// DescribeGroups, for one group. [`Error::GroupNotFound`] is a `Dead` group without an error before v6.
+/// DescribeGroups, for one group. [`Error::GroupNotFound`] is a `Dead` group without an error
+/// before v6.
 #[derive(Clone, Debug, Default)]
 pub struct Describe {
     /// The id of the group.

@@ -1,6 +1,7 @@
 use super::GroupId;
 
-/// The partition of `__consumer_offsets` that a group lives in: Java's hash of the group id, as Kafka uses it.
+/// The partition of `__consumer_offsets` that a group lives in: Java's hash of the group id, as
+/// Kafka uses it.
 ///
 /// # Panics
 /// If `partitions` is not positive.

@@ -1,9 +1,10 @@
 //! What a group leaves in the log, in Kafka's format.
 //!
-//! A key starts with two bytes for the kind of record, a value with two for its version. Offsets are written in
-//! version 4 of their value (with the topic id), or 1 where the client chose an expiry; groups in version 3; every
-//! earlier version is read. So Kafka's tools read what is written here, and a log that Kafka wrote is replayed.
-//! [`parse`] names the records of consumer, share and streams groups as unknown; each of these kinds reads its own.
+//! A key starts with two bytes for the kind of record, a value with two for its version. Offsets
+//! are written in version 4 of their value (with the topic id), or 1 where the client chose an
+//! expiry; groups in version 3; every earlier version is read. So Kafka's tools read what is
+//! written here, and a log that Kafka wrote is replayed. [`parse`] names the records of consumer,
+//! share and streams groups as unknown; each of these kinds reads its own.
 //!
 //! Source: the coordinator records of Kafka 4.4; KIP-915 for what a version may change.
 

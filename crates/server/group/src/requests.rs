@@ -1,4 +1,5 @@
-//! The requests, replies and effects of a shard with every kind of group, and where each request goes.
+//! The requests, replies and effects of a shard with every kind of group, and where each request
+//! goes.
 
 use super::{
     Cluster, Commit, Failure, GroupId, GroupSummary, List, Notice, Operation, Reply, Request,
@@ -10,7 +11,8 @@ use super::{
 use base::Offset;
 use coordinator::Token;
 
-/// One kind of request to a [`GroupShard`](crate::GroupShard) and its reply. Every [`Operation`] is one.
+/// One kind of request to a [`GroupShard`](crate::GroupShard) and its reply. Every [`Operation`] is
+/// one.
 pub trait GroupOperation {
     /// The response to this operation.
     type Output;
@@ -127,7 +129,8 @@ pub enum Effect {
 #[derive(Clone, Debug)]
 pub struct SetCluster(pub Cluster);
 
-/// ListGroups, for the groups of every kind in one shard. A plain [`List`] returns only classic groups.
+/// ListGroups, for the groups of every kind in one shard. A plain [`List`] returns only classic
+/// groups.
 #[derive(Clone, Debug, Default)]
 pub struct ListAll(pub List);
 

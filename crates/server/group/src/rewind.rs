@@ -1,7 +1,7 @@
 //! Moves committed offsets back that point into the lost tail of a partition.
 //!
-//! A consumer that commits the leader epoch of its last record finds a truncation by itself (KIP-320). Without one, it would skip the
-//! records that have taken the lost offsets.
+//! A consumer that commits the leader epoch of its last record finds a truncation by itself
+//! (KIP-320). Without one, it would skip the records that have taken the lost offsets.
 use crate::{
     GroupId,
     groups::Groups,
@@ -25,7 +25,8 @@ pub struct UncheckedOffset {
     pub commit_ms: i64,
 }
 
-/// Replaces offsets, unless the group has committed others since. The reply has those that were replaced.
+/// Replaces offsets, unless the group has committed others since. The reply has those that were
+/// replaced.
 #[derive(Clone, Debug)]
 pub struct RewindOffsets {
     /// The id of the group.

@@ -1,9 +1,10 @@
 //! Decides when a member of a consumer, share or streams group has timed out.
 //!
-//! The deadlines are kept by the shard and not by the group, because they are not in the log. None is removed when
-//! its member leaves: the log may refuse that. It is dropped when it comes due and the group has nothing to write.
-//! A member has one timer. A heartbeat moves its deadline, and the timer only when half of the session timeout has passed. So the timer
-//! of a live member never fires.
+//! The deadlines are kept by the shard and not by the group, because they are not in the log. None
+//! is removed when its member leaves: the log may refuse that. It is dropped when it comes due and
+//! the group has nothing to write. A member has one timer. A heartbeat moves its deadline, and the
+//! timer only when half of the session timeout has passed. So the timer of a live member never
+//! fires.
 
 use super::{GroupId, MemberId, groups::Groups, timers::Timer, turn::Turn};
 use std::{
@@ -84,8 +85,9 @@ impl Turn<'_> {
         }
     }
 
-    /// Returns the time until a member's next heartbeat. With many members it is up to 24 ms shorter than `interval`, so that heartbeats
-    /// arrive together: waking a thread for one costs several times as much as handling it.
+    /// Returns the time until a member's next heartbeat. With many members it is up to 24 ms
+    /// shorter than `interval`, so that heartbeats arrive together: waking a thread for one costs
+    /// several times as much as handling it.
     pub(crate) fn heartbeat_interval(&self, interval: Duration) -> Duration {
         if self.sessions.0.len() < MANY_MEMBERS || interval < MIN_ALIGNED_INTERVAL {
             return interval;
@@ -94,7 +96,8 @@ impl Turn<'_> {
         interval - Duration::from_millis((due_ms % u128::from(GRID_MS)) as u64)
     }
 
-    /// The member has `timeout` from now for a step of a rebalance. Replaces an earlier rebalance timeout.
+    /// The member has `timeout` from now for a step of a rebalance. Replaces an earlier rebalance
+    /// timeout.
     pub(crate) fn start_rebalance_timeout(
         &mut self,
         group_id: &GroupId,

@@ -11,7 +11,8 @@ use std::time::Instant;
 
 /// The classic groups and the offsets of one partition of `__consumer_offsets`.
 ///
-/// It is a [`GroupShard`] that skips the records of other kinds of group, so its types can be matched exhaustively.
+/// It is a [`GroupShard`] that skips the records of other kinds of group, so its types can be
+/// matched exhaustively.
 #[derive(Debug)]
 pub struct Shard(GroupShard);
 

@@ -8,13 +8,16 @@
 //! | the leader of a partition | record locks and share sessions, in memory | [`locks`], [`sessions`] |
 //! | the share coordinator | start offset and delivery states, in `__share_group_state` | [`state`] |
 //!
-//! The group coordinator has a partition's state initialized before it assigns the partition. The leader reads that
-//! state with its leader epoch, which fences the leader before it, and stores each change before it confirms it.
+//! The group coordinator has a partition's state initialized before it assigns the partition. The
+//! leader reads that state with its leader epoch, which fences the leader before it, and stores
+//! each change before it confirms it.
 //!
-//! Locks are ahead of the share coordinator and are never rolled back. A new group begins above the log end offset at
-//! the load of its shard, so no state epoch repeats. `__share_group_state` is cut, and never compacted.
+//! Locks are ahead of the share coordinator and are never rolled back. A new group begins above the
+//! log end offset at the load of its shard, so no state epoch repeats. `__share_group_state` is
+//! cut, and never compacted.
 //!
-//! Sources: KIP-932, KIP-1191 (dead letter queues), KIP-1206 (record limit), KIP-1222 (renewal), KIP-1226 (lag).
+//! Sources: KIP-932, KIP-1191 (dead letter queues), KIP-1206 (record limit), KIP-1222 (renewal),
+//! KIP-1226 (lag).
 
 mod assignor;
 mod dispatch;

@@ -8,22 +8,23 @@
 //!                        internal topics)
 //! ```
 //!
-//! The assignor decides where a task belongs, and the refiner how it gets there: a stateful task stays where it is
-//! while its next member warms up. Each step is a new epoch. Only the target is stored; after a failover the step is
-//! worked out again from the tasks that the members hold.
+//! The assignor decides where a task belongs, and the refiner how it gets there: a stateful task
+//! stays where it is while its next member warms up. Each step is a new epoch. Only the target is
+//! stored; after a failover the step is worked out again from the tasks that the members hold.
 //!
 //! # Invariants
 //!
-//! - An active task is held by at most one member, counting one that has not confirmed its revocation.
+//! - An active task is held by at most one member, counting one that has not confirmed its
+//!   revocation.
 //! - A process holds a task at most once, whatever the role.
-//! - The stored state is what replaying the group's records gives. Task offsets, the step, the request to shut down and
-//!   the epoch of the endpoints are soft state.
+//! - The stored state is what replaying the group's records gives. Task offsets, the step, the
+//!   request to shut down and the epoch of the endpoints are soft state.
 //! - The cost of a heartbeat that changes nothing depends only on the member's own tasks.
 //!
 //! # Deliberately absent
 //!
-//! Regular expressions for source topics and a change of topology while members run, as in Kafka 4.4. Stored topology
-//! descriptions (KIP-1331), which Kafka leaves to a Java plugin.
+//! Regular expressions for source topics and a change of topology while members run, as in Kafka
+//! 4.4. Stored topology descriptions (KIP-1331), which Kafka leaves to a Java plugin.
 
 mod assignor;
 mod endpoints;

@@ -1,7 +1,7 @@
 //! What consumers of the classic protocol put into their metadata and assignments.
 //!
-//! Both begin with a version, and a later version only adds fields at the end. A consumer may send anything; then the
-//! broker does not know what the group reads.
+//! Both begin with a version, and a later version only adds fields at the end. A consumer may send
+//! anything; then the broker does not know what the group reads.
 //! Source: ConsumerProtocolSubscription and ConsumerProtocolAssignment, versions 0 to 3.
 
 use bytes::Bytes;

@@ -1,4 +1,5 @@
-//! Scripts played against a shard, its driver and a log in memory. A case is a line; see [`player`].
+//! Scripts played against a shard, its driver and a log in memory. A case is a line; see
+//! [`player`].
 
 mod deletion;
 mod expiry;

@@ -1,7 +1,8 @@
 //! What a shard waits for, in the order it comes due.
 //!
-//! An entry is a hint, not a decision: its owner compares the moment with the deadline it keeps itself, and sets a
-//! new entry when there is time left. So a heartbeat only moves a deadline, and costs no change here.
+//! An entry is a hint, not a decision: its owner compares the moment with the deadline it keeps
+//! itself, and sets a new entry when there is time left. So a heartbeat only moves a deadline, and
+//! costs no change here.
 
 use super::{GroupId, MemberId};
 use std::{

@@ -66,7 +66,8 @@ pub(crate) struct Turn<'a> {
     pub(crate) timers: &'a mut Timers,
     pub(crate) out: &'a mut Transition,
     pub(crate) undo: &'a mut Undo,
-    /// The members that a group gets when the records of this turn, which create it or change its kind, are replayed.
+    /// The members that a group gets when the records of this turn, which create it or change its
+    /// kind, are replayed.
     pub(crate) staged: &'a mut Option<(GroupId, Membership)>,
 }
 

@@ -85,7 +85,8 @@ impl BrokerRegistration {
         }
     }
 
-    /// Whether a replica in this directory can be read and written. A replica whose directory is not known counts as healthy.
+    /// Whether a replica in this directory can be read and written. A replica whose directory is
+    /// not known counts as healthy.
     pub fn has_online(&self, directory: DirectoryId) -> bool {
         match directory {
             DirectoryId::UNASSIGNED | DirectoryId::MIGRATING => true,

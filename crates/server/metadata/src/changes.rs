@@ -1,8 +1,9 @@
 //! What differs between two images, so that a broker can act on it.
 //!
-//! Computed from the images and not collected while records are applied: then one record, a hundred, or a whole snapshot
-//! that replaced everything are the same case, and a subscriber that slept may skip images. Shared parts of the two
-//! images are passed over unread, so that the cost follows what changed.
+//! Computed from the images and not collected while records are applied: then one record, a
+//! hundred, or a whole snapshot that replaced everything are the same case, and a subscriber that
+//! slept may skip images. Shared parts of the two images are passed over unread, so that the cost
+//! follows what changed.
 use crate::{BrokerRegistration, ConfigResource, MetadataImage, Partition, Topic};
 use base::NodeId;
 use imbl::{OrdMap, ordmap::DiffItem};
@@ -45,7 +46,8 @@ impl<T> Change<T> {
 /// The differences between two images.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Changes {
-    /// Topics that came and topics that went. Act on the ones that went first: a name may have been used again.
+    /// Topics that came and topics that went. Act on the ones that went first: a name may have been
+    /// used again.
     pub topics_created: Vec<Arc<Topic>>,
     /// Topics that are gone, as they were last.
     pub topics_deleted: Vec<Arc<Topic>>,
@@ -53,7 +55,8 @@ pub struct Changes {
     pub partitions: Vec<PartitionUpdate>,
     /// Registrations that were added, changed or removed.
     pub brokers: Vec<Change<Arc<BrokerRegistration>>>,
-    /// Resources of which some setting was set or removed. Settings of a deleted topic are among them.
+    /// Resources of which some setting was set or removed. Settings of a deleted topic are among
+    /// them.
     pub configs: Vec<ConfigResource>,
     /// Whether a feature level changed.
     pub features: bool,

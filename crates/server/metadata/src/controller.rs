@@ -2,9 +2,10 @@
 //!
 //! [`Decide`] is how the rest of the server asks: with Kafka's own requests.
 //!
-//! Every function here is pure. It never changes the image it is given, and the records it returns apply to that image
-//! without fail (a test applies what every decision returns). Nothing is true before the records are committed, so a
-//! reply is sent only then. Ids, seeds and times are the caller's.
+//! Every function here is pure. It never changes the image it is given, and the records it returns
+//! apply to that image without fail (a test applies what every decision returns). Nothing is true
+//! before the records are committed, so a reply is sent only then. Ids, seeds and times are the
+//! caller's.
 use crate::{ConfigResource, ConfigResourceType, ConfigValues, MetadataImage, Record};
 use base::CollectOrdered;
 use std::collections::BTreeSet;
@@ -63,7 +64,8 @@ pub use witness::{Keepalive, SilentNode, Witness};
 /// Most records that one user's request may make, and most partitions that it may create.
 pub const MAX_RECORDS_PER_REQUEST: usize = 10_000;
 
-/// What a list names more than once. The way to look for it in a request: these lists may have many thousands of items.
+/// What a list names more than once. The way to look for it in a request: these lists may have many
+/// thousands of items.
 pub fn repeated<T: Ord>(items: impl IntoIterator<Item = T>) -> BTreeSet<T> {
     let mut seen = BTreeSet::new();
     items
@@ -94,7 +96,8 @@ impl<R> Decision<R> {
 
 /// What the controller must know about settings without knowing each of them.
 pub trait ConfigSchema {
-    /// Whether `values`, everything set on the resource after the change, is acceptable. The error is shown to the user.
+    /// Whether `values`, everything set on the resource after the change, is acceptable. The error
+    /// is shown to the user.
     fn validate(&self, resource: &ConfigResource, values: &ConfigValues) -> Result<(), String>;
 
     /// Whether the value is a comma-separated list, so that it can be appended to.

@@ -20,7 +20,8 @@ pub enum Error {
     },
     /// The name differs from that of another topic only in `.` and `_`.
     #[error(
-        "topic name `{name}` differs from `{existing}` only in `.` and `_`, which metric names do not tell apart"
+        "topic name `{name}` differs from `{existing}` only in `.` and `_`, which metric names \
+         do not tell apart"
     )]
     TopicNameCollision {
         /// The name of the topic.

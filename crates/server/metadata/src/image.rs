@@ -1,7 +1,8 @@
 //! The state of the cluster at one offset of the metadata log.
 //!
-//! Made of persistent maps: a clone shares everything, and a change copies only the path to what it changes. So the
-//! controller may try a change on a clone, brokers read without a lock, and a snapshot is taken without stopping anyone.
+//! Made of persistent maps: a clone shares everything, and a change copies only the path to what it
+//! changes. So the controller may try a change on a clone, brokers read without a lock, and a
+//! snapshot is taken without stopping anyone.
 use crate::{
     AccessControlEntry, BrokerRegistration, ControllerRegistration, DelegationToken, Partition,
     ScramCredential, ScramMechanism, Topic, controller::ElectionDefaults,
@@ -38,7 +39,8 @@ pub struct MetadataImage {
     pub(crate) epoch: Option<LeaderEpoch>,
     pub(crate) topics: OrdMap<TopicId, Arc<Topic>>,
     pub(crate) topic_ids: OrdMap<Text, TopicId>,
-    /// Names with `.` or `_`, each behind its form with `_` only, so that a name like it is found without a search.
+    /// Names with `.` or `_`, each behind its form with `_` only, so that a name like it is found
+    /// without a search.
     pub(crate) metric_names: OrdSet<(Text, Text)>,
     pub(crate) deleted_topics: DeletedTopics,
     pub(crate) unclean_elections: NodeLocal<UncleanElections>,
@@ -135,8 +137,9 @@ impl MetadataImage {
             .map(|(_, id)| &self.topics[id])
     }
 
-    /// Whether a record says that the topic was deleted, so that what a node still has of it may go. The records of a
-    /// snapshot do not, nor is more than the last 100,000 deletions remembered: `false` means that nothing is known.
+    /// Whether a record says that the topic was deleted, so that what a node still has of it may
+    /// go. The records of a snapshot do not, nor is more than the last 100,000 deletions
+    /// remembered: `false` means that nothing is known.
     pub fn was_deleted(&self, id: TopicId) -> bool {
         self.deleted_topics.contains(id)
     }
@@ -363,8 +366,8 @@ impl fmt::Display for ConfigResource {
     }
 }
 
-/// Whom a client quota limits: parts such as (`user`, `alice`), (`client-id`, default) or (`ip`, `10.0.0.1`),
-/// where `None` is the default entity of its type.
+/// Whom a client quota limits: parts such as (`user`, `alice`), (`client-id`, default) or (`ip`,
+/// `10.0.0.1`), where `None` is the default entity of its type.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QuotaEntity(Vec<(Text, Option<Text>)>);
 

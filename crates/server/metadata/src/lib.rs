@@ -1,16 +1,18 @@
 //! What a cluster knows about itself, and the only ways in which that may change.
 //!
-//! [`MetadataImage`] is the state: topics, partitions, brokers, configurations, quotas, credentials, features. It is
-//! changed by [`Record`]s alone, one after the other, and equal records make equal images on every node. The
-//! [`controller`] decides: it looks at an image and a request and answers with the records that would fulfil it. Whoever
-//! owns the replicated log (the `quorum` crate) commits these records and applies them everywhere.
+//! [`MetadataImage`] is the state: topics, partitions, brokers, configurations, quotas,
+//! credentials, features. It is changed by [`Record`]s alone, one after the other, and equal
+//! records make equal images on every node. The [`controller`] decides: it looks at an image and a
+//! request and answers with the records that would fulfil it. Whoever owns the replicated log (the
+//! `quorum` crate) commits these records and applies them everywhere.
 //!
-//! Invariants: an image never changes under its reader (a clone is a few reference counts); `apply` is deterministic and
-//! leaves the image untouched when it refuses; an image rebuilt from its own [`MetadataImage::to_records`] is equal to it;
-//! leader and partition epochs never decrease.
+//! Invariants: an image never changes under its reader (a clone is a few reference counts); `apply`
+//! is deterministic and leaves the image untouched when it refuses; an image rebuilt from its own
+//! [`MetadataImage::to_records`] is equal to it; leader and partition epochs never decrease.
 //!
 //! Not here: tokio, clocks, files, randomness. Times and ids that a decision needs are arguments.
-//! Sources: KIP-631 (the records), KIP-630 (snapshots), KIP-516 (topic ids), KIP-858 (directories), KIP-966 (ELR).
+//! Sources: KIP-631 (the records), KIP-630 (snapshots), KIP-516 (topic ids), KIP-858 (directories),
+//! KIP-966 (ELR).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -52,7 +54,8 @@ pub mod feature {
     pub const SHARE_VERSION: &str = "share.version";
     /// Streams groups (KIP-1071).
     pub const STREAMS_VERSION: &str = "streams.version";
-    /// The features of transactions and of the newer kinds of groups. Earlier releases of Mainstem lack them.
+    /// The features of transactions and of the newer kinds of groups. Earlier releases of Mainstem
+    /// lack them.
     pub const OF_COORDINATORS: [&str; 4] = [
         GROUP_VERSION,
         SHARE_VERSION,
@@ -60,13 +63,15 @@ pub mod feature {
         TRANSACTION_VERSION,
     ];
 
-    /// Kafka's 4.3-IV0: the level of a cluster whose folders no tool has formatted. Later levels add nothing that a single server
-    /// needs, and Kafka 4.3 can open its folder once `share.version` is lowered to 1.
+    /// Kafka's 4.3-IV0: the level of a cluster whose folders no tool has formatted. Later levels
+    /// add nothing that a single server needs, and Kafka 4.3 can open its folder once
+    /// `share.version` is lowered to 1.
     pub const METADATA_VERSION_LEVEL: i16 = 30;
     /// Kafka's 4.4-IV2: the highest level that is supported.
     ///
-    /// No level since 30 changes a request between nodes or the version of a record. 31 is the base of `share.version` 2, 32 allows
-    /// address ranges as the hosts of ACLs, and 33 adds the record that unregisters a controller.
+    /// No level since 30 changes a request between nodes or the version of a record. 31 is the base
+    /// of `share.version` 2, 32 allows address ranges as the hosts of ACLs, and 33 adds the record
+    /// that unregisters a controller.
     pub const MAX_METADATA_VERSION_LEVEL: i16 = 33;
     /// From this level of `metadata.version` on, the host of an ACL can be an address range.
     pub const ADDRESS_RANGES_LEVEL: i16 = 32;

@@ -78,7 +78,8 @@ pub struct AccessControlEntry {
 }
 
 impl AccessControlEntry {
-    /// Returns the rule. `None` if it has a number of a later version, so that it applies to no request.
+    /// Returns the rule. `None` if it has a number of a later version, so that it applies to no
+    /// request.
     pub fn to_acl(&self) -> Option<Acl> {
         Some(Acl {
             resource_type: ResourceType::from_wire(self.resource_type)?,

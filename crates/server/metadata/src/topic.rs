@@ -1,7 +1,7 @@
 //! Topics and the registration of their partitions.
 //!
-//! Invariants that the controller keeps and tests check: `isr` and `eligible_leader_replicas` are disjoint subsets of
-//! `replicas`; `leader` is in the ISR; the epochs only grow.
+//! Invariants that the controller keeps and tests check: `isr` and `eligible_leader_replicas` are
+//! disjoint subsets of `replicas`; `leader` is in the ISR; the epochs only grow.
 use base::{LeaderEpoch, NodeId, PartitionEpoch, TopicId};
 use imbl::OrdMap;
 use protocol::metadata_records::{PartitionChangeRecord, PartitionRecord};
@@ -168,7 +168,8 @@ impl Partition {
         self.directories.get(position).copied()
     }
 
-    /// How many replicas it has. During a reassignment, those that are still being added do not count.
+    /// How many replicas it has. During a reassignment, those that are still being added do not
+    /// count.
     pub fn replication_factor(&self) -> usize {
         self.replicas
             .len()
@@ -202,8 +203,8 @@ impl Partition {
         })
     }
 
-    /// The partition after `change`. Every change raises the partition epoch; naming a leader, even the
-    /// same one, raises the leader epoch.
+    /// The partition after `change`. Every change raises the partition epoch; naming a leader, even
+    /// the same one, raises the leader epoch.
     pub(crate) fn merge(&self, change: &PartitionChangeRecord) -> Result<Self, InvalidPartition> {
         let mut next = self.clone();
         if let Some(replicas) = &change.replicas {

@@ -1,9 +1,10 @@
-//! What the tool that formats a server's folders leaves for its first start: the first records of a new cluster, and the
-//! voters of its first quorum.
+//! What the tool that formats a server's folders leaves for its first start: the first records of a
+//! new cluster, and the voters of its first quorum.
 //!
-//! Written as Apache Kafka 3.3 to 4.3 writes it, which 4.4 reads too: the records in `bootstrap.checkpoint` beside the log's
-//! folder, the voters of a quorum that may change in a snapshot at offset 0 within it. Kafka 4.4 writes both into that
-//! snapshot, which is read by what takes over Kafka's logs. Sources: KIP-778, KIP-853, KIP-900.
+//! Written as Apache Kafka 3.3 to 4.3 writes it, which 4.4 reads too: the records in
+//! `bootstrap.checkpoint` beside the log's folder, the voters of a quorum that may change in a
+//! snapshot at offset 0 within it. Kafka 4.4 writes both into that snapshot, which is read by what
+//! takes over Kafka's logs. Sources: KIP-778, KIP-853, KIP-900.
 use crate::{
     VoterEndpoint, VoterKey,
     checkpoints::SnapshotId,

@@ -1,5 +1,5 @@
-//! The files of metadata snapshots. Two are kept, and the log from the older one on: should the newer be damaged, the older and the
-//! log say the same.
+//! The files of metadata snapshots. Two are kept, and the log from the older one on: should the
+//! newer be damaged, the older and the log say the same.
 use crate::{
     disk,
     snapshot::{self, Snapshot},
@@ -110,7 +110,8 @@ impl LoadedSnapshots {
                 .map(|error| error.to_string());
             tracing::warn!(
                 path = %path.display(), why, error = renamed,
-                "a metadata snapshot is damaged; the one before it and the log have everything, and it is renamed to end in {DAMAGED}"
+                "a metadata snapshot is damaged; the one before it and the log have everything, \
+                 and it is renamed to end in {DAMAGED}"
             );
         }
     }
@@ -158,7 +159,8 @@ pub(crate) fn exists(fs: &dyn FileSystem, dir: &Path) -> bool {
     list(fs, dir).is_ok_and(|ids| !ids.is_empty())
 }
 
-/// Writes the snapshot and, when it is durable, removes all but the newest two. Returns from where on the log is still needed.
+/// Writes the snapshot and, when it is durable, removes all but the newest two. Returns from where
+/// on the log is still needed.
 pub(crate) fn save(
     fs: &dyn FileSystem,
     dir: &Path,

@@ -11,8 +11,8 @@ use metadata::{
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 use uuid::Uuid;
 
-/// What this server makes of records that Apache Kafka or who formatted the folder left there; the second are those of
-/// [`QuorumConfig::bootstrap`].
+/// What this server makes of records that Apache Kafka or who formatted the folder left there; the
+/// second are those of [`QuorumConfig::bootstrap`].
 pub type Adopt = fn(Vec<Record>, Vec<Record>) -> Result<Vec<Record>, metadata::Error>;
 
 /// The settings of a voter.
@@ -32,8 +32,8 @@ pub struct QuorumConfig {
     pub joins: bool,
     /// Other controllers that one that joins can ask for the log.
     pub known_controllers: Option<ControllerAddresses>,
-    /// The first voters of a new quorum, if the settings name several. Otherwise they are those that the folder was formatted for, or this
-    /// one alone.
+    /// The first voters of a new quorum, if the settings name several. Otherwise they are those
+    /// that the folder was formatted for, or this one alone.
     pub voters: BTreeMap<VoterKey, VoterEndpoint>,
     /// The first records of a new cluster, if nothing in the folder says others.
     pub bootstrap: Vec<Record>,

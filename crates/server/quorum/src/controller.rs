@@ -1,14 +1,17 @@
 //! The controller actor: decides, proposes, answers.
 //!
-//! Proposals that wait together are decided one after another, each against the image that those before it will leave behind, and
-//! their records are proposed as one batch: one flush for all. The next batch is decided when this one is committed, so the
-//! speculative image never outlives a turn. A proposal is bound to the term in which it was decided, and within
-//! a term nobody else proposes: what was decided on is what it is appended to.
+//! Proposals that wait together are decided one after another, each against the image that those
+//! before it will leave behind, and their records are proposed as one batch: one flush for all. The
+//! next batch is decided when this one is committed, so the speculative image never outlives a
+//! turn. A proposal is bound to the term in which it was decided, and within a term nobody else
+//! proposes: what was decided on is what it is appended to.
 //!
-//! The controller also watches over the brokers: one that has been silent for its session timeout is fenced. And it holds elections by
-//! itself from time to time. When each is due is kept in memory, and begins anew with each term.
+//! The controller also watches over the brokers: one that has been silent for its session timeout
+//! is fenced. And it holds elections by itself from time to time. When each is due is kept in
+//! memory, and begins anew with each term.
 //!
-//! Openraft takes an append that fails for the end of the node. So what the machine has no room for is refused before it is proposed.
+//! Openraft takes an append that fails for the end of the node. So what the machine has no room for
+//! is refused before it is proposed.
 use crate::{
     Error,
     disk::{self, Shortage},
@@ -49,7 +52,8 @@ pub struct CommittedDecision<R> {
 
 type Answer = Box<dyn FnOnce(Result<Offset, Error>) + Send>;
 
-/// Decides on an image: the records, and whom to tell when they are committed. Or is told that nobody decides here.
+/// Decides on an image: the records, and whom to tell when they are committed. Or is told that
+/// nobody decides here.
 pub(crate) type Proposal =
     Box<dyn FnOnce(Result<(&MetadataImage, &mut Sessions), Error>) -> (Vec<Record>, Answer) + Send>;
 
@@ -165,7 +169,8 @@ impl Controller {
         }
     }
 
-    /// A new leader gives each broker the whole session timeout. A controller that does not lead watches over nobody.
+    /// A new leader gives each broker the whole session timeout. A controller that does not lead
+    /// watches over nobody.
     fn begin_sessions(&mut self) {
         let image = self.images.borrow().clone();
         self.epoch = image.epoch();
@@ -196,8 +201,8 @@ impl Controller {
         silent.map(fence).collect()
     }
 
-    /// Sees to it that those who could not be fenced are fenced later. A leader that has not heard from most voters for a moment may
-    /// write nothing, and nobody else watches over the brokers.
+    /// Sees to it that those who could not be fenced are fenced later. A leader that has not heard
+    /// from most voters for a moment may write nothing, and nobody else watches over the brokers.
     fn fence_again(&mut self, fencing: Vec<Fencing>) {
         for Fencing {
             broker,
@@ -385,7 +390,8 @@ impl Controller {
         }
     }
 
-    /// Waits until this term has been over for a while. Only the next leader can say what became of a batch, and there may be none.
+    /// Waits until this term has been over for a while. Only the next leader can say what became of
+    /// a batch, and there may be none.
     async fn outcome_is_overdue(&self, term: u64) {
         drop(
             self.raft
@@ -409,7 +415,8 @@ fn not_leader(forward: ForwardToLeader<Metadata>) -> Refusal {
     Box::new(move || Error::NotLeader { leader })
 }
 
-/// `None` if the decision panicked: whoever asked sees that no answer comes, and the others are not hurt.
+/// `None` if the decision panicked: whoever asked sees that no answer comes, and the others are not
+/// hurt.
 fn decide(
     proposal: Proposal,
     image: &MetadataImage,

@@ -3,7 +3,8 @@ use host::files::{self, Access, FileSystem};
 use host::process;
 use std::{io, path::Path};
 
-/// What a machine has too little of. What was just tried fails, and may work later; nothing is broken.
+/// What a machine has too little of. What was just tried fails, and may work later; nothing is
+/// broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shortage {
     Room,
@@ -27,7 +28,8 @@ impl From<Shortage> for io::Error {
     }
 }
 
-/// Replaces `path` so that a crash leaves the old contents or the new, and the new once this returns.
+/// Replaces `path` so that a crash leaves the old contents or the new, and the new once this
+/// returns.
 pub(crate) fn replace(
     fs: &dyn FileSystem,
     path: &Path,
@@ -44,7 +46,8 @@ pub(crate) fn replace(
     sync_parent(fs, path)
 }
 
-/// How much may still be written to the disk of this folder. Fails where no file can be opened any more.
+/// How much may still be written to the disk of this folder. Fails where no file can be opened any
+/// more.
 pub(crate) fn free_bytes(fs: &dyn FileSystem, dir: &Path) -> io::Result<u64> {
     match fs.open(&dir.join(crate::quorum_state::FILE_NAME), Access::ReadOnly) {
         Err(error) if shortage(&error).is_some() => Err(error),
@@ -61,8 +64,8 @@ pub(crate) fn sync_parent(fs: &dyn FileSystem, path: &Path) -> io::Result<()> {
     fs.sync_folder(parent)
 }
 
-/// Makes the folder of the metadata log, durably, if it is not there. Others than this user and his group may not read it: passwords
-/// of listeners are in it.
+/// Makes the folder of the metadata log, durably, if it is not there. Others than this user and his
+/// group may not read it: passwords of listeners are in it.
 pub(crate) fn make_folder(fs: &dyn FileSystem, dir: &Path) -> io::Result<()> {
     if files::is_folder(fs, dir)? {
         return Ok(());

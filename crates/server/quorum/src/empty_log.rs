@@ -1,7 +1,8 @@
 //! For whom a controller without a log votes.
 //!
-//! It may have lost its disk, and with it what it had acknowledged. Together with one that is behind, or that is empty, too, it could elect
-//! a leader that lacks committed records. So it first asks the others for their last entries:
+//! It may have lost its disk, and with it what it had acknowledged. Together with one that is
+//! behind, or that is empty, too, it could elect a leader that lacks committed records. So it first
+//! asks the others for their last entries:
 //!
 //! - Nobody who answers may have more than the candidate.
 //! - If the candidate has a log, all must answer. Then there is nothing better left.
@@ -28,7 +29,8 @@ type LastEntry = Option<Option<LogId>>;
 /// What a controller without a log knows about the others.
 #[derive(Debug)]
 pub(crate) struct LastEntries {
-    /// Results that took long, and when they came. On a slow link, a vote has no time for a second round trip.
+    /// Results that took long, and when they came. On a slow link, a vote has no time for a second
+    /// round trip.
     slow: parking_lot::Mutex<BTreeMap<VoterKey, (Instant, LastEntry)>>,
     /// `Some` while a log that was set aside has not come back whole. Then this is no new cluster.
     former_voters: parking_lot::Mutex<Option<FormerVoters>>,
@@ -48,7 +50,8 @@ fn has_followed(last: Option<LogId>) -> bool {
 }
 
 impl Quorum {
-    /// Whether this controller has no entry of any leader, and cannot be sure that the candidate has all that counts.
+    /// Whether this controller has no entry of any leader, and cannot be sure that the candidate
+    /// has all that counts.
     pub(crate) async fn may_lack_what_counts(&self, request: &VoteRequest<Metadata>) -> bool {
         let former_voters = self.last_entries().former_voters.lock().clone();
         if former_voters.is_none() && has_followed(self.log().last_log_id()) {
@@ -88,13 +91,15 @@ impl Quorum {
         let may_lack = has_more || has_followed(request.last_log_id) && others.contains(&None);
         if may_lack && self.is_news("empty log") {
             tracing::warn!(
-                "this controller has no metadata log; until a leader sends it one, it votes only for who has the most of all"
+                "this controller has no metadata log; until a leader sends it one, it votes only \
+                 for who has the most of all"
             );
         }
         may_lack
     }
 
-    /// Waits until a log that was set aside has come back whole. With a part of it, the broker would not know its topics and ACLs.
+    /// Waits until a log that was set aside has come back whole. With a part of it, the broker
+    /// would not know its topics and ACLs.
     pub(crate) async fn wait_for_whole_log(&self) -> Result<(), Error> {
         while self.last_entries().former_voters.lock().is_some() {
             let metrics = self.raft().metrics().borrow_watched().clone();
@@ -124,7 +129,8 @@ impl Quorum {
         Ok(())
     }
 
-    /// Returns `None` if the voter does not answer. The candidate waits meanwhile. If it gives up, the result serves its next request.
+    /// Returns `None` if the voter does not answer. The candidate waits meanwhile. If it gives up,
+    /// the result serves its next request.
     async fn last_entry_of(&self, key: VoterKey, voter: &Voter) -> LastEntry {
         let max_age = self.timers().lease * RESULT_LEASES;
         let known = self.last_entries().slow.lock().get(&key).copied();

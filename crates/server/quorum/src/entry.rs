@@ -1,8 +1,9 @@
 //! A Raft entry as a record batch, and back.
 //!
-//! Metadata is a batch of records with the value alone. A leader's first, blank entry is the control record of a leader
-//! change. A membership is a batch of voters records, one for each set of voters: two while a change is under way. Controllers that only
-//! listen, until they have caught up, are in a tagged field that Kafka passes over.
+//! Metadata is a batch of records with the value alone. A leader's first, blank entry is the
+//! control record of a leader change. A membership is a batch of voters records, one for each set
+//! of voters: two while a change is under way. Controllers that only listen, until they have caught
+//! up, are in a tagged field that Kafka passes over.
 use crate::{
     disk::invalid,
     raft_types::{
@@ -53,13 +54,15 @@ pub(crate) fn value_count(entry: &Entry) -> usize {
     }
 }
 
-/// The value of a control record for the level of `kraft.version`: Kafka's KRaftVersionRecord, version 0.
+/// The value of a control record for the level of `kraft.version`: Kafka's KRaftVersionRecord,
+/// version 0.
 pub(crate) fn kraft_version_value(level: i16) -> [u8; 5] {
     let [high, low] = level.to_be_bytes();
     [0, 0, high, low, 0]
 }
 
-/// The entry at its place in the log. `leader` is who wrote it, `now_ms` is for entries that carry no time.
+/// The entry at its place in the log. `leader` is who wrote it, `now_ms` is for entries that carry
+/// no time.
 pub(crate) fn encode(
     entry: &Entry,
     base_offset: Offset,
@@ -262,7 +265,8 @@ pub(crate) fn read_voters(
     nodes: &mut BTreeMap<VoterKey, Voter>,
 ) -> Result<BTreeSet<VoterKey>, DecodeError> {
     let record = VotersRecord::decode(&mut Reader::new(value.clone()), VOTERS_VERSION)?;
-    // What is longer than the fields that Kafka knows has tagged fields in place of the 0 at the end.
+    // What is longer than the fields that Kafka knows has tagged fields in place of the 0 at the
+    // end.
     let known = record.encoded_len(VOTERS_VERSION).unwrap_or(usize::MAX);
     if value.len() > known {
         let mut tagged = Reader::new(value.slice(known - 1..));

@@ -55,8 +55,8 @@ pub enum Error {
     },
     /// The metadata log belongs to a quorum with other voters.
     #[error(
-        "{} is of a quorum of the controllers {voters}; a server here is its own and only controller (format its folders \
-         with --standalone)",
+        "{} is of a quorum of the controllers {voters}; a server here is its own and only \
+         controller (format its folders with --standalone)",
         .dir.display()
     )]
     OtherVoters {
@@ -78,7 +78,8 @@ pub enum Error {
     },
     /// A controller belongs to another cluster.
     #[error(
-        "the controller at {address} belongs to another cluster than this node, which is of cluster `{cluster_id}`"
+        "the controller at {address} belongs to another cluster than this node, which is of \
+         cluster `{cluster_id}`"
     )]
     OtherCluster {
         /// Where the controller listens.
@@ -88,7 +89,8 @@ pub enum Error {
     },
     /// Following it would undo what this node has already carried out.
     #[error(
-        "this node has metadata up to offset {committed}, of which the leading controller has only what is below {leader}"
+        "this node has metadata up to offset {committed}, of which the leading controller has \
+         only what is below {leader}"
     )]
     Diverged {
         /// The end of what is committed here.
@@ -119,7 +121,8 @@ pub enum Error {
         /// The error message of the response, if it has one.
         message: Option<String>,
     },
-    /// A machine that runs short is no broken disk: the change was refused, and the next may be possible.
+    /// A machine that runs short is no broken disk: the change was refused, and the next may be
+    /// possible.
     #[error("{}", unusable(path, source))]
     Io {
         /// The file or folder.
@@ -133,8 +136,8 @@ pub enum Error {
     DuplicateVoter(VoterKey),
     /// Two processes run as this controller.
     #[error(
-        "two processes are controller {0}, with the same node.id and the same data; stop the second one, and give it a node.id and an \
-         empty folder of its own"
+        "two processes are controller {0}, with the same node.id and the same data; stop the \
+         second one, and give it a node.id and an empty folder of its own"
     )]
     SecondRun(NodeId),
     /// This controller does not vote.
@@ -189,12 +192,14 @@ fn unusable(path: &Path, source: &io::Error) -> String {
     match shortage(source) {
         Some(Shortage::Room) => {
             format!(
-                "there is too little room on the disk of {path}; nothing was changed; make room and try again"
+                "there is too little room on the disk of {path}; nothing was changed; make room \
+                 and try again"
             )
         }
         Some(Shortage::OpenFiles) => {
-            "too many files are open; nothing was changed; raise the limit of open files (ulimit -n)"
-                .to_owned()
+            "too many files are open; nothing was changed; raise the limit of open files (ulimit \
+             -n)"
+            .to_owned()
         }
         None => format!("cannot use {path}"),
     }

@@ -1,7 +1,7 @@
 //! The committed metadata, as a broker sees it.
 //!
-//! A broker reads metadata from a [`MetadataFeed`] alone, and does not know who fills it: this node's member of the quorum, or an
-//! [`Observer`](crate::Observer) of other nodes' controllers.
+//! A broker reads metadata from a [`MetadataFeed`] alone, and does not know who fills it: this
+//! node's member of the quorum, or an [`Observer`](crate::Observer) of other nodes' controllers.
 use crate::raft_types::{Membership, StoredMembership};
 use base::{LeaderEpoch, NodeId};
 use metadata::{Changes, MetadataImage};
@@ -24,9 +24,11 @@ pub struct ControllerAt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum VoterSet {
-    /// Only the settings name them, as in Apache Kafka at `kraft.version` 0. The level can be raised.
+    /// Only the settings name them, as in Apache Kafka at `kraft.version` 0. The level can be
+    /// raised.
     InSettings,
-    /// The log names them, and some have no directory id, because they came from `controller.quorum.voters`.
+    /// The log names them, and some have no directory id, because they came from
+    /// `controller.quorum.voters`.
     Fixed,
     /// The log names them with their directory ids: `kraft.version` 1.
     Dynamic,
@@ -81,7 +83,8 @@ impl MetadataFeed {
         *self.voter_set.borrow()
     }
 
-    /// The leading controller if it is another node. `None` if it is this one, or if none is known yet.
+    /// The leading controller if it is another node. `None` if it is this one, or if none is known
+    /// yet.
     pub fn controller(&self) -> Option<ControllerAt> {
         self.controller.borrow().clone()
     }

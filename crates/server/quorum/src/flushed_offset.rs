@@ -1,8 +1,9 @@
 //! Up to which offset the metadata log is on the disk: the file `flushed-offset` beside it.
 //!
-//! It tells damage from the torn end of a write. What lies below the offset was flushed, so a crash cannot have torn it, and a log
-//! that ends before it has lost something. The file is written after each flush of the log, in place and without a flush of
-//! its own: a kill leaves the newest offset there and a loss of power perhaps an older one, and both are true.
+//! It tells damage from the torn end of a write. What lies below the offset was flushed, so a crash
+//! cannot have torn it, and a log that ends before it has lost something. The file is written after
+//! each flush of the log, in place and without a flush of its own: a kill leaves the newest offset
+//! there and a loss of power perhaps an older one, and both are true.
 use base::Offset;
 use host::files::{self, Access, FileSystem, LogFile};
 use std::{
@@ -42,7 +43,8 @@ fn parse(contents: &[u8]) -> Option<Offset> {
     (first == second).then_some(offset)
 }
 
-/// Writes the file. What cannot be written now is written the next time: an older offset is true as well.
+/// Writes the file. What cannot be written now is written the next time: an older offset is true as
+/// well.
 pub(crate) struct FlushedOffset {
     fs: Arc<dyn FileSystem>,
     path: PathBuf,

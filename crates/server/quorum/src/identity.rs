@@ -1,8 +1,10 @@
-//! Decides whether a controller is a voter that began in `controller.quorum.voters`, or a new disk of that node.
+//! Decides whether a controller is a voter that began in `controller.quorum.voters`, or a new disk
+//! of that node.
 //!
-//! Such a voter has no directory id in the log. A new disk gets the same log, and until it has all of it, the log names only the
-//! former voter. Under that one's key it would vote without knowing its votes and entries. So the folder of a controller that
-//! joins with a directory id has an empty file that says so.
+//! Such a voter has no directory id in the log. A new disk gets the same log, and until it has all
+//! of it, the log names only the former voter. Under that one's key it would vote without knowing
+//! its votes and entries. So the folder of a controller that joins with a directory id has an empty
+//! file that says so.
 use crate::{Error, QuorumConfig, disk, log_store::LogStore};
 use base::Offset;
 use host::files::{self, FileSystem};

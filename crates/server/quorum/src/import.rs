@@ -1,11 +1,15 @@
-//! Takes over the metadata of a folder that Apache Kafka wrote, or went on writing after this server had.
+//! Takes over the metadata of a folder that Apache Kafka wrote, or went on writing after this
+//! server had.
 //!
-//! Kafka's log has no place for what Raft here must know of each entry, so it is read once: the newest checkpoint and the log after
-//! it make an image. Our log begins with a snapshot of that image, at Kafka's end offset and epoch. So offsets go on rising, and
-//! with them the epochs of brokers. That is right only for a quorum of one, where everything in the log is committed. Kafka's
-//! folder is put aside under another name, whole, before ours is begun, and is read again until ours has what it says.
+//! Kafka's log has no place for what Raft here must know of each entry, so it is read once: the
+//! newest checkpoint and the log after it make an image. Our log begins with a snapshot of that
+//! image, at Kafka's end offset and epoch. So offsets go on rising, and with them the epochs of
+//! brokers. That is right only for a quorum of one, where everything in the log is committed.
+//! Kafka's folder is put aside under another name, whole, before ours is begun, and is read again
+//! until ours has what it says.
 //!
-//! Sources: KIP-630 (checkpoints), KIP-868 (metadata transactions: what was not ended did not happen).
+//! Sources: KIP-630 (checkpoints), KIP-868 (metadata transactions: what was not ended did not
+//! happen).
 use crate::{
     Error, VoterKey, checkpoints,
     disk::{self, invalid},
@@ -25,14 +29,15 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Around the number in the name of a folder that was put aside. Kafka takes such a name for a stray copy of its metadata log and
-/// passes over it; any other name in a log directory stops its start.
+/// Around the number in the name of a folder that was put aside. Kafka takes such a name for a
+/// stray copy of its metadata log and passes over it; any other name in a log directory stops its
+/// start.
 const ASIDE: (&str, &str) = (".kafka", "-stray");
 /// Enough of a log to see its first batch.
 const BEGINNING: usize = 64 << 10;
 
-/// The folders that were put aside from `dir`, oldest first, with their numbers. Earlier releases gave the only one no number,
-/// which counts as 0.
+/// The folders that were put aside from `dir`, oldest first, with their numbers. Earlier releases
+/// gave the only one no number, which counts as 0.
 fn asides(fs: &dyn FileSystem, dir: &Path) -> io::Result<Vec<(u32, PathBuf)>> {
     let name = dir
         .file_name()
@@ -136,8 +141,8 @@ pub(crate) struct ImportedEnd {
     pub(crate) has_voters: bool,
 }
 
-/// The metadata of Kafka's log in `source`. Voters other than this one are an error in a log that was begun, and so is a log that is
-/// damaged, other than by a kill.
+/// The metadata of Kafka's log in `source`. Voters other than this one are an error in a log that
+/// was begun, and so is a log that is damaged, other than by a kill.
 pub(crate) fn read(
     fs: &dyn FileSystem,
     source: &Path,
@@ -201,8 +206,9 @@ pub(crate) fn read(
     })
 }
 
-/// Our log begins with its voters, and our checkpoints have a header of ours. Kafka's begin with a leader. Where Kafka went on with a
-/// log of ours, it left files beside it that we have none of. What is damaged tells nothing, and is left to the recovery of our own.
+/// Our log begins with its voters, and our checkpoints have a header of ours. Kafka's begin with a
+/// leader. Where Kafka went on with a log of ours, it left files beside it that we have none of.
+/// What is damaged tells nothing, and is left to the recovery of our own.
 pub(crate) fn is_kafkas(fs: &dyn FileSystem, dir: &Path) -> Result<bool, Error> {
     let is_kafkas = || {
         Ok(files::is_folder(fs, dir)?
@@ -248,8 +254,8 @@ fn first_control(batch: &RecordBatch) -> Option<ControlType> {
     ControlType::from_key(record.key?).ok()
 }
 
-/// The newest checkpoint that is whole, and the log from there on. One that is damaged is passed over where the log reaches
-/// back behind it.
+/// The newest checkpoint that is whole, and the log from there on. One that is damaged is passed
+/// over where the log reaches back behind it.
 fn read_all(fs: &dyn FileSystem, dir: &Path, is_clean: bool) -> io::Result<ReadProgress> {
     let mut reading = ReadProgress::default();
     let mut next_offset = Offset::ZERO;

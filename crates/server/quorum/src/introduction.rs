@@ -1,7 +1,8 @@
 //! How a new controller gets the metadata log before anybody has given it a vote.
 //!
-//! Its node may be a broker, too, and brokers need the metadata. So it asks a controller from its settings for the others, and says
-//! where it is, as one does that was removed while it was away (`removed`).
+//! Its node may be a broker, too, and brokers need the metadata. So it asks a controller from its
+//! settings for the others, and says where it is, as one does that was removed while it was away
+//! (`removed`).
 use crate::{
     ControllerAddresses, Quorum, VoterEndpoint, VoterKey,
     messages::{Message, MovedVoter},
@@ -59,7 +60,8 @@ impl Quorum {
     }
 }
 
-/// Returns the voters as the controller at this address knows them. None if it does not respond, or belongs to another cluster.
+/// Returns the voters as the controller at this address knows them. None if it does not respond, or
+/// belongs to another cluster.
 pub(crate) async fn voters_at(
     dialer: &Dialer,
     address: &Address,

@@ -1,11 +1,13 @@
 //! The level of `kraft.version`, and the voters, as Apache Kafka needs them in the log (KIP-853).
 //!
-//! A log that begins here has level 1: its voters are in records. Kafka's own log has level 0 if `controller.quorum.voters` names its
-//! voter. Such a log is continued without a record of voters, so that Kafka finds it at level 0 again. Its only voter is kept in the
-//! header of each snapshot. The level rises on request, or when a second controller comes.
+//! A log that begins here has level 1: its voters are in records. Kafka's own log has level 0 if
+//! `controller.quorum.voters` names its voter. Such a log is continued without a record of voters,
+//! so that Kafka finds it at level 0 again. Its only voter is kept in the header of each snapshot.
+//! The level rises on request, or when a second controller comes.
 //!
-//! Several voters of `controller.quorum.voters` are in records from the beginning, without directory ids. So their upgrade only stores
-//! the level. They keep their keys when the setting goes (`start`), and each gets a directory id with its next disk.
+//! Several voters of `controller.quorum.voters` are in records from the beginning, without
+//! directory ids. So their upgrade only stores the level. They keep their keys when the setting
+//! goes (`start`), and each gets a directory id with its next disk.
 use crate::{
     Error, Quorum, VoterSet,
     log_store::{is_sole_voter, now_ms},
@@ -18,8 +20,8 @@ use openraft::ChangeMembers;
 use std::collections::BTreeMap;
 
 impl Quorum {
-    /// Writes what nothing here needs but Apache Kafka does, should it open the folder: the level of `kraft.version`, and where the
-    /// controller listens.
+    /// Writes what nothing here needs but Apache Kafka does, should it open the folder: the level
+    /// of `kraft.version`, and where the controller listens.
     pub(crate) async fn tell_kafka(&self, has_kraft_version: bool) -> Result<(), Error> {
         if self.voter_set() == VoterSet::InSettings {
             return Ok(());

@@ -1,7 +1,8 @@
-//! What is known in memory of the metadata log: of every entry its term, offset and place in the files, and the newest entries
-//! whole.
+//! What is known in memory of the metadata log: of every entry its term, offset and place in the
+//! files, and the newest entries whole.
 //!
-//! It runs ahead of the disk, and decides without touching it: where the next batch goes, which files may go, and what is cut.
+//! It runs ahead of the disk, and decides without touching it: where the next batch goes, which
+//! files may go, and what is cut.
 use crate::{
     entry,
     log_store::Anchor,
@@ -11,8 +12,8 @@ use crate::{
 use base::{NodeId, Offset};
 use std::collections::VecDeque;
 
-/// Entries kept whole in memory, apart from those that are not flushed yet. Only the newest are ever asked for, by who applies
-/// them.
+/// Entries kept whole in memory, apart from those that are not flushed yet. Only the newest are
+/// ever asked for, by who applies them.
 const CACHE_BYTES: usize = 32 << 10;
 /// What an entry and each of its records take in memory besides their bytes, roughly.
 const ENTRY_OVERHEAD: usize = 256;
@@ -59,13 +60,15 @@ pub(crate) struct State {
     pub(crate) segments: VecDeque<Segment>,
     /// When the last segment got its first batch.
     pub(crate) segment_begun_ms: i64,
-    /// Whether the newest snapshot holds all that the last segment had: the sooner it is closed, the sooner it can go.
+    /// Whether the newest snapshot holds all that the last segment had: the sooner it is closed,
+    /// the sooner it can go.
     pub(crate) segment_is_in_snapshot: bool,
     /// Whether the last segment ends before `next_offset`, so that nothing can be appended to it.
     pub(crate) segment_is_behind: bool,
     /// Whether it is decided already that the next batch goes into the last segment.
     segment_is_chosen: bool,
-    /// The older of the snapshots that are kept ends here. Files are kept from here on, should the newer be damaged.
+    /// The older of the snapshots that are kept ends here. Files are kept from here on, should the
+    /// newer be damaged.
     pub(crate) keep_from: Offset,
     /// Where a snapshot ends that came from another controller.
     pub(crate) installed: Option<Anchor>,
@@ -120,7 +123,8 @@ impl State {
         (behind > 0 && offset < self.next_offset).then(|| self.first_index() + behind - 1)
     }
 
-    /// The newest epoch up to `epoch`, and the offset after its last record. `None` where only a snapshot could tell.
+    /// The newest epoch up to `epoch`, and the offset after its last record. `None` where only a
+    /// snapshot could tell.
     pub(crate) fn end_of_epoch(&self, epoch: u64) -> Option<(u64, Offset)> {
         let behind = self.places.partition_point(|place| place.term <= epoch);
         let end = self
@@ -310,8 +314,8 @@ impl State {
             .take_if(|installed| installed.last_log_id == id)
             && self.places.is_empty()
         {
-            // The snapshot came from another controller, and this log never had what it holds. What it had instead may reach beyond the
-            // offset at which it goes on.
+            // The snapshot came from another controller, and this log never had what it holds. What
+            // it had instead may reach beyond the offset at which it goes on.
             self.next_offset = installed.end_offset;
             self.flushed = self.next_index();
             return PurgedFiles::All(

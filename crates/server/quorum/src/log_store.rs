@@ -1,12 +1,14 @@
 //! The metadata log as openraft wants it: entries by index.
 //!
-//! What is in memory (`log_state`) runs ahead of the disk: an entry can be read as soon as it was appended, and leaves memory only
-//! once it is flushed. The files are written by one thread (`writer`), in the order of the calls.
+//! What is in memory (`log_state`) runs ahead of the disk: an entry can be read as soon as it was
+//! appended, and leaves memory only once it is flushed. The files are written by one thread
+//! (`writer`), in the order of the calls.
 //!
-//! Recovery counts indexes from an anchor: without a snapshot the first batch is entry 0; with one, the batch at its end
-//! offset follows the last entry that it holds. What lies before is as good as purged, whether its file is gone or not.
-//! It has two steps: [`RecoveredLog::read`] changes nothing, so that a folder can still be refused; [`LogStore::open`] cuts off what a
-//! crash left behind, and goes on from there.
+//! Recovery counts indexes from an anchor: without a snapshot the first batch is entry 0; with one,
+//! the batch at its end offset follows the last entry that it holds. What lies before is as good as
+//! purged, whether its file is gone or not. It has two steps: [`RecoveredLog::read`] changes
+//! nothing, so that a folder can still be refused; [`LogStore::open`] cuts off what a crash left
+//! behind, and goes on from there.
 use crate::{
     disk::{self, invalid},
     entry, flushed_offset,
@@ -63,9 +65,11 @@ pub(crate) struct RecoveredLog {
     state: State,
     quorum_state: Option<QuorumState>,
     is_torn: bool,
-    /// The end of what a snapshot holds, as the log has it: offset and epoch of its last batch there.
+    /// The end of what a snapshot holds, as the log has it: offset and epoch of its last batch
+    /// there.
     end_in_snapshot: Option<(Offset, LeaderEpoch)>,
-    /// Whether a snapshot of another controller has taken the place of the log, and a crash came before the files were removed.
+    /// Whether a snapshot of another controller has taken the place of the log, and a crash came
+    /// before the files were removed.
     is_superseded: bool,
     /// The newest membership in the log.
     pub(crate) membership: Option<StoredMembership>,
@@ -74,8 +78,9 @@ pub(crate) struct RecoveredLog {
 }
 
 impl RecoveredLog {
-    /// Reads the log in `dir`. `anchor` is the end of the snapshot there, if there is one. `is_clean` says that the server stopped
-    /// in order, where the log itself does not know how far it was written.
+    /// Reads the log in `dir`. `anchor` is the end of the snapshot there, if there is one.
+    /// `is_clean` says that the server stopped in order, where the log itself does not know how far
+    /// it was written.
     pub(crate) fn read(
         fs: &dyn FileSystem,
         dir: &Path,
@@ -123,8 +128,8 @@ impl RecoveredLog {
             && vote.leader_id.term < last.leader_id.term
         {
             let text = format!(
-                "{} knows of epoch {}, and the metadata log has epoch {}; nothing was changed; restore the file from a backup, or \
-                 remove it: a quorum of one voter does without",
+                "{} knows of epoch {}, and the metadata log has epoch {}; nothing was changed; \
+                 restore the file from a backup, or remove it: a quorum of one voter does without",
                 dir.join(quorum_state::FILE_NAME).display(),
                 vote.leader_id.term,
                 last.leader_id.term
@@ -150,7 +155,8 @@ impl RecoveredLog {
         }
     }
 
-    /// `end_of_snapshot` says where the log goes on behind the snapshot, and with which epoch that ends.
+    /// `end_of_snapshot` says where the log goes on behind the snapshot, and with which epoch that
+    /// ends.
     fn take(
         &mut self,
         end_of_snapshot: Option<(Offset, LeaderEpoch)>,
@@ -168,7 +174,8 @@ impl RecoveredLog {
             return Ok(());
         }
 
-        // A file that the snapshot reaches into has the snapshot's last batch, or it tells another story.
+        // A file that the snapshot reaches into has the snapshot's last batch, or it tells another
+        // story.
         self.is_superseded |= found.segment < start && self.end_in_snapshot != end_of_snapshot;
         if self.is_superseded && found.segment != start {
             return Ok(());
@@ -178,7 +185,8 @@ impl RecoveredLog {
             end_of_snapshot.is_some_and(|(_, epoch)| header.partition_leader_epoch < epoch);
         if self.is_superseded || is_older {
             let text = format!(
-                "{} does not go on where the newest snapshot ends; nothing was changed; restore the folder from a backup",
+                "{} does not go on where the newest snapshot ends; nothing was changed; restore \
+                 the folder from a backup",
                 segments::path(&self.dir, found.segment).display()
             );
             return Err(invalid(text));
@@ -230,7 +238,8 @@ impl RecoveredLog {
         self.state.last_log_id().is_some()
     }
 
-    /// Whether there is an entry of a leader. Before that, nobody was elected whom this voter could have voted for.
+    /// Whether there is an entry of a leader. Before that, nobody was elected whom this voter could
+    /// have voted for.
     pub(crate) fn has_followed(&self) -> bool {
         self.state
             .last_log_id()
@@ -252,7 +261,8 @@ impl RecoveredLog {
         self.state.vote.map(|vote| vote.leader_id.voted_for)
     }
 
-    /// A lone voter that does not know its last vote has at least voted for itself in the newest epoch of the log.
+    /// A lone voter that does not know its last vote has at least voted for itself in the newest
+    /// epoch of the log.
     fn complete_vote(&mut self, key: VoterKey) {
         let Some(last) = self
             .state
@@ -404,7 +414,8 @@ impl LogStore {
         Some((LeaderEpoch(i32::try_from(term).ok()?), end))
     }
 
-    /// Reads batches from the one that holds `from` up to `end`: as many as have room, but at least one.
+    /// Reads batches from the one that holds `from` up to `end`: as many as have room, but at least
+    /// one.
     pub(crate) fn read(
         &self,
         from: Offset,
@@ -443,7 +454,8 @@ impl LogStore {
         Ok(batches)
     }
 
-    /// Says where a snapshot ends that another controller has sent. The log goes on from there when what came before is purged.
+    /// Says where a snapshot ends that another controller has sent. The log goes on from there when
+    /// what came before is purged.
     pub(crate) fn installed(&self, anchor: Option<Anchor>, keep_from: Offset) {
         let mut state = self.0.state.lock();
         (state.installed, state.keep_from) = (anchor, keep_from);
@@ -486,7 +498,8 @@ impl LogStore {
         state.next_offset
     }
 
-    /// How much the disk of the log has left for others. Fails where no file can be opened any more.
+    /// How much the disk of the log has left for others. Fails where no file can be opened any
+    /// more.
     pub(crate) fn free_bytes(&self) -> io::Result<u64> {
         disk::free_bytes(&*self.0.host.files, &self.0.dir)
     }
@@ -495,8 +508,9 @@ impl LogStore {
         &self.0.dir
     }
 
-    /// Makes sure that the next batch can be written if it has at most so many bytes, and begins the next segment if it is time. Where
-    /// there is no room for a new segment, the last one goes on.
+    /// Makes sure that the next batch can be written if it has at most so many bytes, and begins
+    /// the next segment if it is time. Where there is no room for a new segment, the last one goes
+    /// on.
     ///
     /// # Errors
     /// Only a shortage. What is broken is found by the write.
@@ -728,7 +742,8 @@ impl RaftLogStorage<Metadata> for LogStore {
     }
 }
 
-/// Makes durable what a process wrote that was killed before it could. From now on it counts: the other voters may hear of it.
+/// Makes durable what a process wrote that was killed before it could. From now on it counts: the
+/// other voters may hear of it.
 fn sync_what_was_read(fs: &dyn FileSystem, dir: &Path, state: &State) -> io::Result<()> {
     let last = state
         .segments

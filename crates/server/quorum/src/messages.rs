@@ -1,9 +1,11 @@
 //! Pure: the messages between controllers, and how they are written.
 //!
-//! Each message names the cluster and the voter that it is for. So a controller that got the address of another, or that lost its
-//! disk and is a new voter, never takes part under a wrong name.
+//! Each message names the cluster and the voter that it is for. So a controller that got the
+//! address of another, or that lost its disk and is a new voter, never takes part under a wrong
+//! name.
 //!
-//! Entries travel as the record batches of the log, without their offsets: the receiver knows those from its own log.
+//! Entries travel as the record batches of the log, without their offsets: the receiver knows those
+//! from its own log.
 use crate::{
     disk::invalid,
     entry,
@@ -20,7 +22,8 @@ use uuid::Uuid;
 use wire::{DecodeError, Reader, Sink};
 
 const VERSION: i16 = 0;
-/// Entries of one message, in bytes, beyond which the rest waits for the next. One entry may have more.
+/// Entries of one message, in bytes, beyond which the rest waits for the next. One entry may have
+/// more.
 const MAX_ENTRY_BYTES: usize = 4 << 20;
 
 /// From whom a message comes is in its vote. This says whom it is for.
@@ -160,7 +163,8 @@ fn read_vote_request(reader: &mut Reader) -> Result<VoteRequest<Metadata>, Decod
     Ok(request)
 }
 
-/// Writes a message. Of many entries, only the first are written; the second part of the result is the last of them then.
+/// Writes a message. Of many entries, only the first are written; the second part of the result is
+/// the last of them then.
 pub(crate) fn encode(
     to: &Recipient,
     message: &Message,

@@ -1,7 +1,8 @@
 //! The way to the other controllers, and their messages to this one.
 //!
-//! This crate opens no connection. A [`ControllerNetwork`] carries the bytes of a message to another controller and brings its
-//! answer back; whoever listens for this one hands them to [`Quorum::answer`].
+//! This crate opens no connection. A [`ControllerNetwork`] carries the bytes of a message to
+//! another controller and brings its answer back; whoever listens for this one hands them to
+//! [`Quorum::answer`].
 use crate::{
     Error, Quorum, VoterEndpoint, VoterKey,
     disk::invalid,
@@ -41,7 +42,8 @@ const PART_BYTES: usize = 1 << 20;
 /// Different errors that are logged while one voter does not answer.
 const MAX_CAUSES: usize = 8;
 
-/// What a message between controllers is for. Only messages for the same purpose may wait for each other.
+/// What a message between controllers is for. Only messages for the same purpose may wait for each
+/// other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MessagePurpose {
     /// Entries of the log.
@@ -56,7 +58,8 @@ pub enum MessagePurpose {
 pub trait ControllerNetwork: Send + Sync + 'static {
     /// Sends a message to a controller that listens at these endpoints, and returns its answer.
     ///
-    /// An error of the kind [`io::ErrorKind::ConnectionRefused`] says that no process listens there.
+    /// An error of the kind [`io::ErrorKind::ConnectionRefused`] says that no process listens
+    /// there.
     fn send(
         &self,
         to: NodeId,
@@ -65,13 +68,15 @@ pub trait ControllerNetwork: Send + Sync + 'static {
         message: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>>;
 
-    /// Waits until the connection for [`MessagePurpose::Election`] to this controller is closed, or cannot be opened. A network that
-    /// cannot tell waits for ever. The end of a leader is then noticed by its silence.
+    /// Waits until the connection for [`MessagePurpose::Election`] to this controller is closed, or
+    /// cannot be opened. A network that cannot tell waits for ever. The end of a leader is then
+    /// noticed by its silence.
     fn closed(&self, _to: NodeId, _endpoints: &[VoterEndpoint]) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
     }
 
-    /// Returns the name of the listener at which this node connects to controllers, if they may have several.
+    /// Returns the name of the listener at which this node connects to controllers, if they may
+    /// have several.
     fn listener(&self) -> Option<&str> {
         None
     }
@@ -100,13 +105,13 @@ impl ControllerNetwork for NoNetwork {
     }
 }
 
-/// Where voters listen. Those that the settings name have their addresses from there, so that they can move; of others, the log knows
-/// it.
+/// Where voters listen. Those that the settings name have their addresses from there, so that they
+/// can move; of others, the log knows it.
 #[derive(Clone, Debug)]
 pub(crate) struct Addresses {
     configured: Arc<BTreeMap<VoterKey, VoterEndpoint>>,
-    /// The addresses of the others, as the log or they themselves said last. A voter that moved could not get the entry of the log
-    /// that says so before its new address is used.
+    /// The addresses of the others, as the log or they themselves said last. A voter that moved
+    /// could not get the entry of the log that says so before its new address is used.
     newest: Arc<parking_lot::Mutex<BTreeMap<VoterKey, Vec<VoterEndpoint>>>>,
 }
 
@@ -124,7 +129,8 @@ impl Addresses {
             .map_or(&voter.endpoints[..], std::slice::from_ref)
     }
 
-    /// Whether messages to the voter reach the process with these endpoints already. It may have gained or lost a listener.
+    /// Whether messages to the voter reach the process with these endpoints already. It may have
+    /// gained or lost a listener.
     pub(crate) fn is_used(
         &self,
         key: &VoterKey,
@@ -136,7 +142,8 @@ impl Addresses {
             used.iter()
                 .any(|old| endpoints.iter().any(|new| is_same(old, new)))
         };
-        // Each node's settings name one listener of the voters. While those change, the addresses say nothing.
+        // Each node's settings name one listener of the voters. While those change, the addresses
+        // say nothing.
         let is_other_listener =
             self.configured.contains_key(key) && !has(|old, new| old.listener == new.listener);
         is_other_listener || has(|old, new| (&old.host, old.port) == (&new.host, new.port))
@@ -162,7 +169,8 @@ pub(crate) struct UnreachableVoters(Arc<parking_lot::Mutex<BTreeMap<VoterKey, Ou
 #[derive(Debug)]
 struct Outage {
     since: Instant,
-    /// The errors that were logged. A later one can say more, such as who responds in the voter's place.
+    /// The errors that were logged. A later one can say more, such as who responds in the voter's
+    /// place.
     causes: BTreeSet<String>,
 }
 
@@ -284,7 +292,8 @@ impl Peer {
                 .cloned();
             let endpoints = newest.as_ref().unwrap_or(&self.endpoints);
 
-            // openraft gives up on votes and heartbeats by itself. For the rest, its times are too short for a slow link.
+            // openraft gives up on votes and heartbeats by itself. For the rest, its times are too
+            // short for a slow link.
             let limit = match purpose {
                 MessagePurpose::Election => option.hard_ttl(),
                 MessagePurpose::Log | MessagePurpose::Snapshot => {
@@ -448,7 +457,8 @@ impl Quorum {
     /// Answers a message of another controller.
     ///
     /// # Errors
-    /// For a message that belongs to another cluster or voter, or that cannot be read, and when this member has stopped.
+    /// For a message that belongs to another cluster or voter, or that cannot be read, and when
+    /// this member has stopped.
     pub async fn answer(&self, message: Bytes) -> Result<Bytes, Error> {
         self.answer_boxed(message).await
     }
@@ -520,8 +530,8 @@ impl Quorum {
         Ok(messages::encode_answer(&answer))
     }
 
-    /// Refuses to follow a voter that this one cannot reach itself: the brokers here could not reach it either. Another leader is
-    /// elected then.
+    /// Refuses to follow a voter that this one cannot reach itself: the brokers here could not
+    /// reach it either. Another leader is elected then.
     fn check_sender(&self, message: &Message) -> Result<(), Error> {
         let Some(vote) = message.vote() else {
             return Ok(());

@@ -59,7 +59,8 @@ const MAX_WARNINGS: usize = 100;
 /// How often a start looks who leads, while the first records are missing.
 const LEADER_POLL: Duration = Duration::from_millis(200);
 
-/// A handle. Clones are the same member, which stops when [`Quorum::shutdown`] is called or all of them are gone.
+/// A handle. Clones are the same member, which stops when [`Quorum::shutdown`] is called or all of
+/// them are gone.
 #[derive(Clone)]
 pub struct Quorum(Arc<Node>);
 
@@ -126,15 +127,17 @@ impl std::fmt::Debug for Quorum {
 }
 
 impl Quorum {
-    /// Opens the log, or makes one for a new cluster, and joins in. A quorum of one leads when this returns.
+    /// Opens the log, or makes one for a new cluster, and joins in. A quorum of one leads when this
+    /// returns.
     pub async fn start(config: QuorumConfig) -> Result<Self, Error> {
         let quorum = Self::open(config).await?;
         quorum.ready().await?;
         Ok(quorum)
     }
 
-    /// Opens the log, or makes one for a new cluster, and takes part from now on. Where there are several voters, their messages must
-    /// reach [`Quorum::answer`] before [`Quorum::ready`] can return.
+    /// Opens the log, or makes one for a new cluster, and takes part from now on. Where there are
+    /// several voters, their messages must reach [`Quorum::answer`] before [`Quorum::ready`] can
+    /// return.
     pub async fn open(config: QuorumConfig) -> Result<Self, Error> {
         let timeouts = QuorumTimeouts::for_election_timeout(config.election_timeout);
         Self::open_with(config, timeouts).await
@@ -213,13 +216,15 @@ impl Quorum {
 
         if is_too_late {
             tracing::warn!(
-                "the folder is formatted with --standalone, but the cluster has a quorum already; this controller joins it"
+                "the folder is formatted with --standalone, but the cluster has a quorum \
+                 already; this controller joins it"
             );
         }
 
         config.joins &= is_new && (voters.is_none() || is_too_late);
         if config.joins && former_voters.is_none() {
-            tracing::info!(voter = %key, "this controller has no vote until it is added to the voters (kafka-metadata-quorum add-controller)");
+            tracing::info!(voter = %key, "this controller has no vote until it is added to the voters \
+                 (kafka-metadata-quorum add-controller)");
         } else if is_new && !config.joins {
             let alone = || {
                 BTreeMap::from([(
@@ -267,8 +272,9 @@ impl Quorum {
         *self.0.damage.lock() = damage;
     }
 
-    /// Waits for a leader, without end where others must be there for it: machines may start minutes apart. The leader of a new cluster
-    /// writes the first records, and the others wait for them.
+    /// Waits for a leader, without end where others must be there for it: machines may start
+    /// minutes apart. The leader of a new cluster writes the first records, and the others wait for
+    /// them.
     pub async fn ready(&self) -> Result<(), Error> {
         self.ready_boxed().await
     }
@@ -339,7 +345,8 @@ impl Quorum {
                 Err(Error::NoLeader) if !is_alone => {
                     if !config.joins {
                         let waiting_for = self.missing_voters();
-                        tracing::warn!(%waiting_for, "no controller leads yet; a majority of the voters must run and reach one another");
+                        tracing::warn!(%waiting_for, "no controller leads yet; a majority of the voters must run and \
+                             reach one another");
                     }
                     continue;
                 }
@@ -375,7 +382,8 @@ impl Quorum {
         Ok(())
     }
 
-    /// The other voters that do not answer, or all others if each of them does. They are written as in `controller.quorum.voters`.
+    /// The other voters that do not answer, or all others if each of them does. They are written as
+    /// in `controller.quorum.voters`.
     fn missing_voters(&self) -> String {
         let mut others = self.describe().voters;
         others.retain(|voter| voter.key != self.0.key);
@@ -681,15 +689,17 @@ impl Quorum {
         let Recipient { cluster_id, voter } = recipient;
         if *cluster_id == own.cluster_id && voter.id == key.id {
             return Err(Error::Message(format!(
-                "it is for this node's former disk; to let the new one vote, run `kafka-metadata-quorum remove-controller \
-                 --controller-id {} --controller-directory-id {}`, and then `kafka-metadata-quorum add-controller`",
+                "it is for this node's former disk; to let the new one vote, run \
+                 `kafka-metadata-quorum remove-controller --controller-id {} \
+                 --controller-directory-id {}`, and then `kafka-metadata-quorum add-controller`",
                 voter.id,
                 base::TopicId(voter.directory)
             )));
         }
 
         Err(Error::Message(format!(
-            "it is for voter {voter} of cluster `{cluster_id}`, and this is voter {key} of cluster `{}`",
+            "it is for voter {voter} of cluster `{cluster_id}`, and this is voter {key} of \
+             cluster `{}`",
             own.cluster_id
         )))
     }
@@ -747,14 +757,15 @@ impl Quorum {
         VoterSet::of_stored(&self.stored_membership())
     }
 
-    /// Returns the leading controller. `None` during an election, and if the leader refuses connections or was silent for the fetch
-    /// timeout.
+    /// Returns the leading controller. `None` during an election, and if the leader refuses
+    /// connections or was silent for the fetch timeout.
     pub fn leader(&self) -> Option<NodeId> {
         self.leader_in(&self.0.raft.metrics().borrow_watched())
             .map(|key| key.id)
     }
 
-    /// Waits for the end of an election, but not longer than `at_most` and the election timeout. Returns at once if a leader is known.
+    /// Waits for the end of an election, but not longer than `at_most` and the election timeout.
+    /// Returns at once if a leader is known.
     pub async fn wait_for_election(&self, at_most: Duration) {
         let mut has_leader = self.0.leader_view.has_leader.clone();
         let elected = has_leader.wait_for(|has_leader| *has_leader);
@@ -773,7 +784,8 @@ impl Quorum {
         );
     }
 
-    /// Whether this node leads the quorum. It steps down when no majority has responded for the fetch timeout.
+    /// Whether this node leads the quorum. It steps down when no majority has responded for the
+    /// fetch timeout.
     pub fn is_leader(&self) -> bool {
         self.0.raft.is_leader()
     }
@@ -786,7 +798,8 @@ impl Quorum {
         let _ = raft.wait(None).metrics(is_here, "this node leads").await;
     }
 
-    /// Whether this was not warned of before. Other controllers repeat their messages several times a second.
+    /// Whether this was not warned of before. Other controllers repeat their messages several times
+    /// a second.
     pub fn is_news(&self, warning: &str) -> bool {
         let mut warnings = self.0.warnings.lock();
         warnings.len() < MAX_WARNINGS && warnings.insert(warning.to_owned())
@@ -813,8 +826,9 @@ impl Quorum {
 impl Quorum {
     /// Has the controller decide, commits the records, and then answers.
     ///
-    /// `decide` sees the image as all earlier decisions will leave it. It runs on the controller's task: it must not
-    /// block, and what it refuses changes nothing. The image of this node shows the change before the answer comes.
+    /// `decide` sees the image as all earlier decisions will leave it. It runs on the controller's
+    /// task: it must not block, and what it refuses changes nothing. The image of this node shows
+    /// the change before the answer comes.
     pub async fn decide<R, F>(&self, decide: F) -> Result<CommittedDecision<R>, Error>
     where
         R: Send + 'static,
@@ -874,7 +888,8 @@ impl Quorum {
         self.0.snapshots.take().await
     }
 
-    /// Waits for the end: a shutdown, or that the log cannot be written any more, after which nothing here works.
+    /// Waits for the end: a shutdown, or that the log cannot be written any more, after which
+    /// nothing here works.
     pub async fn stopped(&self) -> Error {
         let has_stopped = |metrics: &RaftMetrics<Metadata>| metrics.running_state.is_err();
         match self.0.raft.wait(None).metrics(has_stopped, "the end").await {

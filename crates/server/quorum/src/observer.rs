@@ -5,9 +5,9 @@
 //!                                        committed only          and every so often a checkpoint
 //! ```
 //!
-//! A broker without a voter of its own has an [`Observer`]. It finds the leading controller with the addresses in the settings,
-//! and then reads the metadata log from it. It keeps no log: the controllers have it. A checkpoint on the disk spares the next
-//! start most of the reading.
+//! A broker without a voter of its own has an [`Observer`]. It finds the leading controller with
+//! the addresses in the settings, and then reads the metadata log from it. It keeps no log: the
+//! controllers have it. A checkpoint on the disk spares the next start most of the reading.
 //!
 //! Invariants: only committed records enter the image; images only move forward.
 use crate::{ControllerAt, Error, MetadataFeed, VoterEndpoint, disk, feed, node::LOG_DIR};
@@ -95,7 +95,8 @@ impl ControllerAddresses {
     }
 }
 
-/// A handle. Clones are the same observer, which stops when [`Observer::shutdown`] is called or all of them are gone.
+/// A handle. Clones are the same observer, which stops when [`Observer::shutdown`] is called or all
+/// of them are gone.
 #[derive(Clone, Debug)]
 pub struct Observer {
     feed: MetadataFeed,
@@ -114,7 +115,8 @@ struct Progress {
 }
 
 impl Observer {
-    /// Begins to read. Returns when the image has everything that the leading controller has committed.
+    /// Begins to read. Returns when the image has everything that the leading controller has
+    /// committed.
     pub async fn start(config: ObserverConfig) -> Result<Self, Error> {
         Self::start_with(config, Credentials::default()).await
     }
@@ -197,7 +199,8 @@ impl Observer {
         self.progress.borrow().voters.clone()
     }
 
-    /// Notes that a controller says that it leads. A request to an earlier leader is then given up before its timeout.
+    /// Notes that a controller says that it leads. A request to an earlier leader is then given up
+    /// before its timeout.
     pub fn note_leader(&self, leader: ControllerAt) {
         self.leader_hints.send_replace(Some(leader));
     }

@@ -1,8 +1,10 @@
-//! The vote of this node, in the file `quorum-state` beside the log, in the JSON that Kafka writes there.
+//! The vote of this node, in the file `quorum-state` beside the log, in the JSON that Kafka writes
+//! there.
 //!
-//! Kafka keeps the leader that is known and the vote that was given; for openraft both are one vote, which is committed
-//! once its node leads. A file of a Kafka node that followed another therefore reads as a vote for nobody. One field is ours,
-//! which Kafka passes over: the cluster, so that a changed `meta.properties` is noticed.
+//! Kafka keeps the leader that is known and the vote that was given; for openraft both are one
+//! vote, which is committed once its node leads. A file of a Kafka node that followed another
+//! therefore reads as a vote for nobody. One field is ours, which Kafka passes over: the cluster,
+//! so that a changed `meta.properties` is noticed.
 use crate::{
     disk::{self, invalid},
     raft_types::{Vote, VoterKey},
@@ -22,7 +24,8 @@ const DATA_VERSION: i64 = 1;
 const WITHOUT_DIRECTORIES: i64 = 0;
 /// The field that is ours.
 const CLUSTER_ID: &str = "cluster_id";
-/// Room for the longest vote, beside the name of the cluster. A full disk then takes every later one in its place.
+/// Room for the longest vote, beside the name of the cluster. A full disk then takes every later
+/// one in its place.
 const ROOM: usize = 192;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,8 +47,8 @@ pub(crate) fn read(fs: &dyn FileSystem, dir: &Path) -> io::Result<Option<QuorumS
         .and_then(parse);
     state.map(Some).map_err(|error| {
         let text = format!(
-            "{} is damaged ({error}); nothing was changed; restore it from a backup, or remove it: a quorum of one voter does \
-             without",
+            "{} is damaged ({error}); nothing was changed; restore it from a backup, or remove \
+             it: a quorum of one voter does without",
             path.display()
         );
         invalid(text)
@@ -82,8 +85,9 @@ pub(crate) fn write(
     }
 }
 
-/// Writes over the old text and never shortens the file, so that it is one write within one sector of the disk. A file that is too
-/// short gets its spaces first: if the disk has no room for them, the old vote is still whole.
+/// Writes over the old text and never shortens the file, so that it is one write within one sector
+/// of the disk. A file that is too short gets its spaces first: if the disk has no room for them,
+/// the old vote is still whole.
 fn overwrite(
     fs: &dyn FileSystem,
     path: &Path,

@@ -5,8 +5,8 @@ use std::fmt;
 use uuid::Uuid;
 use wire::Text;
 
-/// A controller on one disk. A controller whose disk was lost comes back as another voter, so that it cannot forget
-/// what it voted for or had acknowledged (KIP-853).
+/// A controller on one disk. A controller whose disk was lost comes back as another voter, so that
+/// it cannot forget what it voted for or had acknowledged (KIP-853).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VoterKey {
     /// The controller's `node.id`.
@@ -61,7 +61,8 @@ pub(crate) struct Voter {
 pub(crate) struct MetadataBatch {
     pub(crate) timestamp_ms: i64,
     pub(crate) records: Vec<Bytes>,
-    /// Instead of records: the level of `kraft.version`. Nothing here asks for it, but Kafka does if it is to open the folder.
+    /// Instead of records: the level of `kraft.version`. Nothing here asks for it, but Kafka does
+    /// if it is to open the folder.
     pub(crate) kraft_version: Option<i16>,
 }
 

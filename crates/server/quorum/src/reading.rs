@@ -1,7 +1,8 @@
 //! What other nodes read of the metadata log: committed batches, and snapshots.
 //!
-//! Only the leader is read from. A new leader says nothing until an entry of its own epoch is committed: before that it does not know
-//! how far the log is committed, and a high watermark that goes back ends the process of a Kafka broker.
+//! Only the leader is read from. A new leader says nothing until an entry of its own epoch is
+//! committed: before that it does not know how far the log is committed, and a high watermark that
+//! goes back ends the process of a Kafka broker.
 //!
 //! Sources: KIP-595 (Fetch), KIP-630 (FetchSnapshot).
 use crate::{
@@ -57,7 +58,8 @@ pub struct LogPosition {
 pub enum LogPart {
     /// Committed batches. None if nothing was committed while the reader waited.
     Batches(Vec<Bytes>),
-    /// The reader has batches of this epoch, or after it, that the log does not have: it must go back to the end offset.
+    /// The reader has batches of this epoch, or after it, that the log does not have: it must go
+    /// back to the end offset.
     Diverging {
         /// The last epoch that both logs can have in common.
         epoch: LeaderEpoch,
@@ -168,7 +170,8 @@ impl Quorum {
         Ok(super::node::epoch_of(leader.term()))
     }
 
-    /// Reads a piece of a snapshot. `None` if there is no such snapshot any more, or it ends before `position`.
+    /// Reads a piece of a snapshot. `None` if there is no such snapshot any more, or it ends before
+    /// `position`.
     ///
     /// # Errors
     /// Where the file cannot be read.

@@ -1,7 +1,8 @@
 //! A controller whose metadata log is damaged at its start gets it again from the others.
 //!
-//! The folder is renamed and stays. The controller keeps its vote, if that can be read. Until a leader sends it entries, it founds
-//! no quorum, is no candidate, and votes with [care](crate::empty_log). So controllers that are all damaged wait, and forget nothing.
+//! The folder is renamed and stays. The controller keeps its vote, if that can be read. Until a
+//! leader sends it entries, it founds no quorum, is no candidate, and votes with
+//! [care](crate::empty_log). So controllers that are all damaged wait, and forget nothing.
 use crate::{
     Error, QuorumConfig, VoterKey, checkpoints, disk, entry,
     flushed_offset::FlushedOffset,
@@ -23,7 +24,8 @@ use std::{
 /// The voters of a log that was set aside. Empty if nothing tells them.
 pub(crate) type FormerVoters = BTreeMap<VoterKey, Voter>;
 
-/// Opens the folder, or an empty one in place of a damaged one. Also returns the former voters while the log is still to come.
+/// Opens the folder, or an empty one in place of a damaged one. Also returns the former voters
+/// while the log is still to come.
 pub(crate) fn open(
     config: &mut QuorumConfig,
     key: VoterKey,
@@ -50,12 +52,14 @@ pub(crate) fn open(
             path: dir.clone(),
             source,
         })?;
-        tracing::error!(damage, folder = %to.display(), "the metadata log is damaged and was set aside; the folder can be removed once this controller is ready");
+        tracing::error!(damage, folder = %to.display(), "the metadata log is damaged and was set aside; the folder can be removed once this \
+             controller is ready");
         aside = Some(to);
     }
 
     tracing::warn!(
-        "this controller waits for the metadata log from the others; if none of them has it, restore all nodes from a backup"
+        "this controller waits for the metadata log from the others; if none of them has it, \
+         restore all nodes from a backup"
     );
     config.joins = true;
 
@@ -75,7 +79,8 @@ pub(crate) fn open(
     Ok((start::open_empty(config, key)?, voters))
 }
 
-/// Says what is wrong with the files of a log that has entries. A shortage or a failing disk is no damage.
+/// Says what is wrong with the files of a log that has entries. A shortage or a failing disk is no
+/// damage.
 pub(crate) fn find_damage(fs: &dyn FileSystem, dir: &Path, cluster_id: &str) -> Option<String> {
     if !files::is_folder(fs, dir).ok()? {
         return Some(format!("{} is missing", dir.display()));

@@ -1,7 +1,8 @@
 //! Controllers that were removed from the voters.
 //!
-//! Such a controller still gets the log, as its node may be a broker, too. It leads no more, and nobody elects it. If it is silent, it is
-//! forgotten; when it starts again, it says where it is (`voters`), and gets the log again.
+//! Such a controller still gets the log, as its node may be a broker, too. It leads no more, and
+//! nobody elects it. If it is silent, it is forgotten; when it starts again, it says where it is
+//! (`voters`), and gets the log again.
 use crate::{
     Error, Quorum, VoterEndpoint, VoterKey,
     raft_types::{Membership, Metadata, Voter},
@@ -17,8 +18,9 @@ const FORGOTTEN_AFTER: u32 = 30;
 impl Quorum {
     /// Whether the candidate was removed, and this voter knows it.
     ///
-    /// After a restart, the candidate does not know yet that its removal was committed, and stands for election. Its log can be longer than
-    /// the one here. Then it may have to finish its removal, so it can be elected.
+    /// After a restart, the candidate does not know yet that its removal was committed, and stands
+    /// for election. Its log can be longer than the one here. Then it may have to finish its
+    /// removal, so it can be elected.
     pub(crate) fn was_removed(&self, request: &VoteRequest<Metadata>) -> bool {
         let candidate = request.vote.leader_id.voted_for;
         let has_vote = self.voter_keys().contains(&candidate);
@@ -78,7 +80,8 @@ impl Quorum {
         Ok(())
     }
 
-    /// Sends the log to a controller that is new, has a new disk, was removed while it was away, or was silent for long.
+    /// Sends the log to a controller that is new, has a new disk, was removed while it was away, or
+    /// was silent for long.
     ///
     /// # Errors
     /// [`Error::DuplicateVoter`] if another one has its id, and responds.

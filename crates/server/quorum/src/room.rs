@@ -1,7 +1,9 @@
-//! Decides which changes are still possible on a machine that has no room left, or cannot open another file.
+//! Decides which changes are still possible on a machine that has no room left, or cannot open
+//! another file.
 //!
-//! What makes room must be possible then: deleting topics, keeping records for a shorter time. So must a start. For these some room is
-//! kept free behind the metadata log. Whatever makes something new is refused, before it is decided.
+//! What makes room must be possible then: deleting topics, keeping records for a shorter time. So
+//! must a start. For these some room is kept free behind the metadata log. Whatever makes something
+//! new is refused, before it is decided.
 use crate::disk::{Shortage, shortage};
 use metadata::Record;
 use std::io;
@@ -18,7 +20,8 @@ pub(crate) struct SpaceBudget {
 }
 
 impl SpaceBudget {
-    /// `free` is what the disk says. Where it does not answer for another reason than a shortage, the write will find out.
+    /// `free` is what the disk says. Where it does not answer for another reason than a shortage,
+    /// the write will find out.
     pub(crate) fn new(free: io::Result<u64>) -> Self {
         match free {
             Err(error) if shortage(&error).is_none() => Self { free: Ok(u64::MAX) },

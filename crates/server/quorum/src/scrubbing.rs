@@ -1,7 +1,8 @@
 //! Checks the files of the metadata log while the controller runs.
 //!
-//! A running controller has the metadata and its vote in memory. So it needs no other node for a repair: it closes the last segment,
-//! and writes a snapshot that makes all segments so far unnecessary.
+//! A running controller has the metadata and its vote in memory. So it needs no other node for a
+//! repair: it closes the last segment, and writes a snapshot that makes all segments so far
+//! unnecessary.
 use crate::{Error, Quorum, checkpoints, refetch::find_damage, state_machine::blocking};
 use futures_util::future::BoxFuture;
 use std::time::Duration;

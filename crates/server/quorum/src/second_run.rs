@@ -1,7 +1,9 @@
-//! Notices two processes that are the same controller, such as one that was started from a copy of the other's folder.
+//! Notices two processes that are the same controller, such as one that was started from a copy of
+//! the other's folder.
 //!
-//! Together they could vote for two leaders in one term. So each of them asks for itself now and then, at the address where the others
-//! look for this controller. If another process answers, that one is the controller, and this one ends.
+//! Together they could vote for two leaders in one term. So each of them asks for itself now and
+//! then, at the address where the others look for this controller. If another process answers, that
+//! one is the controller, and this one ends.
 use crate::{
     Error, Quorum, log_store::is_sole_voter, messages::Message, node::StopCause, raft_types::Voter,
 };

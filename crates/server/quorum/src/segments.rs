@@ -1,8 +1,9 @@
 //! The files of the metadata log, and what is in them after a crash.
 //!
-//! A segment is named after the offset of its first record. Each write is flushed before the next begins, so a crash can tear
-//! the last write and nothing else. Whatever else does not read as it should is damage: it is an error that names file and
-//! byte, and nothing is changed or forgotten. Only what a snapshot holds as well is not missed.
+//! A segment is named after the offset of its first record. Each write is flushed before the next
+//! begins, so a crash can tear the last write and nothing else. Whatever else does not read as it
+//! should is damage: it is an error that names file and byte, and nothing is changed or forgotten.
+//! Only what a snapshot holds as well is not missed.
 use crate::disk::invalid;
 use base::{ColdSort, LeaderEpoch, Offset};
 use bytes::Bytes;
@@ -33,8 +34,8 @@ pub(crate) struct Segment {
 pub(crate) struct LogHints {
     /// A snapshot holds everything before.
     pub(crate) start: Offset,
-    /// The newest epoch that this node voted in, if that is known. The epoch of a batch lies outside its CRC, so that one which
-    /// goes back or beyond is damage that nothing else shows.
+    /// The newest epoch that this node voted in, if that is known. The epoch of a batch lies
+    /// outside its CRC, so that one which goes back or beyond is damage that nothing else shows.
     pub(crate) last_epoch: Option<LeaderEpoch>,
     /// Everything before was flushed.
     pub(crate) flushed: Option<Offset>,
@@ -49,7 +50,8 @@ pub(crate) struct Log {
     pub(crate) next_offset: Offset,
     /// The last file has a torn end, from its `size` on.
     pub(crate) is_torn: bool,
-    /// The last file ends before `next_offset`, as a snapshot has more. Nothing may be appended to it.
+    /// The last file ends before `next_offset`, as a snapshot has more. Nothing may be appended to
+    /// it.
     pub(crate) is_behind: bool,
 }
 
@@ -128,8 +130,9 @@ pub(crate) fn read(
     }
 }
 
-const RESTORE: &str = "nothing was changed; if other controllers vote, name them in controller.quorum.bootstrap.servers and move \
-                       this folder away; else restore the folder from a backup";
+const RESTORE: &str = "nothing was changed; if other controllers vote, name them in \
+     controller.quorum.bootstrap.servers and move this folder away; else restore the folder from \
+     a backup";
 
 fn damaged(path: &Path, scan: &Scan) -> String {
     let Scan {
@@ -143,15 +146,17 @@ fn damaged(path: &Path, scan: &Scan) -> String {
         path.with_file_name(crate::flushed_offset::FILE_NAME),
     );
     format!(
-        "{path} is damaged at byte {valid}, where offset {next_offset} begins ({why}); {RESTORE}, or give up all changes of metadata \
-         from that offset on: cut this file there (truncate -s {valid} {path}), and remove {} and any later segment",
+        "{path} is damaged at byte {valid}, where offset {next_offset} begins ({why}); \
+         {RESTORE}, or give up all changes of metadata from that offset on: cut this file there \
+         (truncate -s {valid} {path}), and remove {} and any later segment",
         flushed.display()
     )
 }
 
 fn lacks_its_end(dir: &Path, log: &Log, flushed: Offset) -> String {
     format!(
-        "the metadata log was written up to offset {flushed}, but {}; {RESTORE}, or give up the changes that are missing: remove {}",
+        "the metadata log was written up to offset {flushed}, but {}; {RESTORE}, or give up the \
+         changes that are missing: remove {}",
         what_is_missing(dir, log),
         dir.join(crate::flushed_offset::FILE_NAME).display(),
     )
@@ -234,7 +239,10 @@ fn fault(
     let first = epochs.start();
     let last = epochs.end();
     (!epochs.contains(&epoch)).then(|| {
-        format!("the batch there has epoch {epoch}; {first} to {last} can be, by the log before it and quorum-state")
+        format!(
+            "the batch there has epoch {epoch}; {first} to {last} can be, by the log before it \
+             and quorum-state"
+        )
     })
 }
 

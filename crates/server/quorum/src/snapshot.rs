@@ -1,8 +1,10 @@
-//! Snapshots of the image in Kafka's checkpoint files (KIP-630): `<end offset>-<epoch>.checkpoint` beside the log.
+//! Snapshots of the image in Kafka's checkpoint files (KIP-630): `<end offset>-<epoch>.checkpoint`
+//! beside the log.
 //!
-//! A control batch with header and voters, batches of metadata records, a control batch with the footer. The header carries,
-//! as a tagged field that Kafka passes over, what Raft must know besides: the index of the last entry and the
-//! place of the membership. A file without its footer is not a snapshot.
+//! A control batch with header and voters, batches of metadata records, a control batch with the
+//! footer. The header carries, as a tagged field that Kafka passes over, what Raft must know
+//! besides: the index of the last entry and the place of the membership. A file without its footer
+//! is not a snapshot.
 use crate::{
     checkpoints::SnapshotId,
     disk::invalid,
@@ -32,8 +34,8 @@ const ELECTIONS_TAG: u32 = 10_002;
 /// The newest so many of them are stored. They take about 3 MB, and Kafka reads batches of up to 8.
 const MAX_ELECTIONS: usize = 100_000;
 const BATCH_BYTES: usize = 1 << 20;
-/// The level of `kraft.version` at which a quorum's voters are in records, as they are here. The leader of Apache Kafka then brings
-/// the endpoints up to date by itself when it opens the folder.
+/// The level of `kraft.version` at which a quorum's voters are in records, as they are here. The
+/// leader of Apache Kafka then brings the endpoints up to date by itself when it opens the folder.
 pub(crate) const KRAFT_VERSION: i16 = 1;
 
 #[derive(Clone, Debug)]

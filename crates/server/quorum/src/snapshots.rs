@@ -1,6 +1,7 @@
 //! Decides when a metadata snapshot is due, and takes it.
 //!
-//! A snapshot only saves room and time. One that cannot be written is an entry in the log and is tried again later; the node goes on.
+//! A snapshot only saves room and time. One that cannot be written is an entry in the log and is
+//! tried again later; the node goes on.
 use crate::{
     Error, checkpoints,
     log_store::LogStore,
@@ -70,7 +71,8 @@ impl Snapshots {
         handed_over.await.map_err(fatal)?;
         self.raft.trigger().snapshot().await.map_err(fatal)?;
 
-        // What is on its way to another voter stays in the log until that voter has answered, which may take long.
+        // What is on its way to another voter stays in the log until that voter has answered, which
+        // may take long.
         let purged = |metrics: &RaftMetrics<Metadata>| {
             let is_alone = metrics.membership_config.membership().nodes().count() == 1;
             let reached = if is_alone {

@@ -1,6 +1,7 @@
 //! What a member of the quorum makes of its folder when it starts.
 //!
-//! First everything is read and judged, then anything is written: a folder that is refused stays as it is, byte for byte.
+//! First everything is read and judged, then anything is written: a folder that is refused stays as
+//! it is, byte for byte.
 use crate::{
     Error, QuorumConfig, VoterKey, bootstrap,
     checkpoints::{self, LoadedSnapshots},
@@ -120,8 +121,8 @@ pub(crate) fn open(config: &QuorumConfig, key: VoterKey) -> Result<OpenedFolder,
     let aside = import::newest_aside(fs, &dir)?;
     let has_log = files::is_folder(fs, &dir).map_err(failed)?;
     if !has_log && aside.is_none() && is_there(RECOVERY_POINTS) {
-        let text = "the metadata log is missing, though this log directory has been used; nothing was changed; restore it from a \
-                    backup, or start with an empty log directory";
+        let text = "the metadata log is missing, though this log directory has been used; nothing was \
+             changed; restore it from a backup, or start with an empty log directory";
         return Err(failed(disk::invalid(text)));
     }
     let (mut loaded, mut recovered) = examine(fs, &dir, is_clean).map_err(failed)?;
@@ -140,7 +141,8 @@ pub(crate) fn open(config: &QuorumConfig, key: VoterKey) -> Result<OpenedFolder,
     }
 
     disk::make_folder(fs, &dir).map_err(failed)?;
-    // Several voters would each begin at the end of their own copy. They begin an empty log, and their leader writes its records.
+    // Several voters would each begin at the end of their own copy. They begin an empty log, and
+    // their leader writes its records.
     let is_alone = !config.joins && config.voters.len() <= 1;
     if let Some(InitialContent {
         records,
@@ -301,8 +303,8 @@ pub(crate) fn examine(
         )
     };
     if !recovered.has_entries() && (had_entries()? || checkpoints::exists(fs, dir)) {
-        let text = "this voter took part before, but neither its log nor a snapshot can be read; nothing was changed; restore the \
-                    folder from a backup";
+        let text = "this voter took part before, but neither its log nor a snapshot can be read; \
+             nothing was changed; restore the folder from a backup";
         return Err(loaded.explain(disk::invalid(text)));
     }
     Ok((loaded, recovered))
@@ -332,8 +334,9 @@ fn check_owner(
     });
     if !is_alone && !recovered.has_quorum_state() && recovered.has_followed() {
         let text = format!(
-            "{} is missing: this voter may have voted for another controller, and does not know it any more; nothing was changed; \
-             restore the file from a backup, or remove this folder and add the controller to the quorum anew",
+            "{} is missing: this voter may have voted for another controller, and does not know \
+             it any more; nothing was changed; restore the file from a backup, or remove this \
+             folder and add the controller to the quorum anew",
             dir.join(quorum_state::FILE_NAME).display()
         );
         return Err(Error::Io {
@@ -347,8 +350,9 @@ fn check_owner(
         .filter(|voted_for| is_alone && *voted_for != key)
     {
         let text = format!(
-            "{} has a vote for {voted_for}, but the only voter is {key}: it is damaged; nothing was changed; restore it from a \
-             backup, or remove it: a quorum of one voter does without",
+            "{} has a vote for {voted_for}, but the only voter is {key}: it is damaged; nothing \
+             was changed; restore it from a backup, or remove it: a quorum of one voter does \
+             without",
             dir.join(quorum_state::FILE_NAME).display()
         );
         return Err(Error::Io {
@@ -360,8 +364,9 @@ fn check_owner(
     match recovered.cluster_id() {
         Some(cluster_id) if cluster_id != config.cluster_id => {
             let text = format!(
-                "by its quorum-state it belongs to cluster `{cluster_id}`, but this is cluster `{}`; nothing was changed; look at \
-                 cluster.id in meta.properties, which must be the same",
+                "by its quorum-state it belongs to cluster `{cluster_id}`, but this is cluster \
+                 `{}`; nothing was changed; look at cluster.id in meta.properties, which must be \
+                 the same",
                 config.cluster_id
             );
             Err(Error::Io {
@@ -382,7 +387,8 @@ pub(crate) struct InitialContent {
     end: Option<ImportedEnd>,
 }
 
-/// What a new log begins with: what Kafka's log in `kafkas` says, else who formatted the folder, else the config.
+/// What a new log begins with: what Kafka's log in `kafkas` says, else who formatted the folder,
+/// else the config.
 pub(crate) fn first(
     config: &QuorumConfig,
     kafkas: Option<&Path>,
@@ -420,8 +426,8 @@ pub(crate) fn first(
     })
 }
 
-/// The levels of features in Kafka's log that this server can only keep, and that an earlier release left out when it took the
-/// log over.
+/// The levels of features in Kafka's log that this server can only keep, and that an earlier
+/// release left out when it took the log over.
 pub(crate) fn left_out_features(
     config: &QuorumConfig,
     kafkas: &Path,

@@ -1,10 +1,10 @@
 //! The image as openraft wants it: entries are applied, snapshots are taken and installed.
 //!
-//! An entry changes the image whole or not at all, and the image is published before whoever proposed the entry is
-//! answered, so that nobody who got an answer can look at an older image.
+//! An entry changes the image whole or not at all, and the image is published before whoever
+//! proposed the entry is answered, so that nobody who got an answer can look at an older image.
 //!
-//! A snapshot is on the disk before openraft hears of it: what fails in openraft's hands ends the node, and a snapshot that cannot
-//! be written now is only one that is written later.
+//! A snapshot is on the disk before openraft hears of it: what fails in openraft's hands ends the
+//! node, and a snapshot that cannot be written now is only one that is written later.
 use crate::{
     checkpoints,
     disk::invalid,
@@ -43,7 +43,8 @@ pub(crate) struct StateMachine {
 }
 
 impl StateMachine {
-    /// Starts from the snapshot beside the log, if there is one. The receiver sees every image from then on.
+    /// Starts from the snapshot beside the log, if there is one. The receiver sees every image from
+    /// then on.
     pub(crate) fn new(
         log: LogStore,
         loaded: Option<Snapshot>,

@@ -8,8 +8,9 @@
 //! | `election_timeout_max` | the lease of a leader | that and half the backoff |
 //! | `heartbeat_interval` | the timeout of a heartbeat | the request timeout, but less than the timeout of a vote |
 //!
-//! A follower gives a silent leader its lease, and then waits for a random time between the first two. Together that is at least the
-//! fetch timeout. Heartbeats at openraft's interval would be too rare, so the leader triggers them itself (`watchdog`).
+//! A follower gives a silent leader its lease, and then waits for a random time between the first
+//! two. Together that is at least the fetch timeout. Heartbeats at openraft's interval would be too
+//! rare, so the leader triggers them itself (`watchdog`).
 use crate::{Error, QuorumConfig};
 use openraft::{Config, SnapshotPolicy};
 use std::time::Duration;
@@ -33,7 +34,8 @@ pub struct QuorumTimeouts {
 }
 
 impl QuorumTimeouts {
-    /// Returns Kafka's defaults for an election timeout of one second, and their proportions for any other.
+    /// Returns Kafka's defaults for an election timeout of one second, and their proportions for
+    /// any other.
     pub fn for_election_timeout(election_timeout: Duration) -> Self {
         let twice = election_timeout.saturating_mul(2);
         Self {
@@ -85,11 +87,14 @@ impl Timers {
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: 0,
             purge_batch_size: 1,
-            // Every start is a new epoch, as in Kafka, so that two runs of a node are never the same leader.
+            // Every start is a new epoch, as in Kafka, so that two runs of a node are never the
+            // same leader.
             enable_leader_restore: Some(false),
-            // A controller that was cut off for a while does not end the term of the others when it is back.
+            // A controller that was cut off for a while does not end the term of the others when it
+            // is back.
             enable_pre_vote: Some(true),
-            // A controller that lost its disk gets the log again. Where the settings name the voters, it comes back as the same one.
+            // A controller that lost its disk gets the log again. Where the settings name the
+            // voters, it comes back as the same one.
             allow_log_reversion: Some(true),
             ..Config::default()
         };
@@ -105,7 +110,8 @@ mod tests {
     use base::NodeId;
     use uuid::Uuid;
 
-    /// From election timeout, backoff, fetch timeout and request timeout to the interval of heartbeats and openraft's three times.
+    /// From election timeout, backoff, fetch timeout and request timeout to the interval of
+    /// heartbeats and openraft's three times.
     #[track_caller]
     fn check(settings: [u64; 4], expected: [u64; 4]) {
         let [election_timeout, election_backoff_max, fetch, request] =

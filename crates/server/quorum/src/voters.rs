@@ -1,6 +1,7 @@
 //! Changes who votes (KIP-853).
 //!
-//! A new voter first gets the whole log as a listener, and votes only then: so it cannot hold back what the others commit.
+//! A new voter first gets the whole log as a listener, and votes only then: so it cannot hold back
+//! what the others commit.
 //!
 //! A voter that starts at another address says so to the others, because they cannot reach it.
 use crate::{
@@ -37,7 +38,8 @@ impl Quorum {
     /// Lets another controller vote. Returns when it does.
     ///
     /// # Errors
-    /// [`Error::DuplicateVoter`] names the voter that has this id. If it has another directory, remove it first.
+    /// [`Error::DuplicateVoter`] names the voter that has this id. If it has another directory,
+    /// remove it first.
     pub async fn add_voter(
         &self,
         key: VoterKey,
@@ -75,7 +77,8 @@ impl Quorum {
         let key = self.running_key(key, &voter).await;
         let raft = self.raft();
 
-        // A controller that lost its disk was removed before, and still got the log under its old directory.
+        // A controller that lost its disk was removed before, and still got the log under its old
+        // directory.
         let membership = self.stored_membership();
         let nodes = membership.membership().nodes().map(|(node, _)| *node);
         let earlier: BTreeSet<VoterKey> = nodes
@@ -96,8 +99,9 @@ impl Quorum {
             .map_err(failed)
     }
 
-    /// Takes the vote of a controller away. If that is the leader, another one is elected afterwards. The node still gets the log, as it may
-    /// be a broker, too. The second call forgets it.
+    /// Takes the vote of a controller away. If that is the leader, another one is elected
+    /// afterwards. The node still gets the log, as it may be a broker, too. The second call forgets
+    /// it.
     ///
     /// # Errors
     /// [`Error::UnknownVoter`]
@@ -148,7 +152,8 @@ impl Quorum {
         Ok(())
     }
 
-    /// Waits until an earlier change is committed. The leader also makes some by itself, such as to write an address down.
+    /// Waits until an earlier change is committed. The leader also makes some by itself, such as to
+    /// write an address down.
     async fn settle(&self) -> Result<(), Error> {
         self.raft().as_leader().map_err(|_| Error::NotLeader {
             leader: self.leader(),
@@ -218,7 +223,8 @@ impl Quorum {
     /// Hears from a voter where it listens.
     ///
     /// # Errors
-    /// If this one does not lead, or the voter still answers at another address: then two nodes have the same data.
+    /// If this one does not lead, or the voter still answers at another address: then two nodes
+    /// have the same data.
     pub(crate) async fn moved(
         &self,
         key: VoterKey,
@@ -248,8 +254,9 @@ impl Quorum {
 
     /// Tells the leader where this voter listens.
     ///
-    /// So this voter also notices if it cannot reach the leader. Those that did not answer are told, too, and all others if the log
-    /// has another address. `tells_all` is for a controller that was removed while it was away: it does not know who leads.
+    /// So this voter also notices if it cannot reach the leader. Those that did not answer are
+    /// told, too, and all others if the log has another address. `tells_all` is for a controller
+    /// that was removed while it was away: it does not know who leads.
     async fn announce_address(&self, tells_all: bool) {
         let key = self.key();
         let config = self.config();
@@ -304,7 +311,8 @@ impl Quorum {
         self.network().tell(other, voter, message).await
     }
 
-    /// Returns the key without a directory if the controller responds to that: it is a former static voter with the same disk.
+    /// Returns the key without a directory if the controller responds to that: it is a former
+    /// static voter with the same disk.
     async fn running_key(&self, key: VoterKey, voter: &Voter) -> VoterKey {
         let former = self.member_key(key);
         if former == key {
@@ -317,7 +325,8 @@ impl Quorum {
         }
     }
 
-    /// Returns the key under which the quorum knows a controller. Tools name the directory also of one that has none in the log.
+    /// Returns the key under which the quorum knows a controller. Tools name the directory also of
+    /// one that has none in the log.
     fn member_key(&self, key: VoterKey) -> VoterKey {
         key.in_membership(self.stored_membership().membership())
             .unwrap_or(key)

@@ -1,14 +1,19 @@
 //! Notices that the leader, or the majority behind it, is gone.
 //!
-//! - A leader sends heartbeats. It steps down when no majority has acknowledged one for the fetch timeout.
+//! - A leader sends heartbeats. It steps down when no majority has acknowledged one for the fetch
+//!   timeout.
 //! - A follower knows no leader after the same silence. openraft would name the last one for ever.
-//! - A follower also keeps a connection to the leader. When that closes and a new one is refused, the leader's process has ended. The
-//!   follower then drops the leader's lease, and stands for election without waiting for a timeout.
-//! - It does the same when the node [suspects](Quorum::set_suspects) the leader, and no message of Raft contradicts that.
+//! - A follower also keeps a connection to the leader. When that closes and a new one is refused,
+//!   the leader's process has ended. The follower then drops the leader's lease, and stands for
+//!   election without waiting for a timeout.
+//! - It does the same when the node [suspects](Quorum::set_suspects) the leader, and no message of
+//!   Raft contradicts that.
 //!
-//! A false alarm disturbs nobody: an election begins with a pre-vote, which every voter refuses that still has its leader.
+//! A false alarm disturbs nobody: an election begins with a pre-vote, which every voter refuses
+//! that still has its leader.
 //!
-//! Silence is counted in ticks and not read from the clock, so that a process that was paused does not blame the others.
+//! Silence is counted in ticks and not read from the clock, so that a process that was paused does
+//! not blame the others.
 //!
 //! Sources: KIP-996 (pre-vote), section 6.2 of Ongaro's dissertation (a leader steps down).
 use crate::{
@@ -35,13 +40,16 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-/// Pause before a leader is probed again after a failure. A dying process can close its connections before its listener.
+/// Pause before a leader is probed again after a failure. A dying process can close its connections
+/// before its listener.
 const PROBE_BACKOFF: Duration = Duration::from_millis(20);
 /// For how long a network may repeat the error of an earlier attempt to connect.
 const STALE_ERRORS: Duration = Duration::from_millis(300);
-/// How long the first candidate waits, so that the other followers have noticed the end of the leader, too.
+/// How long the first candidate waits, so that the other followers have noticed the end of the
+/// leader, too.
 const FIRST_TURN: Duration = Duration::from_millis(20);
-/// The time from one candidate to the next, without round trips. Candidates that begin together split the vote.
+/// The time from one candidate to the next, without round trips. Candidates that begin together
+/// split the vote.
 const TURN: Duration = Duration::from_millis(100);
 
 /// What a follower knows of its leader.
@@ -104,13 +112,15 @@ impl LeaderContact {
 }
 
 impl Quorum {
-    /// Names the nodes that this one no longer hears. If the leader is among them, this voter stands for election before the fetch
-    /// timeout. Call it several times a second, also when nothing has changed.
+    /// Names the nodes that this one no longer hears. If the leader is among them, this voter
+    /// stands for election before the fetch timeout. Call it several times a second, also when
+    /// nothing has changed.
     pub fn set_suspects(&self, suspects: BTreeSet<NodeId>) {
         self.contact().suspects.send_replace(suspects);
     }
 
-    /// Whether this voter follows a leader that is alive. It stands in for openraft's lease, which stays dropped after a false alarm.
+    /// Whether this voter follows a leader that is alive. It stands in for openraft's lease, which
+    /// stays dropped after a false alarm.
     pub(crate) fn has_live_leader(&self) -> bool {
         let is_recent = self.contact().has_message_within(self.timers().lease);
         is_recent && self.leader().is_some() && !self.is_leader()
@@ -204,8 +214,9 @@ impl Watchdog {
         }
     }
 
-    /// Stands once more if the election after the end of a leader has no winner. On a busy machine, candidates can miss their turns
-    /// and split the vote, and openraft would wait for seconds then.
+    /// Stands once more if the election after the end of a leader has no winner. On a busy machine,
+    /// candidates can miss their turns and split the vote, and openraft would wait for seconds
+    /// then.
     async fn repeat_election(&self, former: &Leadership) {
         let absence = self.contact.absence();
         let has_ended =
@@ -245,8 +256,9 @@ impl Watchdog {
         }
     }
 
-    /// openraft has no such command. But a leader that votes for another voter in the next term is a follower. That is safe: the vote
-    /// counts only if that voter requests it, and the logs are compared then.
+    /// openraft has no such command. But a leader that votes for another voter in the next term is
+    /// a follower. That is safe: the vote counts only if that voter requests it, and the logs are
+    /// compared then.
     async fn step_down(&self, leadership: &Leadership, silence: Duration) {
         let Some(&other) = leadership.followers().first() else {
             return;
@@ -360,7 +372,8 @@ impl Watchdog {
         }
     }
 
-    /// Returns the time of a round trip to the leader. That is the shorter of two, because the first may have to connect.
+    /// Returns the time of a round trip to the leader. That is the shorter of two, because the
+    /// first may have to connect.
     async fn probe(&self, leadership: &Leadership, leader: &Voter) -> io::Result<Duration> {
         let mut shortest = Duration::MAX;
         for _ in 0..2 {
@@ -389,7 +402,8 @@ impl Watchdog {
         .await;
     }
 
-    /// Stands for election in turn with the other followers. After a lease, openraft's own timers do that.
+    /// Stands for election in turn with the other followers. After a lease, openraft's own timers
+    /// do that.
     async fn stand_for_election(
         &self,
         leadership: &Leadership,

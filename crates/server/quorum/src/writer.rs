@@ -1,10 +1,12 @@
 //! The thread that writes the metadata log.
 //!
-//! It does what it is told in the order in which it is told. An append is flushed, and only then counts and has its callback
-//! called, before the next is begun: so a crash can tear the last write and no other. Of one that reaches into another file, the part in
-//! the first is flushed before the second is made. Room for an append is set aside before it is proposed. Where that was not possible and
-//! the disk turns out to be full, the file is cut back to its last good end, and the append is tried again until there is room. After any
-//! other failure nothing is written any more: what a failed flush left on disk is not known, so it is never retried.
+//! It does what it is told in the order in which it is told. An append is flushed, and only then
+//! counts and has its callback called, before the next is begun: so a crash can tear the last write
+//! and no other. Of one that reaches into another file, the part in the first is flushed before the
+//! second is made. Room for an append is set aside before it is proposed. Where that was not
+//! possible and the disk turns out to be full, the file is cut back to its last good end, and the
+//! append is tried again until there is room. After any other failure nothing is written any more:
+//! what a failed flush left on disk is not known, so it is never retried.
 use crate::{
     disk,
     flushed_offset::FlushedOffset,
@@ -30,7 +32,8 @@ use std::{
 };
 use tokio::sync::oneshot;
 
-/// Kept free behind the log for what must also be possible on a full disk: a start, and to delete topics.
+/// Kept free behind the log for what must also be possible on a full disk: a start, and to delete
+/// topics.
 const RESERVE: u64 = 512 << 10;
 /// Pause before a full disk is tried again.
 const RETRY: Duration = Duration::from_millis(200);
@@ -246,7 +249,8 @@ impl Files {
         } in writes.iter().rev()
         {
             match segments::truncate(&**fs, &segments::path(dir, *segment), *position) {
-                // It was never made, or cannot be opened now: whoever writes it next begins at the same byte.
+                // It was never made, or cannot be opened now: whoever writes it next begins at the
+                // same byte.
                 Err(error)
                     if error.kind() == io::ErrorKind::NotFound
                         || disk::shortage(&error).is_some() => {}

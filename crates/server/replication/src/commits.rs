@@ -1,10 +1,12 @@
 //! The produce requests that wait until their records are committed (`acks=all`).
 //!
-//! A partition's log grows in order, so those that the high watermark has passed are always at the front. Moving the
-//! high watermark costs as much as there are requests to answer, however many wait behind them.
+//! A partition's log grows in order, so those that the high watermark has passed are always at the
+//! front. Moving the high watermark costs as much as there are requests to answer, however many
+//! wait behind them.
 //!
-//! Not here: deadlines. They belong to the request, which may wait for several partitions; a request that was
-//! answered for another reason is removed with [`CommitQueue::retain`], or comes out in its turn and is ignored.
+//! Not here: deadlines. They belong to the request, which may wait for several partitions; a
+//! request that was answered for another reason is removed with [`CommitQueue::retain`], or comes
+//! out in its turn and is ignored.
 use base::Offset;
 use planted::planted;
 use std::collections::VecDeque;
@@ -27,8 +29,8 @@ impl<T> Default for CommitQueue<T> {
 impl<T> CommitQueue<T> {
     /// Adds a request whose last record lies before `end`.
     ///
-    /// The high watermark may have passed `end` already. So call [`committed`](Self::committed) afterwards with the high
-    /// watermark as it is then.
+    /// The high watermark may have passed `end` already. So call [`committed`](Self::committed)
+    /// afterwards with the high watermark as it is then.
     pub fn push(&mut self, end: Offset, request: T) {
         // Two threads may come here in another order than they appended in, but never far apart.
         let behind = self
@@ -41,15 +43,16 @@ impl<T> CommitQueue<T> {
             .insert(self.waiting.len() - behind, (end, request));
     }
 
-    /// Removes and returns the requests whose records are all below the high watermark, oldest first.
+    /// Removes and returns the requests whose records are all below the high watermark, oldest
+    /// first.
     pub fn committed(&mut self, high_watermark: Offset) -> impl Iterator<Item = T> {
         let is_committed = |end: Offset| end <= high_watermark || planted!(AcknowledgedTooEarly);
         let count = self.waiting.partition_point(|(end, _)| is_committed(*end));
         self.waiting.drain(..count).map(|(_, request)| request)
     }
 
-    /// Removes and returns all requests, because the broker leads the partition no longer. Nobody here can say whether
-    /// their records will be committed.
+    /// Removes and returns all requests, because the broker leads the partition no longer. Nobody
+    /// here can say whether their records will be committed.
     pub fn resign(&mut self) -> impl Iterator<Item = T> {
         self.waiting.drain(..).map(|(_, request)| request)
     }

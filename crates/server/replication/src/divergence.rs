@@ -1,11 +1,13 @@
 //! Where the logs of two replicas part, found by leader epochs (KIP-101, KIP-279, KIP-595).
 //!
-//! A batch carries the epoch of the leader that appended it, and an epoch has one leader. So two logs that end an epoch at
-//! the same offset agree on everything before it. A follower names the last epoch it has; a leader that ends this epoch
-//! earlier, or never had it, answers with the last epoch that both can have. The follower truncates and asks again,
-//! until nothing is left to disagree on.
+//! A batch carries the epoch of the leader that appended it, and an epoch has one leader. So two
+//! logs that end an epoch at the same offset agree on everything before it. A follower names the
+//! last epoch it has; a leader that ends this epoch earlier, or never had it, answers with the last
+//! epoch that both can have. The follower truncates and asks again, until nothing is left to
+//! disagree on.
 //!
-//! The high watermark plays no part in this: a follower learns it late, and would remove records that were acknowledged.
+//! The high watermark plays no part in this: a follower learns it late, and would remove records
+//! that were acknowledged.
 use base::{LeaderEpoch, Offset};
 use planted::planted;
 use std::cmp::Ordering;
@@ -26,15 +28,19 @@ pub trait LogEnds {
     /// Returns the offset below which all records are committed.
     fn high_watermark(&self) -> Offset;
 
-    /// The epoch of the record at the log start, or that a record there would have; `None` if it is not known.
+    /// The epoch of the record at the log start, or that a record there would have; `None` if it is
+    /// not known.
     fn first_epoch(&self) -> Option<LeaderEpoch>;
 
-    /// The latest epoch in the log. A leader's own epoch counts from the moment it leads, also without any batch.
+    /// The latest epoch in the log. A leader's own epoch counts from the moment it leads, also
+    /// without any batch.
     fn last_epoch(&self) -> Option<LeaderEpoch>;
 
-    /// The largest epoch in the log that is not above `epoch`, with its end: the start of the next epoch, or the log end.
+    /// The largest epoch in the log that is not above `epoch`, with its end: the start of the next
+    /// epoch, or the log end.
     ///
-    /// An epoch older than all in the log ends where the log begins to know epochs. `None` if it knows none.
+    /// An epoch older than all in the log ends where the log begins to know epochs. `None` if it
+    /// knows none.
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<EpochEnd>;
 }
 
@@ -65,7 +71,8 @@ pub struct FetchPosition {
 pub enum Mismatch {
     /// The follower does not know yet that there is a newer leader: FENCED_LEADER_EPOCH.
     FencedLeaderEpoch,
-    /// This broker does not know yet that it leads in a newer epoch, or no longer: UNKNOWN_LEADER_EPOCH.
+    /// This broker does not know yet that it leads in a newer epoch, or no longer:
+    /// UNKNOWN_LEADER_EPOCH.
     UnknownLeaderEpoch,
     /// OFFSET_OUT_OF_RANGE. The follower asks for both ends of the leader's log next.
     OffsetOutOfRange,
@@ -108,9 +115,10 @@ pub(crate) fn compare(
 
 /// Whether the leader's log proves what the follower has, after [`compare`] found no difference.
 ///
-/// It does if both know the follower's last epoch: whoever has a batch of an epoch has all that its leader had. But a leader
-/// forgets the epochs of what retention removed. A follower whose last epoch is older may have other records there, from
-/// before an election. They go when it takes over the leader's log start, which comes with the next answer.
+/// It does if both know the follower's last epoch: whoever has a batch of an epoch has all that its
+/// leader had. But a leader forgets the epochs of what retention removed. A follower whose last
+/// epoch is older may have other records there, from before an election. They go when it takes over
+/// the leader's log start, which comes with the next answer.
 pub(crate) fn is_proven(position: &FetchPosition, log: &impl LogEnds) -> bool {
     position.log_start >= position.offset || position.last_epoch >= log.first_epoch()
 }
@@ -119,7 +127,8 @@ pub(crate) fn is_proven(position: &FetchPosition, log: &impl LogEnds) -> bool {
 pub(crate) fn truncation_point(leader: EpochEnd, log: &impl LogEnds) -> Offset {
     let end = match log.end_of_epoch(leader.epoch) {
         Some(own) if own.epoch == leader.epoch => own.end.min(leader.end),
-        // The leader's epoch is missing here. What came before it may still differ: the next answer tells.
+        // The leader's epoch is missing here. What came before it may still differ: the next answer
+        // tells.
         Some(own) => own.end,
         None => leader.end,
     };
@@ -239,7 +248,8 @@ pub(crate) mod tests {
             (6, 10, 0, Ok(())),
             (5, 35, 6, Err(Mismatch::FencedLeaderEpoch)),
             (7, 35, 6, Err(Mismatch::UnknownLeaderEpoch)),
-            // The follower has more of the epoch than the leader, or an epoch that the leader never had.
+            // The follower has more of the epoch than the leader, or an epoch that the leader never
+            // had.
             (6, 31, 3, diverging(3, 30)),
             (6, 28, 5, diverging(3, 30)),
             (6, 22, 2, diverging(1, 20)),
@@ -329,7 +339,8 @@ pub(crate) mod tests {
     fn two_logs() -> impl Strategy<Value = (Epochs, Epochs)> {
         let lengths = || prop::collection::vec((0..2usize, 0..6i64), 0..6);
         (lengths(), lengths(), lengths()).prop_map(|(common, leader, follower)| {
-            // Epochs alternate between the two logs, so that they never share one after they have parted.
+            // Epochs alternate between the two logs, so that they never share one after they have
+            // parted.
             let log = |own: &[(usize, i64)], side: i32| {
                 let mut log = Epochs::new(&[(0, 0)], 1);
                 let mut epoch = 0;

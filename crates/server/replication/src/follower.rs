@@ -1,17 +1,18 @@
 //! The follower's side of a partition: what to fetch next, and what an answer does to the log.
 //!
-//! A follower always asks for what comes after its own log. The leader says whether the two logs agree so far; if they do
-//! not, the follower truncates and asks again. Nothing else ever truncates a replica: not a start, not a change of leader,
-//! and never the high watermark.
+//! A follower always asks for what comes after its own log. The leader says whether the two logs
+//! agree so far; if they do not, the follower truncates and asks again. Nothing else ever truncates
+//! a replica: not a start, not a change of leader, and never the high watermark.
 //!
-//! An answer counts only if it is to the question that the follower would still ask. So what arrives late, from an earlier
-//! leader or to an earlier question, changes nothing.
+//! An answer counts only if it is to the question that the follower would still ask. So what
+//! arrives late, from an earlier leader or to an earlier question, changes nothing.
 use crate::{EpochEnd, FetchPosition, LogEnds, divergence::truncation_point};
 use base::{LeaderEpoch, Offset};
 use planted::planted;
 use std::time::Duration;
 
-/// The wait after a first refusal. After an election the leader often learns of it some milliseconds after its followers.
+/// The wait after a first refusal. After an election the leader often learns of it some
+/// milliseconds after its followers.
 const FIRST_WAIT: Duration = Duration::from_millis(20);
 
 /// What the leader has answered.
@@ -45,20 +46,23 @@ pub enum Answer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use = "the log is as it was"]
 pub enum Step {
-    /// Remove what lies before `log_start`, append the batches, and take over the high watermark, in this order. What the leader
-    /// has removed may have been something else here, so it must be gone before anything proves the rest of the log.
+    /// Remove what lies before `log_start`, append the batches, and take over the high watermark,
+    /// in this order. What the leader has removed may have been something else here, so it must be
+    /// gone before anything proves the rest of the log.
     Append {
         /// The log start offset to take over.
         log_start: Offset,
         /// The high watermark to take over.
         high_watermark: Offset,
     },
-    /// Remove everything from the offset on, and forget the epochs that begin there or later. That matters also when the log
-    /// ends there: it may know an epoch without any batch, from a time when this broker led.
+    /// Remove everything from the offset on, and forget the epochs that begin there or later. That
+    /// matters also when the log ends there: it may know an epoch without any batch, from a time
+    /// when this broker led.
     ///
     /// Below the log's high watermark only after an unclean election. The caller counts that.
     Truncate(Offset),
-    /// Remove everything and begin an empty log at the offset: the leader no longer has what comes next here.
+    /// Remove everything and begin an empty log at the offset: the leader no longer has what comes
+    /// next here.
     StartAt(Offset),
     /// Ask again after a while.
     Retry(Duration),
@@ -86,8 +90,8 @@ impl Follower {
         }
     }
 
-    /// What to ask the leader for. By that the follower says what it has, so with durability `flush` the caller waits first
-    /// until the disk has the whole log.
+    /// What to ask the leader for. By that the follower says what it has, so with durability
+    /// `flush` the caller waits first until the disk has the whole log.
     pub fn next(&self, log: &impl LogEnds) -> FetchPosition {
         FetchPosition {
             leader_epoch: self.leader_epoch,
@@ -120,7 +124,8 @@ impl Follower {
                 if newest_epoch.is_some_and(|newest| newest > self.leader_epoch) {
                     return self.retry();
                 }
-                // A new leader learns the high watermark later than its followers knew it. What was committed stays so.
+                // A new leader learns the high watermark later than its followers knew it. What was
+                // committed stays so.
                 let high_watermark = high_watermark.min(end).max(log.high_watermark());
                 Step::Append {
                     log_start: log_start.min(asked.offset).max(log.start()),

@@ -1,12 +1,14 @@
 //! Decides when a leader that its followers do not reach hands its partitions over.
 //!
-//! Kafka's leader drops such followers from the in-sync replicas, and then refuses `acks=all` for as long as the fault lasts. But
-//! if they all stop fetching while the controller still hears from them, the fault is most likely the leader's. They have every
-//! committed record, so one of them can lead.
+//! Kafka's leader drops such followers from the in-sync replicas, and then refuses `acks=all` for
+//! as long as the fault lasts. But if they all stop fetching while the controller still hears from
+//! them, the fault is most likely the leader's. They have every committed record, so one of them
+//! can lead.
 //!
-//! A follower that has died is silent too, and must not be made leader. So the silence must last longer than a session, under one
-//! controller that this broker also reaches: by then, a dead broker is fenced. A preferred election gives the partitions back
-//! while the fault lasts. Followers that have not fetched since the last time get only a short time then.
+//! A follower that has died is silent too, and must not be made leader. So the silence must last
+//! longer than a session, under one controller that this broker also reaches: by then, a dead
+//! broker is fenced. A preferred election gives the partitions back while the fault lasts.
+//! Followers that have not fetched since the last time get only a short time then.
 use base::NodeId;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -122,9 +124,11 @@ impl Isolation {
             .all(|silence| silence.total < self.doubt)
     }
 
-    /// Judges a partition by its in-sync followers. `can_commit_alone` says whether `min.insync.replicas` needs none of them.
+    /// Judges a partition by its in-sync followers. `can_commit_alone` says whether
+    /// `min.insync.replicas` needs none of them.
     pub fn judge(&self, followers: &[NodeId], can_commit_alone: bool) -> Reachability {
-        // One silent follower says little about who is to blame. It is tried only if nothing else helps.
+        // One silent follower says little about who is to blame. It is tried only if nothing else
+        // helps.
         let is_suspicious = match followers {
             [] => false,
             [_] => !can_commit_alone && self.since_any_fetch >= self.doubt,
@@ -156,8 +160,8 @@ impl Isolation {
 mod tests {
     use super::{Reachability::*, *};
 
-    /// Brokers 2 and 3 are expected, with sessions of 9 s. Each step is a number of seconds, who fetches in them, and whether
-    /// the controller is steady.
+    /// Brokers 2 and 3 are expected, with sessions of 9 s. Each step is a number of seconds, who
+    /// fetches in them, and whether the controller is steady.
     #[track_caller]
     fn check(
         steps: &[(u64, &[i32], bool)],

@@ -1,7 +1,8 @@
 //! Which replicas a record must reach, as the leader of a partition knows it.
 //!
-//! The controller alone decides who is in sync, and elects leaders from what it has decided. The leader learns of it
-//! late, and a change that it proposed may be in force already when the answer is lost. So it counts the *maximal* ISR:
+//! The controller alone decides who is in sync, and elects leaders from what it has decided. The
+//! leader learns of it late, and a change that it proposed may be in force already when the answer
+//! is lost. So it counts the *maximal* ISR:
 //!
 //! | replica | counts | because |
 //! |---|---|---|
@@ -53,11 +54,13 @@ impl Partition {
 pub struct InSyncReplica {
     /// The id of the broker.
     pub broker: NodeId,
-    /// The registration under which the broker fetched; [`BrokerEpoch::NONE`] if it has not fetched from this leader yet.
+    /// The registration under which the broker fetched; [`BrokerEpoch::NONE`] if it has not fetched
+    /// from this leader yet.
     pub epoch: BrokerEpoch,
 }
 
-/// What the leader asks of the controller by AlterPartition. Both epochs must still be the current ones there.
+/// What the leader asks of the controller by AlterPartition. Both epochs must still be the current
+/// ones there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrChange {
     /// The epoch of the partition's leader.
@@ -203,7 +206,8 @@ mod tests {
             .collect()
     }
 
-    /// Proposes `proposed` to the partition 1 and 2 at partition epoch 7, and then learns what was decided.
+    /// Proposes `proposed` to the partition 1 and 2 at partition epoch 7, and then learns what was
+    /// decided.
     #[track_caller]
     fn check(proposed: &[i32], decided: &Partition, counted: &[i32]) {
         let mut isr = Isr::new(partition(7, &[1, 2], Some(&[])));

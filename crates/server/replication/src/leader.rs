@@ -2,15 +2,17 @@
 //!
 //! A follower's fetch names the offset after its last record. From these offsets come
 //!
-//! - the **high watermark**: the lowest of them among all replicas that may lead next (module `isr`), and the leader's own;
-//! - proposals to the controller: a follower that has reached the high watermark joins the ISR, one that was not
-//!   caught up for `replica.lag.time.max.ms` leaves it.
+//! - the **high watermark**: the lowest of them among all replicas that may lead next (module
+//!   `isr`), and the leader's own;
+//! - proposals to the controller: a follower that has reached the high watermark joins the ISR, one
+//!   that was not caught up for `replica.lag.time.max.ms` leaves it.
 //!
-//! One proposal is under way at a time. The caller sends it until it knows the outcome: [`Leader::decided`] or
-//! [`Leader::refused`].
+//! One proposal is under way at a time. The caller sends it until it knows the outcome:
+//! [`Leader::decided`] or [`Leader::refused`].
 //!
-//! A leader lives for one leader epoch; the next epoch makes a new one, also on the same broker. What the followers have
-//! is unknown at first, so the high watermark waits for the first fetch of each.
+//! A leader lives for one leader epoch; the next epoch makes a new one, also on the same broker.
+//! What the followers have is unknown at first, so the high watermark waits for the first fetch of
+//! each.
 use crate::{
     FetchPosition, InSyncReplica, IsrChange, LogEnds, Mismatch, Partition,
     divergence::{compare, is_proven},
@@ -59,8 +61,8 @@ pub struct FollowerFetch {
 }
 
 impl FollowerFetch {
-    /// Numbers the fetch by the arrival of its request. A request can still wait at the leader when the follower has given it up
-    /// and sent others. Its offset is outdated then, and says nothing.
+    /// Numbers the fetch by the arrival of its request. A request can still wait at the leader when
+    /// the follower has given it up and sent others. Its offset is outdated then, and says nothing.
     #[must_use]
     pub fn in_request(self, request: u64) -> Self {
         Self { request, ..self }
@@ -128,7 +130,8 @@ impl FollowerState {
     fn fetched(&mut self, offset: Offset, leader_end: Offset, now: Instant) {
         let caught_up_at = match self.last_fetch {
             _ if offset >= leader_end => Some(now),
-            // It has all that there was at its last fetch. Under load nobody ever has all that there is.
+            // It has all that there was at its last fetch. Under load nobody ever has all that
+            // there is.
             Some((at, end)) if offset >= end => Some(at),
             _ => None,
         };
@@ -147,8 +150,9 @@ impl FollowerState {
 impl Leader {
     /// Begins a leader epoch at the end of the log.
     ///
-    /// `me` is this broker with its present registration. The high watermark is the log's, and may move with the first
-    /// event. Members of the ISR have `replica.lag.time.max.ms` to fetch for the first time.
+    /// `me` is this broker with its present registration. The high watermark is the log's, and may
+    /// move with the first event. Members of the ISR have `replica.lag.time.max.ms` to fetch for
+    /// the first time.
     pub fn new(
         me: InSyncReplica,
         partition: Partition,
@@ -197,13 +201,15 @@ impl Leader {
 
     /// The offset that ListOffsets "latest" answers with.
     ///
-    /// `None` until this leader has committed everything that it found in its log: an earlier leader may have shown
-    /// consumers more than this high watermark. The answer is then OFFSET_NOT_AVAILABLE.
+    /// `None` until this leader has committed everything that it found in its log: an earlier
+    /// leader may have shown consumers more than this high watermark. The answer is then
+    /// OFFSET_NOT_AVAILABLE.
     pub fn latest_offset(&self) -> Option<Offset> {
         (self.high_watermark >= self.epoch_start).then_some(self.high_watermark)
     }
 
-    /// Whether records can be committed. If not, a produce with `acks=all` gets NOT_ENOUGH_REPLICAS before it is written.
+    /// Whether records can be committed. If not, a produce with `acks=all` gets NOT_ENOUGH_REPLICAS
+    /// before it is written.
     pub fn has_enough_replicas(&self) -> bool {
         let partition = self.isr.partition();
         // No setting asks for more replicas than there are.
@@ -214,7 +220,8 @@ impl Leader {
                 .min(partition.replicas.len())
     }
 
-    /// Takes note that the leader's log ends at `end` now. With durability `flush`, that is the end of what the disk has.
+    /// Takes note that the leader's log ends at `end` now. With durability `flush`, that is the end
+    /// of what the disk has.
     pub fn appended(&mut self, end: Offset) -> Progress {
         // Two threads may report in another order than they appended in.
         self.end = self.end.max(end);
@@ -244,7 +251,8 @@ impl Leader {
         })
     }
 
-    /// The in-sync followers that a consumer could read from at an offset, with the ends of their logs.
+    /// The in-sync followers that a consumer could read from at an offset, with the ends of their
+    /// logs.
     pub fn readable_at(&self, offset: Offset) -> impl Iterator<Item = (NodeId, Offset)> {
         let in_sync = self
             .followers
@@ -268,8 +276,9 @@ impl Leader {
                 .is_some_and(|state| state.is_joining)
     }
 
-    /// Whether another replica can lead with records that this one has lost: it is in sync or eligible, or has not had
-    /// `replica.lag.time.max.ms` to come back since the election, as after a restart of all brokers.
+    /// Whether another replica can lead with records that this one has lost: it is in sync or
+    /// eligible, or has not had `replica.lag.time.max.ms` to come back since the election, as after
+    /// a restart of all brokers.
     pub fn expects_successor(&self, now: Instant) -> bool {
         let Partition {
             isr,
@@ -291,8 +300,8 @@ impl Leader {
         self.settings.min_in_sync_replicas <= 1
     }
 
-    /// Returns how many offsets a follower lacked at its last fetch, counted from the present end of the log. `None` if it
-    /// has not fetched from this leader.
+    /// Returns how many offsets a follower lacked at its last fetch, counted from the present end
+    /// of the log. `None` if it has not fetched from this leader.
     pub fn lag_of(&self, follower: NodeId) -> Option<i64> {
         self.followers
             .get(&follower)?
@@ -310,8 +319,9 @@ impl Leader {
         self.followers.get(&follower)?.log_start
     }
 
-    /// Whether every other replica that could lead has fetched twice since then. So none of them had begun to lead. The first fetch can
-    /// have been under way for long. The second one answers what this leader has said meanwhile.
+    /// Whether every other replica that could lead has fetched twice since then. So none of them
+    /// had begun to lead. The first fetch can have been under way for long. The second one answers
+    /// what this leader has said meanwhile.
     pub fn all_fetched_since(&self, time: Instant) -> bool {
         let partition = self.partition();
         let eligible = partition.eligible_leader_replicas.iter().flatten();
@@ -328,7 +338,8 @@ impl Leader {
         })
     }
 
-    /// The offset below which no replica has records any more whose broker is alive. `None` while one has not said that.
+    /// The offset below which no replica has records any more whose broker is alive. `None` while
+    /// one has not said that.
     pub fn low_watermark(
         &self,
         own_start: Offset,
@@ -373,7 +384,8 @@ impl Leader {
         let is_follower =
             from.broker != self.me.broker && self.partition().replicas.contains(&from.broker);
 
-        // A fetch from before the broker's restart may arrive late, and speak of records that the broker has lost.
+        // A fetch from before the broker's restart may arrive late, and speak of records that the
+        // broker has lost.
         if !is_follower || !is_proven || newest.is_some_and(|newest| from.epoch < newest) {
             return Progress::default();
         }
@@ -412,7 +424,8 @@ impl Leader {
         self.progress(propose)
     }
 
-    /// Looks for followers that are behind for too long. Once in half of `replica.lag.time.max.ms` is often enough.
+    /// Looks for followers that are behind for too long. Once in half of `replica.lag.time.max.ms`
+    /// is often enough.
     pub fn tick(&mut self, now: Instant) -> Progress {
         let end = self.end;
         let lag_time_max = self.settings.lag_time_max;
@@ -427,8 +440,9 @@ impl Leader {
         self.progress(propose)
     }
 
-    /// Takes over what the controller has decided: the answer to AlterPartition, or the metadata. What is older than what
-    /// is known changes nothing, so the two may come in any order. So does another leader epoch: that is another leader.
+    /// Takes over what the controller has decided: the answer to AlterPartition, or the metadata.
+    /// What is older than what is known changes nothing, so the two may come in any order. So does
+    /// another leader epoch: that is another leader.
     pub fn decided(&mut self, partition: &Partition) -> Progress {
         self.isr.decided(partition);
         let Partition { replicas, isr, .. } = self.isr.partition();
@@ -439,14 +453,16 @@ impl Leader {
         self.progress(None)
     }
 
-    /// Forgets a proposal that the controller has refused and will never carry out: INELIGIBLE_REPLICA or
-    /// OPERATION_NOT_ATTEMPTED.
+    /// Forgets a proposal that the controller has refused and will never carry out:
+    /// INELIGIBLE_REPLICA or OPERATION_NOT_ATTEMPTED.
     ///
-    /// Do not call this while an earlier copy of the proposal may still be under way, because that one may be accepted. After
-    /// other errors the proposal stays: newer metadata is about to come, or the controller must be asked again.
+    /// Do not call this while an earlier copy of the proposal may still be under way, because that
+    /// one may be accepted. After other errors the proposal stays: newer metadata is about to come,
+    /// or the controller must be asked again.
     pub fn refused(&mut self, change: &IsrChange) -> Progress {
         self.isr.withdraw(change);
-        // The controller knows better than the metadata here who is alive. The next fetch tries again.
+        // The controller knows better than the metadata here who is alive. The next fetch tries
+        // again.
         for replica in &change.isr {
             if let Some(follower) = self.followers.get_mut(&replica.broker) {
                 follower.is_joining = false;

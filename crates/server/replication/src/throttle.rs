@@ -1,10 +1,12 @@
 //! Limits how fast replicas that are not in sync are copied (KIP-73).
 //!
-//! A [`Throttle`] has one rate for all its users. A user asks for an [`Allowance`], transfers about so much, and is charged
-//! with what it really was. It then pauses until the rate has paid for that, and for all that was charged before. So users take
-//! turns, the bytes flow in small pieces, and a batch that is larger than an allowance only makes the next pause longer.
+//! A [`Throttle`] has one rate for all its users. A user asks for an [`Allowance`], transfers about
+//! so much, and is charged with what it really was. It then pauses until the rate has paid for
+//! that, and for all that was charged before. So users take turns, the bytes flow in small pieces,
+//! and a batch that is larger than an allowance only makes the next pause longer.
 //!
-//! Kafka measures the rate over windows of seconds, which lets a move begin with a burst. There are no windows here.
+//! Kafka measures the rate over windows of seconds, which lets a move begin with a burst. There are
+//! no windows here.
 use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,8 +15,8 @@ use std::{
 
 /// An allowance is what the rate gives in this time.
 const SLICE: Duration = Duration::from_millis(20);
-/// Time that a user did not use counts for its next allowance, so that a long round trip does not lower the rate. After a
-/// longer time without a transfer, nothing counts.
+/// Time that a user did not use counts for its next allowance, so that a long round trip does not
+/// lower the rate. After a longer time without a transfer, nothing counts.
 const MAX_CREDIT: Duration = Duration::from_secs(1);
 
 /// What a user of a throttle may do now.
@@ -53,7 +55,8 @@ impl<User: Ord> Throttle<User> {
         self.rate
     }
 
-    /// Sets the bytes per second, where 0 counts as 1. Another rate ends all pauses, which may be long at a low rate.
+    /// Sets the bytes per second, where 0 counts as 1. Another rate ends all pauses, which may be
+    /// long at a low rate.
     pub fn set_rate(&mut self, rate: Option<u64>) {
         let rate = rate.map(|rate| rate.max(1));
         if rate != self.rate {
@@ -98,7 +101,8 @@ impl<User: Ord> Throttle<User> {
     }
 }
 
-/// The value of `leader.replication.throttled.replicas` or `follower.replication.throttled.replicas`.
+/// The value of `leader.replication.throttled.replicas` or
+/// `follower.replication.throttled.replicas`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ThrottledReplicas {
     has_all: bool,
@@ -132,8 +136,8 @@ mod tests {
 
     const RATE: usize = 1_000_000;
 
-    /// Lets users transfer whole batches for 20 s, each with a round trip between two transfers. Expects the rate, equal shares,
-    /// and no transfer that is larger than `max_piece`.
+    /// Lets users transfer whole batches for 20 s, each with a round trip between two transfers.
+    /// Expects the rate, equal shares, and no transfer that is larger than `max_piece`.
     #[track_caller]
     fn check(users: usize, batch: usize, round_trip_ms: u64, max_piece: usize) {
         let start = Instant::now();

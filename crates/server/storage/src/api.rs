@@ -6,7 +6,8 @@ use bytes::Bytes;
 /// Who appends, which decides what is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendOrigin {
-    /// A producer: epoch and sequence are checked, duplicates are recognised, timestamps become the log's.
+    /// A producer: epoch and sequence are checked, duplicates are recognised, timestamps become the
+    /// log's.
     Client,
     /// A coordinator of this broker, for instance a transaction marker: only the epoch is checked.
     Coordinator,
@@ -35,10 +36,11 @@ pub struct Append {
     pub origin: AppendOrigin,
     /// Which sequence number an unknown producer may begin with.
     pub first_sequence: FirstSequence,
-    /// The version of transactions that a marker was written under; 2 makes it end an epoch for good (KIP-1228).
+    /// The version of transactions that a marker was written under; 2 makes it end an epoch for
+    /// good (KIP-1228).
     pub transaction_version: i16,
-    /// Bytes of memory that holding on to `batch` keeps alive: its share of the buffer that it is a slice of. A
-    /// batch that pins much more than itself is copied instead of kept.
+    /// Bytes of memory that holding on to `batch` keeps alive: its share of the buffer that it is a
+    /// slice of. A batch that pins much more than itself is copied instead of kept.
     pub retained_bytes: usize,
 }
 
@@ -71,8 +73,8 @@ pub struct AppendInfo {
     pub log_start_offset: Offset,
     /// The batch was there already; the offsets are those of the first time.
     pub duplicate: bool,
-    /// Whether the durability of the log is reached. If not, wait with [`Log::request_flush`](crate::Log::request_flush)
-    /// up to the offset after `last_offset`.
+    /// Whether the durability of the log is reached. If not, wait with
+    /// [`Log::request_flush`](crate::Log::request_flush) up to the offset after `last_offset`.
     pub durable: bool,
 }
 
@@ -83,7 +85,8 @@ pub struct Read {
     pub from: Offset,
     /// Maximum size of the batches that are returned.
     pub max_bytes: usize,
-    /// No batch that ends at or beyond this offset: high watermark, last stable offset or log end offset.
+    /// No batch that ends at or beyond this offset: high watermark, last stable offset or log end
+    /// offset.
     pub upper_bound: Offset,
     /// Whether a first batch larger than `max_bytes` is returned all the same (KIP-74).
     pub min_one_batch: bool,

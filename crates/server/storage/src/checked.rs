@@ -1,8 +1,9 @@
-//! Remembers which bytes of a log this process has checked, by appending or by reading them. They may be sent without another look
-//! for as long as they stay in the page cache.
+//! Remembers which bytes of a log this process has checked, by appending or by reading them. They
+//! may be sent without another look for as long as they stay in the page cache.
 //!
-//! A range belongs to one open file and one number of truncations. So it ends when its file is closed, replaced or cut. What the disk
-//! returns must be checked again: a file whose reader has missed the cache loses all its ranges, because the system reads ahead.
+//! A range belongs to one open file and one number of truncations. So it ends when its file is
+//! closed, replaced or cut. What the disk returns must be checked again: a file whose reader has
+//! missed the cache loses all its ranges, because the system reads ahead.
 use crate::fs::LogFile;
 use parking_lot::Mutex;
 use std::{

@@ -1,8 +1,9 @@
 //! Kafka's checkpoint files: a version, a count, and one entry per line.
 //!
-//! Three of them lie in each log directory and say for each partition up to where its log is safe on the disk
-//! (`recovery-point-offset-checkpoint`), its high watermark (`replication-offset-checkpoint`), and where it starts
-//! (`log-start-offset-checkpoint`); one lies in each partition's folder.
+//! Three of them lie in each log directory and say for each partition up to where its log is safe
+//! on the disk (`recovery-point-offset-checkpoint`), its high watermark
+//! (`replication-offset-checkpoint`), and where it starts (`log-start-offset-checkpoint`); one lies
+//! in each partition's folder.
 use crate::TopicPartition;
 use base::{CollectOrdered, Offset};
 use std::{collections::BTreeMap, fmt::Display, str::FromStr};

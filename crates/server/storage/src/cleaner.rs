@@ -1,22 +1,29 @@
-//! Compaction: the cleaner removes records whose key was written again later (`cleanup.policy=compact`).
+//! Compaction: the cleaner removes records whose key was written again later
+//! (`cleanup.policy=compact`).
 //!
-//! The model: a [`Candidate`] is a log with the part of it that can be cleaned now. [`Cleaner::clean`] cleans it in one round:
+//! The model: a [`Candidate`] is a log with the part of it that can be cleaned now.
+//! [`Cleaner::clean`] cleans it in one round:
 //!
-//! 1. It reads the records written since the last round and notes the latest offset of each key. If the memory for that is used
-//!    up, the round ends there, and the next one goes on.
-//! 2. It reads all segments from the oldest on, and writes those again that have records to remove. Small segments become one.
+//! 1. It reads the records written since the last round and notes the latest offset of each key. If
+//!    the memory for that is used up, the round ends there, and the next one goes on.
+//! 2. It reads all segments from the oldest on, and writes those again that have records to remove.
+//!    Small segments become one.
 //! 3. It notes up to where the log is clean, in Kafka's `cleaner-offset-checkpoint`.
 //!
 //! Invariants:
-//! - Offsets never change. What is at or beyond the last stable offset, or in the active segment, is never touched.
-//! - A crash at any moment leaves each segment as it was before or as it is after. Readers notice nothing.
+//! - Offsets never change. What is at or beyond the last stable offset, or in the active segment,
+//!   is never touched.
+//! - A crash at any moment leaves each segment as it was before or as it is after. Readers notice
+//!   nothing.
 //! - A deletion is not forgotten while an older record of the key may be left.
 //! - What cannot be read stays in its file: a segment with a damaged batch is not written again.
 //! - Memory does not grow with the log, nor with what a batch inflates to.
 //!
-//! What to clean, what stays of a batch and when a marker may go are decisions without I/O, in modules of their own.
+//! What to clean, what stays of a batch and when a marker may go are decisions without I/O, in
+//! modules of their own.
 //!
-//! Not here: threads, throttling and metrics. The caller decides when to clean, and is asked before each batch is processed.
+//! Not here: threads, throttling and metrics. The caller decides when to clean, and is asked before
+//! each batch is processed.
 //!
 //! Sources: KIP-58 (minimum lag), KIP-354 (maximum lag), KIP-534 (delete horizon).
 mod choice;
@@ -94,7 +101,8 @@ impl From<crate::Error> for Error {
     }
 }
 
-/// Is told how many bytes are read next, or were written. It may wait, to slow the cleaning down, or stop it.
+/// Is told how many bytes are read next, or were written. It may wait, to slow the cleaning down,
+/// or stop it.
 pub type Pace<'a> = dyn FnMut(usize) -> ControlFlow<()> + 'a;
 
 /// A compacted log, and the part of it that can be cleaned now.
@@ -133,8 +141,9 @@ impl Candidate {
         }))
     }
 
-    /// Lets tombstones and transaction markers stay beyond their delete horizon. This is for a partition with a replica that may
-    /// lack them: it would keep the deleted values, or never learn how a transaction ended.
+    /// Lets tombstones and transaction markers stay beyond their delete horizon. This is for a
+    /// partition with a replica that may lack them: it would keep the deleted values, or never
+    /// learn how a transaction ended.
     #[must_use]
     pub fn keeping_deletions(self) -> Self {
         Self {
@@ -143,7 +152,8 @@ impl Candidate {
         }
     }
 
-    /// The candidates that are due. The last one has the greatest part to clean, so it is the most urgent.
+    /// The candidates that are due. The last one has the greatest part to clean, so it is the most
+    /// urgent.
     pub fn by_urgency(candidates: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut due: Vec<_> = candidates.into_iter().filter(Self::is_due).collect();
         due.cold_sort_by(|a, b| a.dirty_ratio().total_cmp(&b.dirty_ratio()));
@@ -160,7 +170,8 @@ impl Candidate {
         self.log.partition()
     }
 
-    /// Whether enough of the log is dirty, or a record has waited for longer than `max.compaction.lag.ms`.
+    /// Whether enough of the log is dirty, or a record has waited for longer than
+    /// `max.compaction.lag.ms`.
     pub fn is_due(&self) -> bool {
         self.cleanable.is_due(&self.config)
     }
@@ -210,8 +221,8 @@ pub struct Cleaner {
 }
 
 impl Cleaner {
-    /// Each round takes up to `memory` for keys: `log.cleaner.dedupe.buffer.size` divided by the number of threads.
-    /// `load_factor` is `log.cleaner.io.buffer.load.factor`.
+    /// Each round takes up to `memory` for keys: `log.cleaner.dedupe.buffer.size` divided by the
+    /// number of threads. `load_factor` is `log.cleaner.io.buffer.load.factor`.
     pub fn new(memory: ByteCount, load_factor: f64) -> Self {
         let secret = uuid::Uuid::new_v4().as_u128();
         Self {
@@ -224,7 +235,8 @@ impl Cleaner {
         }
     }
 
-    /// Cleans a log in one round. Blocks for as long as it takes to read all of it, twice for the dirty part.
+    /// Cleans a log in one round. Blocks for as long as it takes to read all of it, twice for the
+    /// dirty part.
     pub fn clean(
         &self,
         candidate: &Candidate,

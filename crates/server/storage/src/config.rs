@@ -26,7 +26,8 @@ pub struct LogConfig {
     pub segment_index_bytes: ByteCount,
     /// Bytes of log between two entries of the offset index.
     pub index_interval_bytes: ByteCount,
-    /// Whether `cleanup.policy` has `delete`. Without it only the log start offset removes segments.
+    /// Whether `cleanup.policy` has `delete`. Without it only the log start offset removes
+    /// segments.
     pub delete: bool,
     /// Whether it has `compact`, which leaves gaps between offsets.
     pub compact: bool,
@@ -91,16 +92,19 @@ impl Default for LogConfig {
 pub struct StorageOptions {
     /// `log.dirs`
     pub directories: Vec<PathBuf>,
-    /// `metadata.log.dir`. Where it is none of those, it is claimed and formatted as they are, and holds no logs of partitions.
+    /// `metadata.log.dir`. Where it is none of those, it is claimed and formatted as they are, and
+    /// holds no logs of partitions.
     pub metadata_directory: Option<PathBuf>,
     /// Memory for the newest batches of all logs together.
     pub tail_cache: ByteCount,
-    /// Files kept open between uses, over all directories. By default half of what the process may have open.
+    /// Files kept open between uses, over all directories. By default half of what the process may
+    /// have open.
     pub open_files: usize,
     /// `num.recovery.threads.per.data.dir`
     pub recovery_threads_per_directory: usize,
-    /// Bytes that may be appended to one log before its recovery point is moved up in the background; and to all logs
-    /// together, four times as many. Bounds what must be read after a crash.
+    /// Bytes that may be appended to one log before its recovery point is moved up in the
+    /// background; and to all logs together, four times as many. Bounds what must be read after a
+    /// crash.
     pub unflushed_bytes: ByteCount,
     /// `producer.id.expiration.ms`
     pub producer_id_expiration: Duration,

@@ -1,8 +1,8 @@
 //! File descriptors: how many this process may have, and what to do when none is left.
 //!
-//! Connections and files share one limit. The files of logs that are kept open between uses are the part that can be
-//! given back at any time, so a failed `open` closes some of them and tries again. If that does not help, the request at
-//! hand is refused: nothing is wrong with the disk.
+//! Connections and files share one limit. The files of logs that are kept open between uses are the
+//! part that can be given back at any time, so a failed `open` closes some of them and tries again.
+//! If that does not help, the request at hand is refused: nothing is wrong with the disk.
 use crate::{
     fs::{Access, Entry, FileSystem, Lock, LogFile, Space},
     open_files::OpenFiles,
@@ -10,10 +10,11 @@ use crate::{
 use host::process::{self, is_out_of_files};
 use std::{io, path::Path, sync::Arc};
 
-/// Raises the soft limit of open files to the hard one, as the JVM does, and returns what holds now.
+/// Raises the soft limit of open files to the hard one, as the JVM does, and returns what holds
+/// now.
 ///
-/// Shells and service managers start programs with a soft limit of 1,024 or 256, for the sake of programs that use
-/// `select`. This one does not.
+/// Shells and service managers start programs with a soft limit of 1,024 or 256, for the sake of
+/// programs that use `select`. This one does not.
 pub fn raise_open_file_limit() -> u64 {
     if let Err(error) = process::raise_open_file_limit() {
         tracing::warn!(%error, limit = open_file_limit(), "the limit of open files stays as it is");
@@ -25,7 +26,8 @@ fn open_file_limit() -> u64 {
     process::open_file_limit().unwrap_or(u64::MAX)
 }
 
-/// Files of logs to keep open between uses: half of what the process may have. The rest is for connections.
+/// Files of logs to keep open between uses: half of what the process may have. The rest is for
+/// connections.
 pub(crate) fn files_to_keep_open() -> usize {
     /// Each costs the kernel about a kilobyte.
     const MAX_OPEN_FILES: u64 = 1 << 16;

@@ -1,10 +1,11 @@
 //! One log directory: whether it can be trusted, and what it says about all its logs together.
 //!
-//! A directory goes offline with the first failed write, read or flush and stays so until the server starts again. A
-//! failed flush is never tried again: the kernel may have thrown the pages away, and the second try would succeed
-//! without them. A shortage is no failure: when the disk is full, or the process has no file descriptor left, the request
-//! at hand is refused, what was written of it is cut off, and the next one may succeed. (Kafka takes the directory
-//! offline for that too.) A file that another program blocks, as it can on Windows, counts as a shortage.
+//! A directory goes offline with the first failed write, read or flush and stays so until the
+//! server starts again. A failed flush is never tried again: the kernel may have thrown the pages
+//! away, and the second try would succeed without them. A shortage is no failure: when the disk is
+//! full, or the process has no file descriptor left, the request at hand is refused, what was
+//! written of it is cut off, and the next one may succeed. (Kafka takes the directory offline for
+//! that too.) A file that another program blocks, as it can on Windows, counts as a shortage.
 use crate::{
     DirectoryId, Error, TopicPartition,
     checkpoint::{self, Offsets},
@@ -179,7 +180,8 @@ impl Directory {
         }
     }
 
-    /// What becomes of an I/O error: a shortage is reported, anything else takes the directory offline.
+    /// What becomes of an I/O error: a shortage is reported, anything else takes the directory
+    /// offline.
     pub(crate) fn failed(&self, path: &Path, error: &io::Error) -> Error {
         if fs::has_missed() {
             // Nothing is wrong: the reader must not wait here, and comes again where it may.
@@ -194,7 +196,8 @@ impl Directory {
         }
 
         if fs::is_blocked(error) {
-            tracing::warn!(path = %path.display(), %error, "access is refused; close other programs that use this path, and check its permissions");
+            tracing::warn!(path = %path.display(), %error, "access is refused; close other programs that use this path, and check its \
+                 permissions");
             return Error::NoSpace(self.path.clone());
         }
 
@@ -205,8 +208,8 @@ impl Directory {
         self.failed_to_sync(path, error)
     }
 
-    /// The same for a file or folder that was to be opened and made durable. A disk that is full at this point has lost
-    /// what it took before; without a file descriptor nothing was tried.
+    /// The same for a file or folder that was to be opened and made durable. A disk that is full at
+    /// this point has lost what it took before; without a file descriptor nothing was tried.
     pub(crate) fn failed_to_sync(&self, path: &Path, error: &io::Error) -> Error {
         if host::process::is_out_of_files(error) {
             self.complain(path, error);
@@ -245,7 +248,8 @@ impl Directory {
             *complained = Some(Instant::now());
             tracing::warn!(
                 path = %path.display(), %error,
-                "requests are refused until files or connections are closed; raise the limit of open files (`ulimit -n`)"
+                "requests are refused until files or connections are closed; raise the limit of \
+                 open files (`ulimit -n`)"
             );
         }
     }
@@ -279,7 +283,8 @@ impl Directory {
         }
     }
 
-    /// Notes that a log has lost records. The replicas here then count as after a loss of power, however the server stopped.
+    /// Notes that a log has lost records. The replicas here then count as after a loss of power,
+    /// however the server stopped.
     pub(crate) fn note_loss(&self) {
         self.has_lost.store(true, Release);
         self.last_run.doubt();
@@ -373,7 +378,8 @@ impl Directory {
         self.checkpoints.lock().closed = true;
     }
 
-    /// Returns the folder for a log that comes to this directory. Where case is ignored, `Orders-0` may have taken the name of `orders-0`.
+    /// Returns the folder for a log that comes to this directory. Where case is ignored, `Orders-0`
+    /// may have taken the name of `orders-0`.
     pub(crate) fn folder_for(&self, partition: &TopicPartition) -> Result<PathBuf, Error> {
         let mut name = partition.to_string();
         while name.len() <= names::MAX_NAME_BYTES {
@@ -401,7 +407,8 @@ impl Directory {
         self.new_folders.made.fetch_max(log + 1, AcqRel);
     }
 
-    /// Makes the name of a new log's folder durable, and with it those of all that were made meanwhile.
+    /// Makes the name of a new log's folder durable, and with it those of all that were made
+    /// meanwhile.
     pub(crate) fn sync_new_folder(&self, log: u64) -> Result<(), Error> {
         let mut synced = self.new_folders.synced.lock();
         if log < *synced {

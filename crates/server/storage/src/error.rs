@@ -49,11 +49,12 @@ pub enum Error {
     #[error(transparent)]
     Producer(#[from] ProducerError),
 
-    /// The disk is full or the process has no file descriptor left. Nothing was written and the log is whole; the next
-    /// append may succeed.
+    /// The disk is full or the process has no file descriptor left. Nothing was written and the log
+    /// is whole; the next append may succeed.
     #[error("no disk space or no file descriptor is left for {}", .0.display())]
     NoSpace(PathBuf),
-    /// After an I/O error nothing in the directory is trusted any more. Until the server restarts with it repaired.
+    /// After an I/O error nothing in the directory is trusted any more. Until the server restarts
+    /// with it repaired.
     #[error("log directory {} is offline: {reason}", .directory.display())]
     DirectoryOffline {
         /// The path of the log directory.
@@ -72,7 +73,8 @@ pub enum Error {
         what: String,
     },
 
-    /// A segment's file is not there, because the segment was removed or by somebody's mistake. Never leaves this crate.
+    /// A segment's file is not there, because the segment was removed or by somebody's mistake.
+    /// Never leaves this crate.
     #[doc(hidden)]
     #[error("{} is gone", .0.display())]
     SegmentGone(PathBuf),
@@ -144,7 +146,8 @@ pub enum ProducerError {
         /// The value that holds now.
         current: ProducerEpoch,
     },
-    /// The producer sent a plain batch while its transaction is open, or a transactional one after it has ended.
+    /// The producer sent a plain batch while its transaction is open, or a transactional one after
+    /// it has ended.
     #[error("producer {producer_id} sent a batch outside of its transaction")]
     InvalidTxnState {
         /// The id of the producer.
@@ -152,7 +155,8 @@ pub enum ProducerError {
     },
     /// The marker is from an earlier transaction coordinator.
     #[error(
-        "marker for producer {producer_id} has coordinator epoch {sent}, the last one seen is {current}"
+        "marker for producer {producer_id} has coordinator epoch {sent}, the last one seen is \
+         {current}"
     )]
     TransactionCoordinatorFenced {
         /// The id of the producer.

@@ -1,13 +1,15 @@
 //! Records on their way to a reader: a place in a segment's file instead of the bytes.
 //!
-//! An answer that waits for its reader costs no more than this, however many records it has. The bytes are read piece by
-//! piece when they can be sent. Their length is told before, so what is read must be what was found:
+//! An answer that waits for its reader costs no more than this, however many records it has. The
+//! bytes are read piece by piece when they can be sent. Their length is told before, so what is
+//! read must be what was found:
 //!
 //! - The file stays open, and a removed segment keeps its bytes as long as it does.
 //! - After a truncation other batches may lie there, so reading fails.
-//! - Each batch is checked in passing. A damaged one ends the reading with an error, and the log remembers where
-//!   it lies: the next reader gets what is before it, and then the error.
-//! - Batches that were [checked](crate::checked) before can go from the page cache to a socket without being read.
+//! - Each batch is checked in passing. A damaged one ends the reading with an error, and the log
+//!   remembers where it lies: the next reader gets what is before it, and then the error.
+//! - Batches that were [checked](crate::checked) before can go from the page cache to a socket
+//!   without being read.
 use crate::{
     Error, Log,
     batch_check::{BatchCheck, Damage},
@@ -71,8 +73,8 @@ impl FileRecords {
         self.next_offset
     }
 
-    /// Reads what comes next into the front of `buffer`. Returns how many bytes that is: as many as fit, or under
-    /// [`cached_only`](crate::fs::cached_only) fewer.
+    /// Reads what comes next into the front of `buffer`. Returns how many bytes that is: as many as
+    /// fit, or under [`cached_only`](crate::fs::cached_only) fewer.
     pub fn read(&mut self, buffer: &mut [u8]) -> Result<usize, Error> {
         if let Some(seen) = self
             .check
@@ -89,8 +91,9 @@ impl FileRecords {
         self.read_next(buffer)
     }
 
-    /// Sends what comes next to a socket without reading it, if it was checked before and is in the page cache. Returns how many bytes that
-    /// is, or `None` if they must be [read](Self::read). A full socket is [`io::ErrorKind::WouldBlock`].
+    /// Sends what comes next to a socket without reading it, if it was checked before and is in the
+    /// page cache. Returns how many bytes that is, or `None` if they must be [read](Self::read). A
+    /// full socket is [`io::ErrorKind::WouldBlock`].
     pub fn send(&mut self, socket: BorrowedSocket<'_>) -> io::Result<Option<usize>> {
         let Self { log, file, .. } = &*self;
         if !log
@@ -108,7 +111,8 @@ impl FileRecords {
         ) {
             Ok(count @ 1..) => count,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Err(error),
-            // If something is broken, reading and writing tell whether it is the file or the socket.
+            // If something is broken, reading and writing tell whether it is the file or the
+            // socket.
             Ok(0) | Err(_) => {
                 log.checked.forget(file);
                 return Ok(None);

@@ -1,8 +1,8 @@
 //! Names under which the checkpoints may still speak of a log that is gone.
 //!
-//! The checkpoints of a directory know a log by topic and index. What they say of a deleted one would, after a crash, be
-//! believed of a new one with the same name: it would start or end at offsets that it never had. So before a log gets such a
-//! name, the checkpoints are written anew.
+//! The checkpoints of a directory know a log by topic and index. What they say of a deleted one
+//! would, after a crash, be believed of a new one with the same name: it would start or end at
+//! offsets that it never had. So before a log gets such a name, the checkpoints are written anew.
 use crate::{TopicPartition, checkpoint::Offsets};
 use base::CollectOrdered;
 use parking_lot::Mutex;
@@ -64,8 +64,8 @@ impl FormerNames {
         self.0.lock().deleted.contains_key(partition)
     }
 
-    /// Runs `write`, which is told whether there are any names. Where there are, it writes all checkpoints; once it has
-    /// succeeded, the names that there were before are forgotten.
+    /// Runs `write`, which is told whether there are any names. Where there are, it writes all
+    /// checkpoints; once it has succeeded, the names that there were before are forgotten.
     pub(crate) fn forget_after<E>(
         &self,
         write: impl FnOnce(bool) -> Result<(), E>,

@@ -1,9 +1,12 @@
-//! The copy of a log that grows in another log directory, in a folder whose name ends in `-future` (KIP-113).
+//! The copy of a log that grows in another log directory, in a folder whose name ends in `-future`
+//! (KIP-113).
 //!
-//! Files are copied byte for byte, oldest first, in rounds: each round copies what the log had when it began. Segments only
-//! grow, so a round goes on where the last one ended. The log says when it has changed a segment otherwise.
+//! Files are copied byte for byte, oldest first, in rounds: each round copies what the log had when
+//! it began. Segments only grow, so a round goes on where the last one ended. The log says when it
+//! has changed a segment otherwise.
 //!
-//! The copy is good for nothing until it has the file `move-complete`. After a restart, an incomplete one is begun anew.
+//! The copy is good for nothing until it has the file `move-complete`. After a restart, an
+//! incomplete one is begun anew.
 use crate::{
     Error, TopicPartition,
     directory::Directory,

@@ -1,15 +1,17 @@
 //! The sparse indexes of a segment: from offset to position, and from time to offset.
 //!
-//! An entry of the offset index says that the batch at `position` ends at an offset; one of the time index says that
-//! up to the batch that ends at an offset no record is younger than a time. Offsets are relative to the segment's
-//! base offset and strictly grow, and so do times. One entry is made per `index.interval.bytes` of log.
+//! An entry of the offset index says that the batch at `position` ends at an offset; one of the
+//! time index says that up to the batch that ends at an offset no record is younger than a time.
+//! Offsets are relative to the segment's base offset and strictly grow, and so do times. One entry
+//! is made per `index.interval.bytes` of log.
 //!
-//! The active segment's indexes are in memory and are written when it closes; a closed segment's are searched where
-//! they lie. Kafka fills a file with zeros up to `segment.index.bytes` while it is in use, which is why only the front
-//! part of a file that can be an index is taken for one. Nothing here is trusted over the log.
+//! The active segment's indexes are in memory and are written when it closes; a closed segment's
+//! are searched where they lie. Kafka fills a file with zeros up to `segment.index.bytes` while it
+//! is in use, which is why only the front part of a file that can be an index is taken for one.
+//! Nothing here is trusted over the log.
 //!
-//! Files: big-endian, `.index` with `relative offset: i32, position: i32`, `.timeindex` with `timestamp: i64,
-//! relative offset: i32`.
+//! Files: big-endian, `.index` with `relative offset: i32, position: i32`, `.timeindex` with
+//! `timestamp: i64, relative offset: i32`.
 //! Sources: KIP-33 (time index).
 
 pub(crate) const OFFSET_ENTRY: usize = 8;
@@ -34,7 +36,8 @@ pub(crate) trait Entry: Copy + Sized {
     const SIZE: usize;
     fn read(bytes: &[u8]) -> Self;
     fn write(&self, out: &mut Vec<u8>);
-    /// Whether this may stand after `previous`, or at the front, in the index of a segment of `segment_size` bytes.
+    /// Whether this may stand after `previous`, or at the front, in the index of a segment of
+    /// `segment_size` bytes.
     fn follows(&self, previous: Option<&Self>, segment_size: u32) -> bool;
 }
 
@@ -125,7 +128,8 @@ pub(crate) struct Indexes {
 }
 
 impl Indexes {
-    /// Takes note of a batch. An entry is made before the first batch after more than `interval` bytes.
+    /// Takes note of a batch. An entry is made before the first batch after more than `interval`
+    /// bytes.
     pub(crate) fn add(&mut self, batch: IndexedBatch, interval: u64) {
         self.note_time(batch.max_timestamp, batch.relative_last_offset);
         if u64::from(self.unindexed_bytes) > interval {
@@ -164,7 +168,8 @@ impl Indexes {
         }
     }
 
-    /// Whether an index has reached `segment.index.bytes`. One entry of the time index is kept free for the closing.
+    /// Whether an index has reached `segment.index.bytes`. One entry of the time index is kept free
+    /// for the closing.
     pub(crate) fn is_full(&self, limit: u64) -> bool {
         self.offsets.len() as u64 >= limit / OFFSET_ENTRY as u64
             || self.times.len() as u64 + 1 >= limit / TIME_ENTRY as u64
@@ -187,8 +192,8 @@ impl Indexes {
             .map_or(0, |at| self.times[at].relative_offset)
     }
 
-    /// Forgets what is at or beyond an offset. Returns the position from which the log must be read again to know the
-    /// greatest time and the bytes since the last entry.
+    /// Forgets what is at or beyond an offset. Returns the position from which the log must be read
+    /// again to know the greatest time and the bytes since the last entry.
     pub(crate) fn truncate(&mut self, relative_offset: u32) -> u32 {
         self.offsets
             .retain(|entry| entry.relative_offset < relative_offset);
@@ -196,7 +201,8 @@ impl Indexes {
             .retain(|entry| entry.relative_offset < relative_offset);
         self.largest = self.times.last().copied();
         self.unindexed_bytes = 0;
-        // A greater time may lie between the last entry of the time index and the end, but not before it.
+        // A greater time may lie between the last entry of the time index and the end, but not
+        // before it.
         self.largest
             .map_or(0, |largest| self.position_before(largest.relative_offset))
     }
@@ -211,7 +217,8 @@ pub(crate) struct IndexedBatch {
     pub(crate) max_timestamp: i64,
 }
 
-/// Number of leading entries for which `before` holds, among `count` sorted ones that are read one by one.
+/// Number of leading entries for which `before` holds, among `count` sorted ones that are read one
+/// by one.
 pub(crate) fn partition_point<E>(
     count: usize,
     mut read: impl FnMut(usize) -> Result<E, crate::Error>,

@@ -1,19 +1,25 @@
 //! Which broker epoch wrote to a directory last, for as long as nothing of that can be lost.
 //!
-//! A process that was killed has lost nothing, because the system still has what it wrote. So the next one can say for which
-//! registration its logs are complete, as after an orderly stop, and its replicas may lead (KIP-966).
+//! A process that was killed has lost nothing, because the system still has what it wrote. So the
+//! next one can say for which registration its logs are complete, as after an orderly stop, and its
+//! replicas may lead (KIP-966).
 //!
-//! The epoch is in a file, and counts while that file has a [mark in memory](crate::fs::LogFile::mark). So a loss of power, an
-//! unmounted disk and a copy of the directory end it. The mark is also taken back
-//! - when the directory goes offline, because the system may have thrown away what the disk did not take;
+//! The epoch is in a file, and counts while that file has a [mark in
+//! memory](crate::fs::LogFile::mark). So a loss of power, an unmounted disk and a copy of the
+//! directory end it. The mark is also taken back
+//! - when the directory goes offline, because the system may have thrown away what the disk did not
+//!   take;
 //! - when recovery finds logs otherwise than a killed process leaves them.
 //!
-//! What the disk refuses when the system writes by itself, nobody is told until the next flush. That is so for a process that goes on, too.
+//! What the disk refuses when the system writes by itself, nobody is told until the next flush.
+//! That is so for a process that goes on, too.
 //!
-//! A process that is killed between its registration and [`LastRun::begin`] leaves the epoch before. The next one registers under the same
-//! number, so the controller takes it for that process.
+//! A process that is killed between its registration and [`LastRun::begin`] leaves the epoch
+//! before. The next one registers under the same number, so the controller takes it for that
+//! process.
 //!
-//! The controller compares the epoch with the last registration, so it does not matter if another program has used the directory since.
+//! The controller compares the epoch with the last registration, so it does not matter if another
+//! program has used the directory since.
 use crate::{
     fs::{self, Access, FileSystem, LogFile},
     names, properties,

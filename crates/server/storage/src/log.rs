@@ -1,15 +1,16 @@
 //! The log of one partition.
 //!
-//! The model: closed segments, an active one, and beside them what is known about leader epochs and producers. Offsets
-//! that others watch (end, start, flushed, high watermark) are atomics. Locks are taken in this order, and only the first
-//! two are held during I/O:
+//! The model: closed segments, an active one, and beside them what is known about leader epochs and
+//! producers. Offsets that others watch (end, start, flushed, high watermark) are atomics. Locks
+//! are taken in this order, and only the first two are held during I/O:
 //!
 //! 1. `flush_lock`: what is durable is being changed, or files are going away;
 //! 2. `writer`: something is appended, rolled, truncated;
 //! 3. `producers`, then 4. `view`: memory only. Readers take `view` alone.
 //!
-//! So a reader never waits for a write, and an append waits for nothing but appends before it. A reader whose segment is
-//! removed while it reads looks again at what is there then; only for a truncation, it waits.
+//! So a reader never waits for a write, and an append waits for nothing but appends before it. A
+//! reader whose segment is removed while it reads looks again at what is there then; only for a
+//! truncation, it waits.
 mod aborted;
 mod append;
 mod cleaning;
@@ -80,8 +81,8 @@ use std::{
     },
 };
 
-/// Called once with the outcome: at once if there is nothing to wait for, or on the directory's flusher thread. Must not
-/// block.
+/// Called once with the outcome: at once if there is nothing to wait for, or on the directory's
+/// flusher thread. Must not block.
 pub type FlushCallback = Box<dyn FnOnce(Result<(), Error>) + Send>;
 
 /// One partition's log. Shared by threads; every method may be called from any of them.
@@ -94,7 +95,8 @@ pub struct Log {
     topic_id: Mutex<Option<TopicId>>,
     appends: Combiner<Vec<Append>, Vec<Result<AppendInfo, Error>>>,
     flush_lock: Mutex<FlushState>,
-    /// Where the flushed offset lies in the files, if that is known. Changed under the flush lock; no other lock is taken under it.
+    /// Where the flushed offset lies in the files, if that is known. Changed under the flush lock;
+    /// no other lock is taken under it.
     flushed_position: Mutex<Option<flush::SegmentPosition>>,
     /// Memory only.
     manifest: Mutex<manifest::ManifestState>,
@@ -138,7 +140,8 @@ struct Writer {
     unflushed_messages: i64,
     /// When the oldest of them was appended.
     unflushed_since_ms: Option<i64>,
-    /// When something was last appended, by the caller's clock; before that, when the file was last changed.
+    /// When something was last appended, by the caller's clock; before that, when the file was last
+    /// changed.
     written_ms: i64,
     /// Where the room ends that is reserved in the active segment's file, as a position.
     reserved_end: u64,
@@ -210,14 +213,15 @@ impl fmt::Debug for Log {
     }
 }
 
-/// Whether a folder that says `found` is that of a topic. It is also if it does not say whose it is, or if damage has changed the
-/// id.
+/// Whether a folder that says `found` is that of a topic. It is also if it does not say whose it
+/// is, or if damage has changed the id.
 pub(crate) fn is_folder_of(found: Option<TopicId>, topic_id: TopicId) -> bool {
     found.is_none_or(|found| found == topic_id || is_damaged_id(found, topic_id))
 }
 
-/// Whether one damaged character, which stands for six bits, makes this id of the other. The ids of two topics, which are random,
-/// are never so alike, so a topic that was created anew does not get the records of the old one.
+/// Whether one damaged character, which stands for six bits, makes this id of the other. The ids of
+/// two topics, which are random, are never so alike, so a topic that was created anew does not get
+/// the records of the old one.
 fn is_damaged_id(found: TopicId, expected: TopicId) -> bool {
     (found.0.as_u128() ^ expected.0.as_u128()).count_ones() <= 6
 }
@@ -261,7 +265,8 @@ impl Log {
         self.writer.lock().unflushed_bytes
     }
 
-    /// Returns the first offset that can be read from this disk. A tiered log has an [earlier one](Self::earliest_offset).
+    /// Returns the first offset that can be read from this disk. A tiered log has an [earlier
+    /// one](Self::earliest_offset).
     pub fn log_start_offset(&self) -> Offset {
         Offset(self.offsets.start.load(Acquire))
     }
@@ -276,8 +281,8 @@ impl Log {
         Offset(self.offsets.flushed.load(Acquire))
     }
 
-    /// What may be acknowledged and reported to the leader: the log end offset, or with durability `flush` the flushed
-    /// offset.
+    /// What may be acknowledged and reported to the leader: the log end offset, or with durability
+    /// `flush` the flushed offset.
     pub fn durable_end_offset(&self) -> Offset {
         match self.config.read().durability {
             Durability::Os => self.log_end_offset(),
@@ -307,7 +312,8 @@ impl Log {
         offset
     }
 
-    /// Readers of committed data read up to here: no transaction below is open, or ended but not replicated.
+    /// Readers of committed data read up to here: no transaction below is open, or ended but not
+    /// replicated.
     pub fn last_stable_offset(&self) -> Offset {
         // The high watermark first: a transaction that starts meanwhile starts at or beyond it.
         let high_watermark = self.high_watermark();
@@ -358,15 +364,16 @@ impl Log {
         view.epochs_unwritten |= view.epochs.assign(epoch, end);
     }
 
-    /// Another broker leads from this epoch on. Appends as the leader of an earlier epoch are refused from now on, also those
-    /// that are under way.
+    /// Another broker leads from this epoch on. Appends as the leader of an earlier epoch are
+    /// refused from now on, also those that are under way.
     pub fn follow_in_epoch(&self, epoch: LeaderEpoch) {
         let mut writer = self.writer.lock();
         writer.followed_epoch = writer.followed_epoch.max(Some(epoch));
         self.verifications.lock().clear();
     }
 
-    /// The largest epoch not above `epoch`, and where it ends. `None` if that cannot be said, -1 and -1 on the wire.
+    /// The largest epoch not above `epoch`, and where it ends. `None` if that cannot be said, -1
+    /// and -1 on the wire.
     pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<EpochEndOffset> {
         self.with_epochs(|epochs| epochs.end_offset_for(epoch, self.log_end_offset()))
     }
@@ -434,7 +441,8 @@ impl Log {
         }
     }
 
-    /// Returns where the log ended when it was opened, if the last process was killed. No file confirms that end.
+    /// Returns where the log ended when it was opened, if the last process was killed. No file
+    /// confirms that end.
     pub fn end_after_kill(&self) -> Option<Offset> {
         self.end_after_kill
     }
@@ -459,8 +467,8 @@ impl Log {
         self.directory().check()
     }
 
-    /// Whether a reader that looks again finds more, because it has met damage that was not known. `known` and `removals`
-    /// are from before it looked.
+    /// Whether a reader that looks again finds more, because it has met damage that was not known.
+    /// `known` and `removals` are from before it looked.
     fn finds_more<T>(
         &self,
         found: &Result<T, Error>,
@@ -489,7 +497,8 @@ impl Log {
         Ok(finds_more)
     }
 
-    /// To be called once readers that come now no longer find what is removed, and before its files go.
+    /// To be called once readers that come now no longer find what is removed, and before its files
+    /// go.
     fn note_removal(&self) {
         self.offsets.removals.fetch_add(2, AcqRel);
     }
@@ -505,7 +514,8 @@ impl Log {
         }
     }
 
-    /// Closes the log for good, with its folder renamed. That is durable once the directory's names are synced.
+    /// Closes the log for good, with its folder renamed. That is durable once the directory's names
+    /// are synced.
     pub(crate) fn close_for_deletion(&self, folder: &str) -> Result<std::path::PathBuf, Error> {
         let _flush = self.flush_lock.lock();
         self.leave_write_ahead_log(wal::ALL_SEGMENTS)?;

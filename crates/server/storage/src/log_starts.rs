@@ -1,6 +1,7 @@
 //! Log start offsets that somebody was told of: they outlive a kill and a loss of power.
 //!
-//! They lie in one file for each directory. Requests that come while it is written share the next write.
+//! They lie in one file for each directory. Requests that come while it is written share the next
+//! write.
 use crate::{Error, Log, LogManager};
 use std::sync::{Arc, mpsc};
 

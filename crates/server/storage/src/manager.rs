@@ -1,8 +1,9 @@
 //! The logs of one server, in one or more directories.
 //!
-//! Life of a directory: [`LogManager::open`] locks it and reads whose it is, [`LogManager::format`] makes it ours if it is
-//! nobody's, [`LogManager::load`] opens its logs, and [`LogManager::shutdown`] leaves it so that the next start need not
-//! check anything. A directory that fails on the way is offline; the others go on.
+//! Life of a directory: [`LogManager::open`] locks it and reads whose it is, [`LogManager::format`]
+//! makes it ours if it is nobody's, [`LogManager::load`] opens its logs, and
+//! [`LogManager::shutdown`] leaves it so that the next start need not check anything. A directory
+//! that fails on the way is offline; the others go on.
 mod deletion;
 mod loading;
 mod maintenance;
@@ -112,7 +113,8 @@ pub struct LogManager {
     logs: RwLock<HashMap<TopicPartition, Arc<Log>>>,
     /// Logs that could not be opened, though their directory is fine.
     broken: Mutex<BTreeMap<TopicPartition, BrokenLog>>,
-    /// Logs that were set aside, because they belonged to no topic. By their topic's id and the partition.
+    /// Logs that were set aside, because they belonged to no topic. By their topic's id and the
+    /// partition.
     strays: Mutex<BTreeMap<(TopicId, i32), UnopenedLog>>,
     /// Held while logs come and go.
     changing: Mutex<()>,
@@ -130,15 +132,16 @@ pub struct LogManager {
     log_starts: SharedWork,
     former_names: FormerNames,
     moves: moves::Moves,
-    /// Shared while a checkpoint is made of the logs of a directory. Exclusive while a log changes its directory.
+    /// Shared while a checkpoint is made of the logs of a directory. Exclusive while a log changes
+    /// its directory.
     checkpointing: RwLock<()>,
 }
 
 impl LogManager {
     /// Makes and locks the directories, and reads whose they are.
     ///
-    /// One that another server has locked, or whose `meta.properties` make no sense, is an error. One that cannot be read
-    /// or written is offline; an error only if all are.
+    /// One that another server has locked, or whose `meta.properties` make no sense, is an error.
+    /// One that cannot be read or written is offline; an error only if all are.
     pub fn open(options: StorageOptions) -> Result<Self, Error> {
         let open_files = OpenFiles::new(options.open_files);
         let file_system =
@@ -238,8 +241,8 @@ impl LogManager {
         Ok(())
     }
 
-    /// What the directories say about themselves; `None` before [`format`](Self::format). With several, the first's
-    /// directory id.
+    /// What the directories say about themselves; `None` before [`format`](Self::format). With
+    /// several, the first's directory id.
     pub fn meta_properties(&self) -> Option<MetaProperties> {
         self.all_online().find_map(|slot| {
             let (cluster_id, node_id) = slot.meta.lock().clone()?;
@@ -259,14 +262,16 @@ impl LogManager {
             .map(|slot| slot.directory.id())
     }
 
-    /// The id that a directory which has none yet gets when it is [formatted](Self::format), instead of a random one.
+    /// The id that a directory which has none yet gets when it is [formatted](Self::format),
+    /// instead of a random one.
     pub fn name_directory(&self, path: &Path, id: DirectoryId) {
         for slot in self.all_online().filter(|slot| slot.directory.path == path) {
             slot.directory.set_id(id);
         }
     }
 
-    /// Writes `meta.properties` where it is missing. A directory of another cluster or node is an error.
+    /// Writes `meta.properties` where it is missing. A directory of another cluster or node is an
+    /// error.
     pub fn format(&self, cluster_id: &str, node_id: NodeId) -> Result<(), Error> {
         let owner = (cluster_id.to_owned(), node_id);
         for slot in self.all_online() {
@@ -361,8 +366,8 @@ impl LogManager {
         Ok(())
     }
 
-    /// Is told of each directory that goes offline, once, on whichever thread met the failure; at once of those that are.
-    /// Must not block.
+    /// Is told of each directory that goes offline, once, on whichever thread met the failure; at
+    /// once of those that are. Must not block.
     pub fn on_offline(&self, listener: impl Fn(DirectoryId, &Error) + Send + Sync + 'static) {
         let listener = Arc::new(listener);
         for slot in &self.slots {
@@ -372,7 +377,8 @@ impl LogManager {
         }
     }
 
-    /// `listener` is told how long each flush of a log's records took, on the thread that flushed. Set once.
+    /// `listener` is told how long each flush of a log's records took, on the thread that flushed.
+    /// Set once.
     pub fn on_flush(&self, listener: impl Fn(Duration) + Send + Sync + 'static) {
         let listener: FlushListener = Arc::new(listener);
         for slot in &self.slots {
@@ -380,8 +386,9 @@ impl LogManager {
         }
     }
 
-    /// The broker epoch of the last run, if no directory has lost anything since (KIP-966): the server stopped in order, or only its
-    /// process was killed. To be asked between [`load`](Self::load) and [`begin_run`](Self::begin_run).
+    /// The broker epoch of the last run, if no directory has lost anything since (KIP-966): the
+    /// server stopped in order, or only its process was killed. To be asked between
+    /// [`load`](Self::load) and [`begin_run`](Self::begin_run).
     pub fn previous_broker_epoch(&self) -> Option<BrokerEpoch> {
         let clean = self.clean_epochs.lock();
         if clean.len() != self.slots.len()
@@ -393,9 +400,10 @@ impl LogManager {
         common_epoch(slots.map(|(clean, slot)| clean.or_else(|| slot.directory.last_run.epoch())))
     }
 
-    /// The same for each process since the one of [`previous_broker_epoch`](Self::previous_broker_epoch), if that was killed: none of them has
-    /// written anything. So if the controller has registered one of them, it can take the next one for it. A copy of the directories gives
-    /// no such number.
+    /// The same for each process since the one of
+    /// [`previous_broker_epoch`](Self::previous_broker_epoch), if that was killed: none of them has
+    /// written anything. So if the controller has registered one of them, it can take the next one
+    /// for it. A copy of the directories gives no such number.
     pub fn unfinished_run(&self) -> Option<uuid::Uuid> {
         let epochs = self
             .slots
@@ -414,8 +422,9 @@ impl LogManager {
             .for_each(|slot| slot.directory.begin_run(epoch));
     }
 
-    /// Whether small flushes of several logs share one sync, through a write-ahead log in each directory. At first they do not. What a crash
-    /// has left in one is [loaded](Self::load) either way.
+    /// Whether small flushes of several logs share one sync, through a write-ahead log in each
+    /// directory. At first they do not. What a crash has left in one is [loaded](Self::load) either
+    /// way.
     pub fn set_write_ahead_log(&self, is_enabled: bool) {
         self.slots
             .iter()
@@ -563,8 +572,8 @@ impl LogManager {
         self.slots.iter().map(describe).collect()
     }
 
-    /// Closes files that are only kept open for the next use, if `error` says that there is no file descriptor left. Returns
-    /// whether it is worth another try.
+    /// Closes files that are only kept open for the next use, if `error` says that there is no file
+    /// descriptor left. Returns whether it is worth another try.
     pub fn make_room(&self, error: &std::io::Error) -> bool {
         host::process::is_out_of_files(error) && self.open_files.close_some()
     }

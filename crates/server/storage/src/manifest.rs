@@ -1,10 +1,13 @@
-//! Pure: the file `mainstem-manifest`, which says under a checksum what a log's folder must contain.
+//! Pure: the file `mainstem-manifest`, which says under a checksum what a log's folder must
+//! contain.
 //!
-//! Kafka's files cannot tell a lost segment from retention or compaction, or a lost transaction index from a segment without
-//! aborts. Nor does a checksum cover the log start offset or the leader epochs.
+//! Kafka's files cannot tell a lost segment from retention or compaction, or a lost transaction
+//! index from a segment without aborts. Nor does a checksum cover the log start offset or the
+//! leader epochs.
 //!
-//! Kafka and earlier releases ignore the file, and change the folder without it. So a manifest counts only while it
-//! [agrees](EndEvidence) with the other files on where the log ended. A log without one opens by Kafka's files alone.
+//! Kafka and earlier releases ignore the file, and change the folder without it. So a manifest
+//! counts only while it [agrees](EndEvidence) with the other files on where the log ended. A log
+//! without one opens by Kafka's files alone.
 //!
 //! ```text
 //! log 1 START END CLEANED                                 the version is 1; CLEANED is -1 if it is not known
@@ -55,7 +58,8 @@ impl Manifest {
             .map(|at| &self.segments[at])
     }
 
-    /// Whether a segment of this length may be a copy from before its compaction. Such a copy can also be shorter.
+    /// Whether a segment of this length may be a copy from before its compaction. Such a copy can
+    /// also be shorter.
     pub(crate) fn may_be_stale(&self, base: Offset, length: u64) -> bool {
         let differs = |segment: &SegmentSummary| length > 0 && length != u64::from(segment.size);
         self.cleaned > Some(base) && self.segment(base).is_some_and(differs)
@@ -161,7 +165,8 @@ impl Manifest {
     }
 }
 
-/// What four files say about where a log ended at its last checkpoint. Any one of them can be wrong.
+/// What four files say about where a log ended at its last checkpoint. Any one of them can be
+/// wrong.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EndEvidence {
     /// The server stopped in order.
@@ -174,8 +179,8 @@ pub(crate) struct EndEvidence {
 }
 
 impl EndEvidence {
-    /// Returns the end after an orderly stop, if a file in the log's folder and one outside agree on it. Two files inside would
-    /// also agree in an older copy of the folder.
+    /// Returns the end after an orderly stop, if a file in the log's folder and one outside agree
+    /// on it. Two files inside would also agree in an older copy of the folder.
     pub(crate) fn confirmed_end(&self) -> Option<Offset> {
         let Self {
             clean,

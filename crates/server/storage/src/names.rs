@@ -58,7 +58,8 @@ impl FromStr for TopicPartition {
 pub struct DirectoryId(pub Uuid);
 
 impl DirectoryId {
-    /// A new id. The first hundred have meanings of their own in Kafka, such as "lost" and "unassigned".
+    /// A new id. The first hundred have meanings of their own in Kafka, such as "lost" and
+    /// "unassigned".
     pub fn random() -> Self {
         loop {
             let id = Uuid::new_v4();
@@ -144,7 +145,8 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(i64, &str)> {
 /// The longest name that file systems take.
 pub(crate) const MAX_NAME_BYTES: usize = 255;
 
-/// Precedes the name of a log's folder as often as needed to tell it from names that differ only in case. No topic has it.
+/// Precedes the name of a log's folder as often as needed to tell it from names that differ only in
+/// case. No topic has it.
 pub(crate) const CASE_PREFIX: char = '+';
 
 /// Returns the partition whose log is in a folder of this name.
@@ -161,8 +163,8 @@ pub(crate) fn deleted_folder_name(partition: &TopicPartition, unique: Uuid) -> S
     format!("{}{tail}", &name[..name.len().min(room)])
 }
 
-/// The name of the folder of a partition without a topic, as Kafka gives it. The partition can be told from it; a long
-/// topic's name is cut.
+/// The name of the folder of a partition without a topic, as Kafka gives it. The partition can be
+/// told from it; a long topic's name is cut.
 pub(crate) fn stray_folder_name(partition: &TopicPartition, unique: Uuid) -> String {
     folder_name(partition, unique, "stray")
 }
@@ -196,7 +198,8 @@ pub(crate) fn parse_stray_folder(name: &str) -> Option<i32> {
         .filter(|partition| *partition >= 0)
 }
 
-/// Whether a server has named this folder so that it is not opened: as deleted, as a stray, or as the copy for a move.
+/// Whether a server has named this folder so that it is not opened: as deleted, as a stray, or as
+/// the copy for a move.
 pub(crate) fn is_out_of_use(name: &str) -> bool {
     ["-delete", "-stray", "-future"]
         .iter()

@@ -1,7 +1,8 @@
 //! Pure: what the offset of a batch was, or its leader epoch, if the disk has changed it.
 //!
-//! The checksum of a batch covers its records, but neither of these. A leader leaves no gaps, so the neighbours of a batch tell
-//! what its offset was. Epochs never go back, so they tell the epoch, too, unless another one begins there.
+//! The checksum of a batch covers its records, but neither of these. A leader leaves no gaps, so
+//! the neighbours of a batch tell what its offset was. Epochs never go back, so they tell the
+//! epoch, too, unless another one begins there.
 use base::{LeaderEpoch, Offset};
 use records::BatchHeader;
 
@@ -32,8 +33,8 @@ pub(crate) enum Doubt {
     Wrong,
 }
 
-/// Whether the offset of a batch is wrong. `before` is the offset after the batches before it, and `following` that of the
-/// next batch.
+/// Whether the offset of a batch is wrong. `before` is the offset after the batches before it, and
+/// `following` that of the next batch.
 pub(crate) fn doubt(
     before: Option<Offset>,
     batch: NumberedBatch,

@@ -1,6 +1,7 @@
 //! The files that are open, of all logs: at most so many, the least recently used are closed first.
 //!
-//! So a partition that nobody uses holds no descriptor, and a server has more partitions than descriptors.
+//! So a partition that nobody uses holds no descriptor, and a server has more partitions than
+//! descriptors.
 use crate::fs::LogFile;
 use parking_lot::Mutex;
 use std::{
@@ -23,7 +24,8 @@ pub(crate) struct FileKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FileKind {
     Log,
-    /// The same file once more, for the drain of the write-ahead log. The system reports a failed write once to each descriptor.
+    /// The same file once more, for the drain of the write-ahead log. The system reports a failed
+    /// write once to each descriptor.
     LogToDrain,
     Index,
     TimeIndex,
@@ -46,8 +48,8 @@ pub(crate) struct OpenFiles {
 struct Shard {
     /// In order, so that those of a log lie together.
     files: BTreeMap<FileKey, OpenFile>,
-    /// Whom to close next, each with the number of the use after which it took its place. Whoever was used since goes to
-    /// the end when its turn comes, so that a use costs nothing here.
+    /// Whom to close next, each with the number of the use after which it took its place. Whoever
+    /// was used since goes to the end when its turn comes, so that a use costs nothing here.
     queue: VecDeque<(FileKey, u64)>,
     /// How often files were forgotten because their names changed hands.
     removals: u64,
@@ -139,7 +141,8 @@ impl OpenFiles {
         let file = open()?;
         let mut shard = self.shard(key).lock();
 
-        // Whoever created the file meanwhile knows better, and what was removed meanwhile must not come back.
+        // Whoever created the file meanwhile knows better, and what was removed meanwhile must not
+        // come back.
         if let Some(open) = shard.files.get(&key) {
             return Ok(Arc::clone(&open.file));
         }
@@ -175,7 +178,8 @@ impl OpenFiles {
         shard.put(key, file, used, used_ms);
     }
 
-    /// Closes a part of the files, those that were not used for longest. Returns whether there was any.
+    /// Closes a part of the files, those that were not used for longest. Returns whether there was
+    /// any.
     pub(crate) fn close_some(&self) -> bool {
         let mut closed = false;
         for shard in &self.shards {

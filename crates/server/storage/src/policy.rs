@@ -62,8 +62,9 @@ const MAX_PREALLOCATED_BYTES: u64 = 16 << 20;
 
 /// The part of a segment's file to reserve before `write`, if room ahead is used up.
 ///
-/// The file system finds a place for 16 MiB at the price of finding one for 4 KiB, and a write that has its place costs a
-/// fraction of one that does not. What is reserved is never more than what is in use, and never beyond the segment.
+/// The file system finds a place for 16 MiB at the price of finding one for 4 KiB, and a write that
+/// has its place costs a fraction of one that does not. What is reserved is never more than what is
+/// in use, and never beyond the segment.
 pub(crate) fn room_to_reserve(
     write: Range<u64>,
     reserved_end: u64,

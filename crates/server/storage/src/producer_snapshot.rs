@@ -1,8 +1,8 @@
 //! The file `OFFSET.snapshot`: what was known about producers when the log ended at that offset.
 //!
-//! Format (big-endian): `version: i16 = 1, crc: u32, count: i32`, and for each producer `id: i64, epoch: i16,
-//! last sequence: i32, last offset: i64, offset delta: i32, timestamp: i64, coordinator epoch: i32, first offset of the
-//! open transaction: i64`. The CRC-32C covers what follows it. Of a producer's batches only the last is kept.
+//! Format (big-endian): `version: i16 = 1, crc: u32, count: i32`, and for each producer
+//! `id: i64, epoch: i16, last sequence: i32, last offset: i64, offset delta: i32, timestamp: i64, coordinator epoch: i32, first offset of the open transaction: i64`.
+//! The CRC-32C covers what follows it. Of a producer's batches only the last is kept.
 use crate::batch_check::crc32c;
 use crate::producers::{BatchSpan, ProducerState, Producers};
 use records::NO_SEQUENCE;

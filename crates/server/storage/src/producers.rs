@@ -1,17 +1,19 @@
-//! What a log knows about the producers that wrote to it: enough to recognise a batch that was sent twice, one that
-//! came out of order, one from a producer that was replaced, and where transactions are open.
+//! What a log knows about the producers that wrote to it: enough to recognise a batch that was sent
+//! twice, one that came out of order, one from a producer that was replaced, and where transactions
+//! are open.
 //!
-//! The model: of each producer, its epoch, its last five batches, and where its open transaction starts. A batch is
-//! first checked, then applied; applying can be undone, for when the write fails.
+//! The model: of each producer, its epoch, its last five batches, and where its open transaction
+//! starts. A batch is first checked, then applied; applying can be undone, for when the write
+//! fails.
 //!
 //! Invariants:
-//! - Checking and applying a batch says the same on the leader, on a follower, and when the log is read again after a
-//!   crash; only a leader checks.
+//! - Checking and applying a batch says the same on the leader, on a follower, and when the log is
+//!   read again after a crash; only a leader checks.
 //! - A transaction is unstable from its first record until the high watermark has passed its end.
 //! - Within an epoch, a sequence follows the one before; after 2^31-1 comes 0.
 //!
-//! Not here: files (see [`crate::producer_snapshot`]), the clock, the verification of transactions with their
-//! coordinator (see [`crate::verifications`]).
+//! Not here: files (see [`crate::producer_snapshot`]), the clock, the verification of transactions
+//! with their coordinator (see [`crate::verifications`]).
 //! Sources: KIP-98, KIP-360 (unknown producers), KIP-890 and KIP-1228 (transactions version 2).
 use crate::{AbortedTransaction, ActiveProducer, FirstSequence, ProducerError};
 use base::{ColdSort, Offset, ProducerEpoch, ProducerId};
@@ -47,8 +49,8 @@ pub(crate) struct ProducerState {
     pub(crate) epoch: i16,
     pub(crate) coordinator_epoch: i32,
     pub(crate) last_timestamp: i64,
-    /// When the producer was last heard, by this machine's clock: the times of its records may be anything. The latest check
-    /// before which it wrote; of a snapshot, what that says.
+    /// When the producer was last heard, by this machine's clock: the times of its records may be
+    /// anything. The latest check before which it wrote; of a snapshot, what that says.
     heard_ms: i64,
     /// It has written since the last check.
     is_heard: bool,
@@ -150,7 +152,8 @@ pub(crate) struct Producers {
     states: HashMap<i64, ProducerState>,
     /// Open transactions: producer id by first offset.
     ongoing: BTreeMap<i64, i64>,
-    /// Ended transactions whose marker is not below the high watermark: marker's offset by first offset.
+    /// Ended transactions whose marker is not below the high watermark: marker's offset by first
+    /// offset.
     unreplicated: BTreeMap<i64, i64>,
 }
 
@@ -295,8 +298,8 @@ impl Producers {
 
     /// Forgets producers that have been silent for `expiration_ms` and have no transaction open.
     ///
-    /// Kafka goes by the times of their records. So it forgets at the next check who writes records that are old or have no
-    /// time, and stores what they send twice.
+    /// Kafka goes by the times of their records. So it forgets at the next check who writes records
+    /// that are old or have no time, and stores what they send twice.
     pub(crate) fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
         self.states.retain(|_, state| {
             state.heard_ms = if std::mem::take(&mut state.is_heard) {
@@ -445,7 +448,8 @@ fn check_sequence(
     }
 }
 
-/// With transactions version 2 a marker belongs to an epoch that no batch has had yet. The same marker may come again.
+/// With transactions version 2 a marker belongs to an epoch that no batch has had yet. The same
+/// marker may come again.
 fn check_marker(
     header: &BatchHeader,
     marker: &EndTransactionMarker,

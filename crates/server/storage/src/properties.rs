@@ -1,9 +1,11 @@
-//! The two files that say whose data this is: `meta.properties` in a log directory, `partition.metadata` in a
-//! partition's folder; and the one that says that the server left in good order.
+//! The two files that say whose data this is: `meta.properties` in a log directory,
+//! `partition.metadata` in a partition's folder; and the one that says that the server left in good
+//! order.
 use crate::{DirectoryId, MetaProperties};
 use base::{BrokerEpoch, NodeId, TopicId};
 
-/// Reads version 1, and version 0, which calls the node a broker. `None` for the directory's id if it has none yet.
+/// Reads version 1, and version 0, which calls the node a broker. `None` for the directory's id if
+/// it has none yet.
 pub(crate) fn decode_meta(text: &str) -> Result<(String, NodeId, Option<DirectoryId>), String> {
     let properties = config::parse_properties(text).map_err(|error| error.to_string())?;
     let get = |key: &str| {

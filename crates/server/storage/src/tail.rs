@@ -1,12 +1,15 @@
-//! The newest batches of all logs, in memory: what consumers that keep up and followers are answered from.
+//! The newest batches of all logs, in memory: what consumers that keep up and followers are
+//! answered from.
 //!
-//! A batch is kept as the very bytes that were appended, by reference, as long as somebody follows the log: has read what is
-//! here, or so near to the end, since as much was appended as all of the budget. What nobody reads would only keep memory from
-//! being used again while a processor has it at hand. All logs share the budget; when it is used up the batches that were
-//! appended first go first, whichever log they are of. Batches of one request lie in one buffer and were
-//! appended together, so they go together, and counting each at its own size counts the buffer once.
+//! A batch is kept as the very bytes that were appended, by reference, as long as somebody follows
+//! the log: has read what is here, or so near to the end, since as much was appended as all of the
+//! budget. What nobody reads would only keep memory from being used again while a processor has it
+//! at hand. All logs share the budget; when it is used up the batches that were appended first go
+//! first, whichever log they are of. Batches of one request lie in one buffer and were appended
+//! together, so they go together, and counting each at its own size counts the buffer once.
 //!
-//! Invariant: the batches of a log's tail follow each other without a gap and end where the log ends.
+//! Invariant: the batches of a log's tail follow each other without a gap and end where the log
+//! ends.
 use crate::{FetchedRecords, Read};
 use base::Offset;
 use bytes::Bytes;
@@ -19,8 +22,8 @@ use std::{
     },
 };
 
-/// The most appends that all tails keep together. Each takes about 150 bytes that the budget does not count, which is more than a
-/// small batch has.
+/// The most appends that all tails keep together. Each takes about 150 bytes that the budget does
+/// not count, which is more than a small batch has.
 const MAX_GROUPS: usize = 1 << 15;
 
 /// A batch in one or two pieces.
@@ -46,7 +49,8 @@ impl CachedBatch {
 pub(crate) struct TailCache {
     budget: usize,
     used: AtomicUsize,
-    /// Groups of batches, oldest first: a tail, and the number up to which its batches belong to the group.
+    /// Groups of batches, oldest first: a tail, and the number up to which its batches belong to
+    /// the group.
     order: Mutex<VecDeque<(Weak<Tail>, u64)>>,
 }
 
@@ -54,7 +58,8 @@ pub(crate) struct TailCache {
 pub(crate) struct Tail {
     cache: Arc<TailCache>,
     inner: RwLock<Inner>,
-    /// Bytes appended since somebody read here, up to a little more than the budget; more than that before anybody did.
+    /// Bytes appended since somebody read here, up to a little more than the budget; more than that
+    /// before anybody did.
     unread: AtomicUsize,
 }
 

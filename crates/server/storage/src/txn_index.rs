@@ -1,7 +1,8 @@
-//! The file `OFFSET.txnindex`: the aborted transactions whose markers lie in a segment, oldest first (KIP-98).
+//! The file `OFFSET.txnindex`: the aborted transactions whose markers lie in a segment, oldest
+//! first (KIP-98).
 //!
-//! It exists only where something was aborted. Format (big-endian): `version: i16 = 0, producer id: i64, first offset:
-//! i64, last offset: i64, last stable offset: i64`.
+//! It exists only where something was aborted. Format (big-endian):
+//! `version: i16 = 0, producer id: i64, first offset: i64, last offset: i64, last stable offset: i64`.
 use crate::{AbortedTransaction, batch_check::crc32c};
 use base::{Offset, ProducerId};
 use std::{ops::Range, sync::Arc};
@@ -17,7 +18,8 @@ pub(crate) enum Trust {
     /// They were made from the markers.
     #[default]
     Proven = 0,
-    /// They were found without a manifest. The scrubber or the cleaner compares them with the markers.
+    /// They were found without a manifest. The scrubber or the cleaner compares them with the
+    /// markers.
     Adopted = 1,
     /// They must be made anew before anybody reads them.
     Outdated = 2,
@@ -156,7 +158,8 @@ pub(crate) fn decode(bytes: &[u8], base: Offset) -> Vec<AbortedTransaction> {
     entries
 }
 
-/// The transactions among `entries` that overlap `from` to `to`, and whether later segments can have no more of them.
+/// The transactions among `entries` that overlap `from` to `to`, and whether later segments can
+/// have no more of them.
 pub(crate) fn overlapping(
     entries: &[AbortedTransaction],
     from: Offset,
@@ -165,8 +168,9 @@ pub(crate) fn overlapping(
     let found = entries
         .iter()
         .filter(|entry| entry.last_offset >= from && entry.first_offset < to);
-    // What is aborted later starts at or beyond the last stable offset. That is trusted only for later segments: earlier releases
-    // stored too high a value if they wrote several markers at once.
+    // What is aborted later starts at or beyond the last stable offset. That is trusted only for
+    // later segments: earlier releases stored too high a value if they wrote several markers at
+    // once.
     (
         found.copied().collect(),
         entries.iter().any(|entry| entry.last_stable_offset >= to),

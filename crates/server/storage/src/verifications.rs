@@ -1,14 +1,19 @@
-//! Keeps a transaction out of a log until its coordinator has confirmed that it will send a marker there.
+//! Keeps a transaction out of a log until its coordinator has confirmed that it will send a marker
+//! there.
 //!
-//! The first batch of a transaction gets a [`Guard`] from [`Log::admit`](crate::Log::admit). The caller asks the coordinator, passes
-//! the guard to [`Log::confirm`](crate::Log::confirm), and appends. A marker of the producer removes the guard. So a batch is refused if
-//! its transaction ends at any moment between the question and the append; it would otherwise open a transaction that nobody ends.
+//! The first batch of a transaction gets a [`Guard`] from [`Log::admit`](crate::Log::admit). The
+//! caller asks the coordinator, passes the guard to [`Log::confirm`](crate::Log::confirm), and
+//! appends. A marker of the producer removes the guard. So a batch is refused if its transaction
+//! ends at any moment between the question and the append; it would otherwise open a transaction
+//! that nobody ends.
 //!
-//! Only a leader has guards, and only in memory. Sources: KIP-890, KAFKA-14920 (the lowest sequence).
+//! Only a leader has guards, and only in memory. Sources: KIP-890, KAFKA-14920 (the lowest
+//! sequence).
 use base::{ProducerEpoch, ProducerId};
 use std::collections::BTreeMap;
 
-/// Maximum number of guards of a log. Clients can invent producer ids, so the older half makes room.
+/// Maximum number of guards of a log. Clients can invent producer ids, so the older half makes
+/// room.
 const MAX_GUARDS: usize = 16 << 10;
 
 /// Whether a transactional batch can be appended without a request to its coordinator.
@@ -20,7 +25,8 @@ pub enum Admission {
     Ask(Guard),
 }
 
-/// Stands for the time since a log first saw a transaction that has not begun in it. The next marker of the producer ends it.
+/// Stands for the time since a log first saw a transaction that has not begun in it. The next
+/// marker of the producer ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guard {
     producer: (ProducerId, ProducerEpoch),
@@ -90,7 +96,8 @@ impl Verifications {
             .map(|found| found.lowest_sequence)
     }
 
-    /// Removes the guards that a marker ends. One of version 2 ends the epoch before its own, and leaves the next transaction alone.
+    /// Removes the guards that a marker ends. One of version 2 ends the epoch before its own, and
+    /// leaves the next transaction alone.
     pub(crate) fn end(
         &mut self,
         (id, epoch): (ProducerId, ProducerEpoch),

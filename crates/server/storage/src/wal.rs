@@ -217,7 +217,8 @@ impl WriteAheadLog {
         {
             tracing::info!(
                 directory = %directory.path.display(),
-                "direct I/O is refused, so the write-ahead log uses the page cache; it is as durable, but writes more bytes"
+                "direct I/O is refused, so the write-ahead log uses the page cache; it is as \
+                 durable, but writes more bytes"
             );
         }
         Ok(size)

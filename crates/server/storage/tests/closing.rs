@@ -52,7 +52,8 @@ fn running() -> (MemoryFileSystem, LogManager) {
     (fs, manager)
 }
 
-/// Starts on this disk, and finds the records, the epochs and the producer of both runs. Returns the epoch of an orderly stop.
+/// Starts on this disk, and finds the records, the epochs and the producer of both runs. Returns
+/// the epoch of an orderly stop.
 #[track_caller]
 fn check(fs: &MemoryFileSystem) -> Option<BrokerEpoch> {
     let manager = open(fs, config());

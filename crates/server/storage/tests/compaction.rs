@@ -116,7 +116,8 @@ struct Row {
     value: Option<String>,
 }
 
-/// What a consumer of committed records gets, as Kafka's clients read: with the aborted transactions that each answer tells of.
+/// What a consumer of committed records gets, as Kafka's clients read: with the aborted
+/// transactions that each answer tells of.
 fn committed(log: &Log, max_bytes: usize) -> Result<Vec<Row>, Error> {
     let mut rows = Vec::new();
     let mut at = log.log_start_offset();
@@ -569,7 +570,8 @@ fn a_producer_that_wrote_only_a_marker_keeps_its_epoch() {
 
 type Disks = Arc<Mutex<Vec<MemoryFileSystem>>>;
 
-/// Keeps the disk as it is found after a loss of power, and after the death of the process, before each operation to come.
+/// Keeps the disk as it is found after a loss of power, and after the death of the process, before
+/// each operation to come.
 fn crash_at_every_step(fs: &MemoryFileSystem, disks: &Disks) {
     let again = fs.clone();
     let found = Arc::clone(disks);
@@ -743,8 +745,8 @@ struct Meanwhile {
     started: mpsc::Receiver<JoinHandle<()>>,
 }
 
-/// Runs `action` after so many operations, on a thread of its own: it may have to wait for locks that are held then. It gets a
-/// moment to come first.
+/// Runs `action` after so many operations, on a thread of its own: it may have to wait for locks
+/// that are held then. It gets a moment to come first.
 fn meanwhile(
     fs: &MemoryFileSystem,
     step: usize,
@@ -823,7 +825,8 @@ fn readers_carry_on_while_segments_are_replaced() {
     assert!(last_step > 20, "{last_step} steps");
 }
 
-/// Once aborted records are gone, nothing tells that they were aborted. Nobody may get them from memory then.
+/// Once aborted records are gone, nothing tells that they were aborted. Nobody may get them from
+/// memory then.
 #[test]
 fn aborted_records_are_never_taken_for_committed_ones() {
     for follows in [false, true] {
@@ -923,7 +926,8 @@ fn a_log_that_changes_meanwhile_stays_right() {
             for _ in 0..2 {
                 let found = table(&committed(&log, 1 << 20).unwrap());
                 if name == "truncate" {
-                    // Committed records are truncated only by an unclean election. Older ones may have gone before.
+                    // Committed records are truncated only by an unclean election. Older ones may
+                    // have gone before.
                     assert!(
                         found
                             .iter()
@@ -1043,7 +1047,8 @@ fn a_damaged_segment_stays_and_so_does_every_later_deletion() {
     }
 }
 
-/// A batch with a valid CRC whose records make no sense, as a producer may have sent it before batches were looked into.
+/// A batch with a valid CRC whose records make no sense, as a producer may have sent it before
+/// batches were looked into.
 #[test]
 fn a_batch_that_nobody_can_read_stays() {
     let fs = MemoryFileSystem::new();
@@ -1146,7 +1151,8 @@ fn a_cleaning_can_be_stopped() {
     }
 }
 
-/// What Kafka leaves when it is killed at different moments of a replacement: it renames a segment's log first.
+/// What Kafka leaves when it is killed at different moments of a replacement: it renames a
+/// segment's log first.
 #[test]
 fn a_folder_that_kafka_compacted_halfway_opens() {
     const FIRST: &str = "00000000000000000000";

@@ -1,4 +1,5 @@
-//! One damaged file, whatever it is: nothing is lost but what was hit, no offset is given out twice, and the log says where.
+//! One damaged file, whatever it is: nothing is lost but what was hit, no offset is given out
+//! twice, and the log says where.
 use crate::support::*;
 use base::{BrokerEpoch, ByteCount, LeaderEpoch, Offset};
 use bytes::Bytes;
@@ -257,7 +258,8 @@ fn check(
     let (_manager, log) = fresh(&fs, config());
     let start = log.log_start_offset().0;
 
-    // What the damage has hit, and what had to go with it: what was not flushed yet and lies behind it.
+    // What the damage has hit, and what had to go with it: what was not flushed yet and lies behind
+    // it.
     let mut hit = BTreeSet::new();
     if path.extension().is_some_and(|kind| kind == "log") {
         let places = places(content);

@@ -1,4 +1,5 @@
-//! Whether a start may say, as after an orderly stop, that nothing of the last broker epoch is lost.
+//! Whether a start may say, as after an orderly stop, that nothing of the last broker epoch is
+//! lost.
 use crate::support::*;
 use base::BrokerEpoch;
 use mainstem_storage::{

@@ -1,4 +1,5 @@
-//! Damage in what was written since the last recovery point, lost ends of logs, and what a log tells about them.
+//! Damage in what was written since the last recovery point, lost ends of logs, and what a log
+//! tells about them.
 use crate::support::*;
 use base::{BrokerEpoch, LeaderEpoch, Offset};
 use mainstem_storage::{
@@ -45,7 +46,8 @@ fn stopped(stop: Stop, batch: Batch) -> (MemoryFileSystem, Vec<u8>) {
     )
 }
 
-/// The first offsets of the ten batches at which a reader gets an error. Each other one must be there.
+/// The first offsets of the ten batches at which a reader gets an error. Each other one must be
+/// there.
 fn unreadable(log: &Log, records: i64) -> Vec<i64> {
     let is_damaged = |offset: &i64| match read_from(log, *offset) {
         Err(Error::Corrupt { .. }) => true,

@@ -357,7 +357,8 @@ fn committed_readers_are_told_what_to_skip() {
 #[test]
 fn records_are_found_by_time() {
     both_ways(config(), |log| {
-        // Three records each, with times that go up by ten, but for every fifth batch, which is old.
+        // Three records each, with times that go up by ten, but for every fifth batch, which is
+        // old.
         for i in 0..60 {
             let timestamp = if i % 5 == 4 { 0 } else { i * 10 };
             let compression = if i % 2 == 0 {
@@ -454,7 +455,8 @@ fn a_search_by_time_passes_over_what_cannot_be_read() {
     });
 }
 
-/// Whose records are timed in nanoseconds has them stamped by the log, and gets no segment for each batch.
+/// Whose records are timed in nanoseconds has them stamped by the log, and gets no segment for each
+/// batch.
 #[test]
 fn a_segment_is_as_old_as_the_times_that_are_stored() {
     let log_append_time = LogConfig {

@@ -1,5 +1,6 @@
-//! Every file of a log directory is removed, emptied, cut, changed in a bit, or replaced by an older copy. The log then answers as
-//! before, or names a gap; and it answers as before once another replica has filled that.
+//! Every file of a log directory is removed, emptied, cut, changed in a bit, or replaced by an
+//! older copy. The log then answers as before, or names a gap; and it answers as before once
+//! another replica has filled that.
 use crate::support::*;
 use base::{BrokerEpoch, ByteCount, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use bytes::Bytes;
@@ -76,7 +77,8 @@ fn answers(log: &Log) -> Answers {
     }
 }
 
-/// Two producers take turns, so a transaction is open wherever a segment ends. Every third one is aborted.
+/// Two producers take turns, so a transaction is open wherever a segment ends. Every third one is
+/// aborted.
 fn transact(log: &Log, numbers: std::ops::Range<i32>) {
     for number in numbers {
         let epoch = LeaderEpoch(number / 8);

@@ -217,7 +217,8 @@ fn a_new_log_has_nothing_of_a_deleted_one() {
 /// What is being written then may still speak of it.
 #[test]
 fn a_log_may_be_deleted_while_checkpoints_are_written() {
-    // One small batch: a segment that is closed would be flushed in the background, which takes turns with checkpoints.
+    // One small batch: a segment that is closed would be flushed in the background, which takes
+    // turns with checkpoints.
     let fill = |log: &Log, records| {
         append(
             log,
@@ -349,7 +350,8 @@ fn a_segments_files_are_kafkas() {
             .1
     };
 
-    // An entry before the first batch after more than 100 bytes: the third and so on, by last offset and position.
+    // An entry before the first batch after more than 100 bytes: the third and so on, by last
+    // offset and position.
     assert_eq!(size, 88);
     let offsets: Vec<u8> = [(2u32, 176u32)]
         .iter()

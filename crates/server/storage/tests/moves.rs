@@ -1,4 +1,5 @@
-//! Moves of a log to another directory: while it is used, with failures, and with a crash at any step.
+//! Moves of a log to another directory: while it is used, with failures, and with a crash at any
+//! step.
 use crate::support::*;
 use base::{BrokerEpoch, ByteCount, Offset};
 use mainstem_storage::{

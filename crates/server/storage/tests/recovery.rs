@@ -1,5 +1,6 @@
-//! What is left after a crash, a kill, and damage: all that was flushed, of the rest the front part of a segment, and never
-//! a byte that was not appended. One damaged file at a time is tried in `damage.rs`.
+//! What is left after a crash, a kill, and damage: all that was flushed, of the rest the front part
+//! of a segment, and never a byte that was not appended. One damaged file at a time is tried in
+//! `damage.rs`.
 use crate::support::*;
 use base::{BrokerEpoch, LeaderEpoch, Offset};
 use bytes::Bytes;
@@ -31,7 +32,8 @@ impl Model {
         self.flushed = self.flushed.min(end);
     }
 
-    /// After a loss of power: what is there, if nothing is missing that was flushed and nothing is wrong.
+    /// After a loss of power: what is there, if nothing is missing that was flushed and nothing is
+    /// wrong.
     #[track_caller]
     fn keep(&mut self, log: &Log, context: &str) {
         self.given_out = self.given_out.max(self.end);
@@ -165,7 +167,8 @@ fn live(
     }
 }
 
-/// What was appended up to the end of the log, no less than was flushed, with the right producers, epochs and times.
+/// What was appended up to the end of the log, no less than was flushed, with the right producers,
+/// epochs and times.
 #[track_caller]
 fn check(log: &Log, model: &Model, least: i64, context: &str) {
     let end = log.log_end_offset().0;
@@ -256,7 +259,8 @@ fn after_a_loss_of_power_all_is_left_that_was_flushed() {
     }
 }
 
-/// The power took the end of a segment, but not the snapshot of producers that was made when the next one began.
+/// The power took the end of a segment, but not the snapshot of producers that was made when the
+/// next one began.
 #[test]
 fn a_producer_can_send_lost_records_again() {
     for had_flushed in [false, true] {
@@ -578,7 +582,8 @@ fn abort(log: &Log, epoch: i32) -> (i64, Bytes) {
     (offset.0, write(offset))
 }
 
-/// Reads whatever can be read and compares it; what is broken may be an error, but nothing may be wrong.
+/// Reads whatever can be read and compares it; what is broken may be an error, but nothing may be
+/// wrong.
 fn serves_nothing_wrong(log: &Log, model: &Model, context: &str) {
     for at in log.log_start_offset().0..log.log_end_offset().0 {
         let Ok(found) = read_from(log, at) else {
@@ -721,7 +726,8 @@ fn flipped_bits_in_files_of_every_kind() {
         };
 
         let name = path.to_string_lossy();
-        // The leader epoch lies outside the CRC, as it must; the base offset is held to its neighbours.
+        // The leader epoch lies outside the CRC, as it must; the base offset is held to its
+        // neighbours.
         if !name.ends_with(".log") {
             serves_nothing_wrong(&log, &model, &context);
         }

@@ -1,4 +1,5 @@
-//! A replica that lacks records gets them again, and is then what it was: batches, producers, aborted transactions, epochs.
+//! A replica that lacks records gets them again, and is then what it was: batches, producers,
+//! aborted transactions, epochs.
 use crate::support::*;
 use base::{BrokerEpoch, ByteCount, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use bytes::Bytes;
@@ -128,7 +129,8 @@ fn fetch(leader: &BTreeMap<i64, Bytes>, from: Offset, count: usize) -> Bytes {
         .into()
 }
 
-/// Does what a follower does. Nothing that could be read is gone meanwhile. Returns how many gaps there were.
+/// Does what a follower does. Nothing that could be read is gone meanwhile. Returns how many gaps
+/// there were.
 fn repair(log: &Log, leader: &BTreeMap<i64, Bytes>, random: &mut Random) -> usize {
     let mut readable = stored(log);
     let mut gaps = 0;
@@ -158,7 +160,8 @@ fn repair(log: &Log, leader: &BTreeMap<i64, Bytes>, random: &mut Random) -> usiz
     gaps
 }
 
-/// The batches of a segment whose leader epoch lies in a range of its bytes, and cannot be had from the neighbours.
+/// The batches of a segment whose leader epoch lies in a range of its bytes, and cannot be had from
+/// the neighbours.
 fn doubtful_epochs(content: &[u8], hit: Range<usize>) -> Vec<i64> {
     let mut headers = Vec::new();
     let mut at = 0;

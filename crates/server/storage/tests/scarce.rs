@@ -1,4 +1,5 @@
-//! A file system in memory that takes descriptors, as one on a disk does, and counts what is made durable.
+//! A file system in memory that takes descriptors, as one on a disk does, and counts what is made
+//! durable.
 use mainstem_storage::{
     FileSystem,
     fs::{Access, Entry, Lock, LogFile, MemoryFileSystem, Space},

@@ -1,4 +1,5 @@
-//! Records that are found and sent from their file later: the same bytes as if they had been read at once, or an error.
+//! Records that are found and sent from their file later: the same bytes as if they had been read
+//! at once, or an error.
 use crate::support::*;
 use base::{ByteCount, Offset};
 use mainstem_storage::{
@@ -489,7 +490,8 @@ impl ColdReader {
         Ok((records, steps))
     }
 
-    /// Returns the bytes that need no check when they are fetched, from the third response up to the first that does.
+    /// Returns the bytes that need no check when they are fetched, from the third response up to
+    /// the first that does.
     fn sent_unread(&mut self) -> Vec<u8> {
         let mut sent = Vec::new();
         for response in 0..Self::BATCHES / 3 {

@@ -1,5 +1,5 @@
-//! Too few file descriptors and too little space: requests are refused, nothing acknowledged is lost, and work goes on as
-//! soon as there is room again.
+//! Too few file descriptors and too little space: requests are refused, nothing acknowledged is
+//! lost, and work goes on as soon as there is room again.
 use crate::{
     scarce::{Descriptors, Scarce},
     support::*,

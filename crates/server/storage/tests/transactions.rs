@@ -1,4 +1,5 @@
-//! Which transactions may begin in the log of a leader, and which aborted ones readers are told about.
+//! Which transactions may begin in the log of a leader, and which aborted ones readers are told
+//! about.
 use crate::support::*;
 use base::{ByteCount, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use mainstem_storage::{

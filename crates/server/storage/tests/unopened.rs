@@ -40,7 +40,8 @@ fn with_broken_log(fs: &MemoryFileSystem, times: usize) -> LogManager {
     manager
 }
 
-/// Ten records, of which five are sure to be on the disk, seven are after a loss of power, and three were deleted.
+/// Ten records, of which five are sure to be on the disk, seven are after a loss of power, and
+/// three were deleted.
 fn after_a_loss_of_power() -> MemoryFileSystem {
     let fs = MemoryFileSystem::new();
     let manager = open(&fs, config());

@@ -15,7 +15,8 @@ use std::{
 };
 
 const SEGMENT: &str = "00000000000000000000.log";
-/// The first record of each log is synced in its segment, with the names of its files. These follow it.
+/// The first record of each log is synced in its segment, with the names of its files. These follow
+/// it.
 const COPIED: usize = 5;
 const ALL: [i64; 1 + COPIED] = [0, 1, 2, 3, 4, 5];
 
@@ -72,7 +73,8 @@ fn files_ending(fs: &MemoryFileSystem, end: &str) -> Vec<(PathBuf, Vec<u8>)> {
         .collect()
 }
 
-/// The disk after a loss of power that has left the first segment of `orders-0` with only the record that was synced.
+/// The disk after a loss of power that has left the first segment of `orders-0` with only the
+/// record that was synced.
 fn worst_crash(fs: &MemoryFileSystem) -> MemoryFileSystem {
     let after = fs.crash(1);
     after.plant(file(SEGMENT), Batch::default().stored(0, 0).to_vec());
@@ -300,7 +302,8 @@ fn a_torn_round_leaves_the_rounds_before_it() {
     }
 }
 
-/// Apache Kafka or an earlier version has run after the loss of power, without a look at the write-ahead log.
+/// Apache Kafka or an earlier version has run after the loss of power, without a look at the
+/// write-ahead log.
 #[test]
 fn what_another_program_has_written_since_stays() {
     fn other(bytes: usize) -> Batch {
@@ -362,7 +365,8 @@ fn what_another_program_has_compacted_since_stays() {
     assert!(content(&after, SEGMENT) == compacted);
 }
 
-/// The disk has refused a write in the background, and the system has forgotten both the records and the error.
+/// The disk has refused a write in the background, and the system has forgotten both the records
+/// and the error.
 fn lose_unsynced_records(fs: &MemoryFileSystem) {
     let segment = fs.open(&file(SEGMENT), Access::Existing).unwrap();
     segment
@@ -535,7 +539,8 @@ fn a_repaired_segment_is_not_overwritten() {
     assert_eq!(files_ending(&after, ".wal.set-aside"), []);
 }
 
-/// A drain does not find the file, and its old name can come back with a loss of power. A hole in it would cost the segments behind it.
+/// A drain does not find the file, and its old name can come back with a loss of power. A hole in
+/// it would cost the segments behind it.
 #[test]
 fn retention_syncs_a_segment_before_it_goes() {
     let (fs, _manager, logs) = sample();

@@ -10,7 +10,8 @@ pub struct TransactionConfig {
     pub id_expiration: Duration,
     /// `transaction.remove.expired.transaction.cleanup.interval.ms`.
     pub expiration_check_interval: Duration,
-    /// How long a request waits for the previous transaction to end (`add.partitions.to.txn.retry.backoff.max.ms`).
+    /// How long a request waits for the previous transaction to end
+    /// (`add.partitions.to.txn.retry.backoff.max.ms`).
     pub max_wait: Duration,
 }
 

@@ -37,8 +37,8 @@ pub(crate) struct Situation<'a> {
     pub stored: Option<&'a Transaction>,
     /// The producer whose InitProducerId led to the stored state. It may not have got the response.
     pub initialized_by: Option<Producer>,
-    /// Whether the log may have lost epochs of the stored producer id. If one were given out again, partitions would fence the new
-    /// producer, or drop its batches as duplicates.
+    /// Whether the log may have lost epochs of the stored producer id. If one were given out again,
+    /// partitions would fence the new producer, or drop its batches as duplicates.
     pub may_lack_epochs: bool,
     /// Lower ids are from before a restore.
     pub first_id: ProducerId,
@@ -227,7 +227,8 @@ impl Situation<'_> {
             State::Complete(decided) if decided == end => {
                 Ok(Decision::Reply(Reply::Producer(stored.producer)))
             }
-            // Clients take an invalid state for their own bug, and cannot recover from it (KAFKA-20785).
+            // Clients take an invalid state for their own bug, and cannot recover from it
+            // (KAFKA-20785).
             _ if end == EndOfTransaction::Commit => Err(fenced(sent, stored)),
             state => Err(Error::InvalidState(state)),
         }
@@ -247,7 +248,8 @@ impl Situation<'_> {
         }
     }
 
-    /// Returns the stored state if `sent` is its producer, or will be when the ending transaction is complete.
+    /// Returns the stored state if `sent` is its producer, or will be when the ending transaction
+    /// is complete.
     fn owned_by(&self, sent: Producer) -> Result<&Transaction, Error> {
         let stored = self.stored.ok_or(Error::UnknownProducer(sent.id))?;
         let is_retired = sent.epoch.0 == i16::MAX && stored.state != State::Ongoing;
@@ -260,7 +262,8 @@ impl Situation<'_> {
         }
     }
 
-    /// A producer from before a restore may have written records that the restore point lacks, so it must not commit.
+    /// A producer from before a restore may have written records that the restore point lacks, so
+    /// it must not commit.
     fn is_restored(&self, stored: &Transaction) -> bool {
         stored.producer.id.0 < self.first_id.0
     }

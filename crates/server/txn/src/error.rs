@@ -12,7 +12,8 @@ pub enum Error {
     InvalidId(usize),
     /// The transaction timeout is outside the broker's limits.
     #[error(
-        "a transaction timeout of {sent_ms} ms is outside 1 to {max_ms} ms (transaction.max.timeout.ms)"
+        "a transaction timeout of {sent_ms} ms is outside 1 to {max_ms} ms \
+         (transaction.max.timeout.ms)"
     )]
     InvalidTimeout {
         /// The requested timeout.

@@ -1,8 +1,10 @@
-//! Decides what became of a transaction that is open in a partition, after a log may have lost its tail.
+//! Decides what became of a transaction that is open in a partition, after a log may have lost its
+//! tail.
 //!
-//! With version 2, the producer epoch names the transaction. With version 1, all transactions of a producer share an epoch, so a
-//! commit is certain only if none of them was aborted. What is not certain is aborted: its records then count as part of the lost
-//! tail, and no aborted record becomes visible.
+//! With version 2, the producer epoch names the transaction. With version 1, all transactions of a
+//! producer share an epoch, so a commit is certain only if none of them was aborted. What is not
+//! certain is aborted: its records then count as part of the lost tail, and no aborted record
+//! becomes visible.
 use crate::{State, Transaction, Version};
 use base::{ProducerEpoch, ProducerId};
 use coordinator::{EndOfTransaction, Producer};
@@ -69,7 +71,8 @@ impl History {
     pub(crate) fn advance(&mut self, before: &Transaction, after: &Transaction) {
         match after.state {
             State::Empty => self.initialized_ms = after.updated_ms,
-            // The prepared state has the time of the decision, and the producer id before any replacement.
+            // The prepared state has the time of the decision, and the producer id before any
+            // replacement.
             State::Complete(end) if before.state == State::Prepare(end) => self.add(before, end),
             State::Complete(end) => self.add(after, end),
             State::Ongoing | State::Prepare(_) => {}
@@ -103,7 +106,8 @@ impl History {
         self.epochs().any(|ends| ends.producer.id == id)
     }
 
-    /// Returns `None` if the records may belong to the ongoing transaction or to an aborted one. Only an abort is right for both.
+    /// Returns `None` if the records may belong to the ongoing transaction or to an aborted one.
+    /// Only an abort is right for both.
     pub(crate) fn resolve(&self, current: &Transaction, inquiry: &Inquiry) -> Option<Resolution> {
         use EndOfTransaction::{Abort, Commit};
         let ends = self.epochs().find(|ends| ends.producer == inquiry.producer);
@@ -114,7 +118,8 @@ impl History {
                 .partitions
                 .contains(&inquiry.topic, inquiry.partition)
         {
-            // Records with another timestamp may be of a transaction that this log has lost or compacted.
+            // Records with another timestamp may be of a transaction that this log has lost or
+            // compacted.
             let is_committed = ends.is_some_and(|ends| {
                 ends.last_abort_ms.is_none()
                     && (ends.version == Version::V2 || is_written_until(ends, ends.last_end_ms))
@@ -136,7 +141,8 @@ impl History {
     }
 }
 
-/// Returns the producer in the batches of a transaction. An end of version 2 has raised the epoch since.
+/// Returns the producer in the batches of a transaction. An end of version 2 has raised the epoch
+/// since.
 fn writer_of(transaction: &Transaction) -> Producer {
     let is_raised = transaction.version == Version::V2 && transaction.state != State::Ongoing;
     let Producer { id, epoch } = transaction.producer;

@@ -27,9 +27,11 @@ pub enum Request {
     },
     /// DescribeTransactions for one transactional id. The reply is [`Reply::Described`].
     Describe(Text),
-    /// Asks what became of a transaction that is open in a partition. The reply is [`Reply::Resolved`].
+    /// Asks what became of a transaction that is open in a partition. The reply is
+    /// [`Reply::Resolved`].
     Resolve(Inquiry),
-    /// The shard's partition may have lost its tail at this time, in milliseconds since 1970. The reply is [`Reply::Done`].
+    /// The shard's partition may have lost its tail at this time, in milliseconds since 1970. The
+    /// reply is [`Reply::Done`].
     TailLost(i64),
     /// One page of ListTransactions. The reply is [`Reply::Listed`].
     List {
@@ -59,7 +61,8 @@ pub enum Action {
 pub struct Init {
     /// How long the producer's transactions may be open.
     pub timeout_ms: i32,
-    /// The id and epoch of a producer that recovers from an error (KIP-360). `None` fences every other producer.
+    /// The id and epoch of a producer that recovers from an error (KIP-360). `None` fences every
+    /// other producer.
     pub current: Option<Producer>,
 }
 
@@ -135,13 +138,16 @@ pub struct Marker {
     pub producer: Producer,
     /// Commit or abort.
     pub end: EndOfTransaction,
-    /// The leader epoch of the coordinator's partition. A partition refuses markers of earlier coordinators.
+    /// The leader epoch of the coordinator's partition. A partition refuses markers of earlier
+    /// coordinators.
     pub coordinator_epoch: LeaderEpoch,
-    /// With [`Version::V2`], the marker cannot end a transaction that has the marker's own epoch (KIP-1228).
+    /// With [`Version::V2`], the marker cannot end a transaction that has the marker's own epoch
+    /// (KIP-1228).
     pub version: Version,
 }
 
-/// The effect of a prepared transaction: the shell writes its markers, and then sends [`Request::MarkersWritten`].
+/// The effect of a prepared transaction: the shell writes its markers, and then sends
+/// [`Request::MarkersWritten`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WriteMarkers {
@@ -155,7 +161,8 @@ pub struct WriteMarkers {
     pub version: Version,
     /// The partitions that get a marker.
     pub partitions: Partitions,
-    /// The high watermark that the coordinator's partition must reach first. A loaded decision may not be committed yet.
+    /// The high watermark that the coordinator's partition must reach first. A loaded decision may
+    /// not be committed yet.
     pub after: Offset,
 }
 

@@ -1,4 +1,5 @@
-//! The records of `__transaction_state`, in Kafka's format. Values are written in version 1, and read in versions 0 and 1.
+//! The records of `__transaction_state`, in Kafka's format. Values are written in version 1, and
+//! read in versions 0 and 1.
 use crate::{Partitions, State, Transaction, Version};
 use base::{ProducerEpoch, ProducerId};
 use bytes::Bytes;

@@ -35,7 +35,8 @@ pub struct Shard {
     pub(crate) table: Table,
     parked: ParkedActions,
     timeouts: Timeouts,
-    /// Prepared transactions whose markers are written, and whose last record the log has not taken yet.
+    /// Prepared transactions whose markers are written, and whose last record the log has not taken
+    /// yet.
     completable: BTreeSet<Text>,
     /// The time of the last turn. `None` while the partition is loaded.
     clock: Option<Now>,
@@ -131,7 +132,8 @@ impl Shard {
         }
     }
 
-    /// Fences the producers with lower ids, which are from before a restore, and aborts their open transactions.
+    /// Fences the producers with lower ids, which are from before a restore, and aborts their open
+    /// transactions.
     #[must_use]
     pub fn fencing_below(self, first_id: ProducerId) -> Self {
         Self { first_id, ..self }
@@ -146,7 +148,8 @@ impl Shard {
         }
     }
 
-    /// Decides actions in order. Each sees the records of those before it, and all records are one batch.
+    /// Decides actions in order. Each sees the records of those before it, and all records are one
+    /// batch.
     fn run(&mut self, mut batch: Batch<'_>, mut queue: VecDeque<PendingAction>) -> Transition {
         let id = batch.id;
         let entry = self.table.entries.get(id);
@@ -218,7 +221,8 @@ impl Shard {
         self.complete(now, id)
     }
 
-    /// Completes a prepared transaction. The requests that waited for it share the batch, and so the wait for its commit.
+    /// Completes a prepared transaction. The requests that waited for it share the batch, and so
+    /// the wait for its commit.
     fn complete(&mut self, now: Now, id: &Text) -> Transition {
         let Some(
             stored @ Transaction {
@@ -235,7 +239,8 @@ impl Shard {
         self.run(batch, waiting)
     }
 
-    /// Goes through all ids, because there is no index by producer id. It is needed only after an unclean election.
+    /// Goes through all ids, because there is no index by producer id. It is needed only after an
+    /// unclean election.
     fn resolve(
         &mut self,
         now: Now,

@@ -1,4 +1,5 @@
-//! The transactional ids of a shard, as replay leaves them, with an index of the ending transactions.
+//! The transactional ids of a shard, as replay leaves them, with an index of the ending
+//! transactions.
 use crate::{Filter, Listing, Page, State, Transaction, history::History};
 use base::Offset;
 use coordinator::Producer;
@@ -19,7 +20,8 @@ pub(crate) struct Entry {
     pub history: History,
     /// The end of the id's last record.
     pub written_to: Offset,
-    /// The producer that sent the InitProducerId behind that record, if it named itself. No record has this.
+    /// The producer that sent the InitProducerId behind that record, if it named itself. No record
+    /// has this.
     pub initialized_by: Option<Producer>,
 }
 

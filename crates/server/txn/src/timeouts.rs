@@ -1,7 +1,7 @@
 //! When the open transactions time out.
 //!
-//! The wall clock counts only once, for the time that a transaction has been open when it is loaded. So a clock that is stepped
-//! neither aborts a transaction early nor keeps it open.
+//! The wall clock counts only once, for the time that a transaction has been open when it is
+//! loaded. So a clock that is stepped neither aborts a transaction early nor keeps it open.
 use crate::{State, Transaction};
 use coordinator::Now;
 use std::{
@@ -17,7 +17,8 @@ pub(crate) struct Timeouts {
 }
 
 impl Timeouts {
-    /// Starts the timeout of a transaction that is open, unless it runs, and cancels that of any other.
+    /// Starts the timeout of a transaction that is open, unless it runs, and cancels that of any
+    /// other.
     pub(crate) fn update(&mut self, id: &Text, transaction: &Transaction, now: Now) {
         if transaction.state != State::Ongoing {
             if let Some(deadline) = self.by_id.remove(id) {

@@ -47,7 +47,8 @@ impl State {
 /// The protocol of a transaction (KIP-890).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Version {
-    /// The producer adds its partitions itself, and keeps its epoch from one transaction to the next.
+    /// The producer adds its partitions itself, and keeps its epoch from one transaction to the
+    /// next.
     V1,
     /// The leaders of the partitions add them, and each transaction has an epoch of its own.
     V2,
@@ -59,7 +60,8 @@ impl Version {
         if number >= 2 { Self::V2 } else { Self::V1 }
     }
 
-    /// Returns the number that Kafka writes. Levels 0 and 1 are the same protocol, and Kafka writes 0 for it.
+    /// Returns the number that Kafka writes. Levels 0 and 1 are the same protocol, and Kafka writes
+    /// 0 for it.
     pub fn number(self) -> i8 {
         match self {
             Self::V1 => 0,
@@ -125,11 +127,13 @@ impl<'a> FromIterator<(&'a Text, i32)> for Partitions {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Transaction {
-    /// The producer that owns the transactional id. While a transaction ends, this is what its markers carry.
+    /// The producer that owns the transactional id. While a transaction ends, this is what its
+    /// markers carry.
     pub producer: Producer,
     /// The producer id of the previous transaction, or [`ProducerId::NONE`].
     pub previous_id: ProducerId,
-    /// The producer id that takes over when the ending transaction has used up the epochs, or [`ProducerId::NONE`].
+    /// The producer id that takes over when the ending transaction has used up the epochs, or
+    /// [`ProducerId::NONE`].
     pub next_id: ProducerId,
     /// The state of the transaction.
     pub state: State,
@@ -179,7 +183,8 @@ impl Transaction {
         is_new && sent.id == self.previous_id && sent.id.0 >= 0 && sent.epoch.0 >= LAST_CLIENT_EPOCH
     }
 
-    /// Whether the transaction that ends or has just ended was that of `sent`, and its end changed the epoch.
+    /// Whether the transaction that ends or has just ended was that of `sent`, and its end changed
+    /// the epoch.
     pub(crate) fn has_ended_epoch_of(&self, sent: Producer) -> bool {
         let is_previous_epoch = sent.id == self.producer.id
             && sent.epoch.0.checked_add(1) == Some(self.producer.epoch.0);
@@ -188,7 +193,8 @@ impl Transaction {
             && (is_previous_epoch || self.has_replaced(sent))
     }
 
-    /// The abort of an open transaction by the coordinator. It bumps the epoch, so its markers follow the rules of version 2.
+    /// The abort of an open transaction by the coordinator. It bumps the epoch, so its markers
+    /// follow the rules of version 2.
     pub(crate) fn fenced(&self, now_ms: i64) -> Self {
         Self {
             producer: self.bumped(),

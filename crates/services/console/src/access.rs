@@ -1,4 +1,5 @@
-//! The Kafka client of each caller. It has logged in with the caller's credentials, so the brokers judge each request.
+//! The Kafka client of each caller. It has logged in with the caller's credentials, so the brokers
+//! judge each request.
 use crate::{
     Console, Shared,
     error::{Error, Result},
@@ -24,7 +25,8 @@ use web::{Caller, Credentials};
 const MAX_CLIENTS: usize = 64;
 const MAX_IDLE: Duration = Duration::from_secs(600);
 
-/// By the header `Authorization`, or by the id of a session with tokens. The console's own client has neither.
+/// By the header `Authorization`, or by the id of a session with tokens. The console's own client
+/// has neither.
 #[derive(Default)]
 pub(crate) struct Clients(Mutex<HashMap<Option<String>, Slot>>);
 
@@ -78,7 +80,8 @@ impl Console {
             .clone())
     }
 
-    /// Returns the client of a session with tokens. It logs in with whichever token is valid, so it outlives each.
+    /// Returns the client of a session with tokens. It logs in with whichever token is valid, so it
+    /// outlives each.
     pub(crate) async fn cluster_of_session(&self, session: &Arc<Session>) -> Result<Cluster> {
         let slot = self.clients.slot(Some(session.id().to_owned()));
         let logins = vec![Sasl::OauthBearer(Arc::clone(session) as _)];
@@ -117,8 +120,8 @@ async fn connect(own: &client::Config, logins: Option<Vec<Sasl>>) -> Result<Clus
     Err(refusal)
 }
 
-/// The cluster as the caller of a request may use it. It is the only way for a handler to get a client, and a read-only
-/// console gives it only to requests that change nothing.
+/// The cluster as the caller of a request may use it. It is the only way for a handler to get a
+/// client, and a read-only console gives it only to requests that change nothing.
 pub(crate) struct Access {
     pub(crate) console: Shared,
     pub(crate) caller: Caller,

@@ -1,7 +1,7 @@
 //! The routes below `/api/`. They serve the console's own pages, and may change with them.
 //!
-//! Offsets travel as strings, because JavaScript rounds integers above 2^53. The id of a group is a parameter and not a
-//! part of the path, because it may be `..`.
+//! Offsets travel as strings, because JavaScript rounds integers above 2^53. The id of a group is a
+//! parameter and not a part of the path, because it may be `..`.
 mod audit;
 mod brokers;
 mod charts;

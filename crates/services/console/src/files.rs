@@ -1,7 +1,7 @@
 //! The files of the pages. They are in the program, so a browser needs no other server.
 //!
-//! Their paths below `/files/` are those below `crates/services/`, so a module imports one of the SQL page by the same path on disk
-//! and in a browser.
+//! Their paths below `/files/` are those below `crates/services/`, so a module imports one of the
+//! SQL page by the same path on disk and in a browser.
 use crate::{Shared, error::Error};
 use axum::{
     extract::Path,
@@ -42,7 +42,8 @@ const FILES: &[(&str, &str)] = files! {
 
 const INDEX: &str = include_str!("../page/index.html");
 
-/// The addresses of all views. Each gets the same document, which has no data, and the router in the page draws the view.
+/// The addresses of all views. Each gets the same document, which has no data, and the router in
+/// the page draws the view.
 const VIEWS: [&str; 15] = [
     "/",
     "/topics",
@@ -75,7 +76,8 @@ async fn with_slash(Path(name): Path<String>) -> Redirect {
     Redirect::temporary(&format!("./{}/", web::percent_encode(&name)))
 }
 
-/// A browser gets the page, which drops a slash at the end of an address, or says that there is no such view.
+/// A browser gets the page, which drops a slash at the end of an address, or says that there is no
+/// such view.
 async fn unknown(uri: Uri, request: HeaderMap) -> Response {
     match web::wants_document(&request) {
         true => (StatusCode::NOT_FOUND, view(uri, request).await).into_response(),
@@ -83,7 +85,8 @@ async fn unknown(uri: Uri, request: HeaderMap) -> Response {
     }
 }
 
-/// The base of the document is relative, so the console works below any path of a proxy without a setting.
+/// The base of the document is relative, so the console works below any path of a proxy without a
+/// setting.
 async fn view(uri: Uri, request: HeaderMap) -> Response {
     let depth = uri.path().matches('/').count().saturating_sub(1);
     let base = format!("<base href=\"./{}\">", "../".repeat(depth));
@@ -94,7 +97,8 @@ async fn view(uri: Uri, request: HeaderMap) -> Response {
     )
 }
 
-/// Returns the document for an address with one segment. It shows the login, and why the last one has failed.
+/// Returns the document for an address with one segment. It shows the login, and why the last one
+/// has failed.
 pub(crate) fn login_page(problem: &str) -> Response {
     let attribute = format!(
         "<body data-login-problem=\"{}\">",

@@ -1,7 +1,7 @@
 //! The last hour of a cluster, for rates and charts without another server.
 //!
-//! The [`Sampler`] starts with the first request that needs it, and ends after an hour without one. It uses only the Kafka
-//! protocol, so it works with every cluster.
+//! The [`Sampler`] starts with the first request that needs it, and ends after an hour without one.
+//! It uses only the Kafka protocol, so it works with every cluster.
 mod counters;
 mod sample;
 mod series;
@@ -22,7 +22,8 @@ use tokio::{
 };
 
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
-/// The pause after a sample is at least this many times as long as the sample took, so a large cluster is sampled less often.
+/// The pause after a sample is at least this many times as long as the sample took, so a large
+/// cluster is sampled less often.
 const PAUSE_FACTOR: u32 = 5;
 const MAX_INTERVAL: Duration = Duration::from_secs(30);
 /// Minimum time between two samples, also if one is requested.

@@ -2,17 +2,20 @@
 //!
 //! [`serve`] serves three things on one port, so that a browser sees one origin:
 //!
-//! - The pages, which are the plain JavaScript modules in `page/`, and those of the SQL server's page.
+//! - The pages, which are the plain JavaScript modules in `page/`, and those of the SQL server's
+//!   page.
 //! - `/api/`, which describes and changes a cluster through the Kafka protocol.
-//! - `/registry/`, `/connect/NAME/` and `/sql/`, which pass requests on to the servers in the [`Settings`].
+//! - `/registry/`, `/connect/NAME/` and `/sql/`, which pass requests on to the servers in the
+//!   [`Settings`].
 //!
 //! Each further cluster has all of this below `/clusters/NAME/`, with its own login.
 //!
 //! A browser logs in with a password or through an OpenID Connect provider, and then has a cookie.
 //!
-//! Invariant: a request runs with the rights of its caller. It uses a Kafka client that has logged in with the caller's
-//! credentials, so the brokers decide. Only the sampler behind rates and charts uses the console's own client, and a
-//! response has its numbers only for the topics and groups that the caller may describe.
+//! Invariant: a request runs with the rights of its caller. It uses a Kafka client that has logged
+//! in with the caller's credentials, so the brokers decide. Only the sampler behind rates and
+//! charts uses the console's own client, and a response has its numbers only for the topics and
+//! groups that the caller may describe.
 //!
 //! Nothing is connected and nothing is sampled before the first request.
 #![forbid(unsafe_code)]
@@ -66,7 +69,8 @@ impl Console {
     }
 }
 
-/// Serves the console until `stop` is ready. It fails only at the start, as [`web::serve_routes`] does.
+/// Serves the console until `stop` is ready. It fails only at the start, as [`web::serve_routes`]
+/// does.
 pub async fn serve(
     mut settings: Settings,
     listener: TcpListener,

@@ -1,7 +1,9 @@
-//! Logs browsers in and out: with the password of a user of the cluster, or through an OpenID Connect provider.
+//! Logs browsers in and out: with the password of a user of the cluster, or through an OpenID
+//! Connect provider.
 //!
-//! Both ways end in a [`Session`], which a cookie names. It only stands for credentials: the brokers still judge each request.
-//! The routes have one segment, so that the default path of a cookie is the console's base, also behind a proxy.
+//! Both ways end in a [`Session`], which a cookie names. It only stands for credentials: the
+//! brokers still judge each request. The routes have one segment, so that the default path of a
+//! cookie is the console's base, also behind a proxy.
 mod attempt;
 mod cookies;
 mod provider;

@@ -1,7 +1,8 @@
 //! Passes requests on to the schema registry, the Connect clusters and the SQL server.
 //!
-//! A request chooses the path, never the server. It carries the caller's credentials, so that the server judges it. A server
-//! that cannot do so, because it has no login or its URL has credentials, is open only to administrators of the cluster.
+//! A request chooses the path, never the server. It carries the caller's credentials, so that the
+//! server judges it. A server that cannot do so, because it has no login or its URL has
+//! credentials, is open only to administrators of the cluster.
 mod query_stream;
 mod redaction;
 
@@ -130,7 +131,8 @@ fn first_segment(path: &str) -> (&str, &str) {
     path.split_at(path.find('/').unwrap_or(path.len()))
 }
 
-/// A reverse proxy may decode the `%2F` in the name of a subject or a connector, so the page repeats such a path in a header.
+/// A reverse proxy may decode the `%2F` in the name of a subject or a connector, so the page
+/// repeats such a path in a header.
 fn original_path<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> &'a str {
     let decoded = |path: &str| web::percent_decode(path).replace("//", "/");
     let repeated = headers
@@ -178,7 +180,8 @@ async fn forward(
     };
     if settings.refuses_unmasked() && may_show_records() {
         let message = format!(
-            "this console masks fields, which SQL and previews would show; `{ALLOW_UNMASKED}=true` allows them"
+            "this console masks fields, which SQL and previews would show; \
+             `{ALLOW_UNMASKED}=true` allows them"
         );
         return Err(Error::new(StatusCode::FORBIDDEN, message));
     }

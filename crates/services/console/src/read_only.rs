@@ -1,5 +1,5 @@
-//! Pure: decides which requests a read-only console passes on, although their method is not GET, and which one with
-//! masks does.
+//! Pure: decides which requests a read-only console passes on, although their method is not GET,
+//! and which one with masks does.
 use crate::error::Error;
 use axum::http::StatusCode;
 use serde::Deserialize;

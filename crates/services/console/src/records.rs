@@ -12,7 +12,8 @@
 //! | `{"end": ...}` | the last line: `limit`, `time` or `complete` |
 //! | `{"error": ...}` | the last line after a failure |
 //!
-//! The server decodes, and sends keys and values as text. So the page never rounds a number of a record.
+//! The server decodes, and sends keys and values as text. So the page never rounds a number of a
+//! record.
 mod cursor;
 mod decode;
 mod filter;

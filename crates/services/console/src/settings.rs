@@ -28,7 +28,8 @@ const AUTHENTICATION: &str = "mainstem.http.authentication";
 const BOOTSTRAP: &str = "bootstrap.servers";
 /// What the list of clusters calls the first one.
 const NAME: &str = "mainstem.console.name";
-/// Shows the results, errors and internal topics of SQL and Connect although there are masks, which those do not apply.
+/// Shows the results, errors and internal topics of SQL and Connect although there are masks, which
+/// those do not apply.
 pub(crate) const ALLOW_UNMASKED: &str = "mainstem.console.allow.unmasked.queries";
 /// Keeps the sampler from reading records in order to count them.
 const SAMPLES_OFFSETS_ONLY: &str = "mainstem.console.sample.offsets.only";
@@ -48,7 +49,8 @@ const OWN_SCOPE: &str = "sasl.oauthbearer.scope";
 /// Somebody is waiting for each response.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Takes the topic, the key and the value of a record. Returns key and value as JSON, if the record is a coordinator's.
+/// Takes the topic, the key and the value of a record. Returns key and value as JSON, if the record
+/// is a coordinator's.
 pub type InternalDecoder = fn(&str, &[u8], Option<&[u8]>) -> Option<[String; 2]>;
 
 /// Settings with which a console may run.
@@ -78,12 +80,14 @@ pub struct Settings {
 impl Settings {
     /// Checks the settings, and opens the certificates that they name. It connects to nothing.
     ///
-    /// It takes the settings of an admin client, `mainstem.http.*`, `schema.registry.url`, `mainstem.console.sql.url`,
-    /// `mainstem.console.connect.url.NAME`, `mainstem.console.read.only`, `mainstem.console.ssl.*` and
-    /// `mainstem.console.oidc.*`. If the client uses SASL, the port asks for the cluster's users, unless `mainstem.http.authentication` is `none`.
+    /// It takes the settings of an admin client, `mainstem.http.*`, `schema.registry.url`,
+    /// `mainstem.console.sql.url`, `mainstem.console.connect.url.NAME`,
+    /// `mainstem.console.read.only`, `mainstem.console.ssl.*` and `mainstem.console.oidc.*`. If the
+    /// client uses SASL, the port asks for the cluster's users, unless
+    /// `mainstem.http.authentication` is `none`.
     ///
-    /// `mainstem.console.mask.*` and `mainstem.console.protobuf.*` are rules for topics. The settings of each further cluster
-    /// begin with `mainstem.console.cluster.NAME.`.
+    /// `mainstem.console.mask.*` and `mainstem.console.protobuf.*` are rules for topics. The
+    /// settings of each further cluster begin with `mainstem.console.cluster.NAME.`.
     pub fn review(properties: &Properties) -> Result<Self, Refusals> {
         let is_own = |key: &str| {
             ["mainstem.", "schema.registry.", "basic.auth."]
@@ -136,12 +140,14 @@ impl Settings {
             let security = SecuritySettings::read(Dialect::Mainstem, &own)?;
             notices.extend_from_slice(security.notices());
             if security.has_certificate_users() && (client.sasl.is_some() || client.tls.is_none()) {
-                let reason = "the console speaks for these users with its own certificate; use `security.protocol=SSL`";
+                let reason = "the console speaks for these users with its own certificate; use \
+                     `security.protocol=SSL`";
                 return Err(Refusal::new(AUTHENTICATION, "certificate", reason));
             }
 
             if provider.is_some() && !security.has_login() {
-                let reason = "the brokers check the tokens, so single sign-on needs a listener with SASL, and a port with a login";
+                let reason = "the brokers check the tokens, so single sign-on needs a listener with SASL, \
+                     and a port with a login";
                 return Err(Refusal::new(oidc::ISSUER, &own[oidc::ISSUER], reason));
             }
 
@@ -211,7 +217,8 @@ impl Settings {
             .map(Self::security)
     }
 
-    /// Lets the overview offer a demo, which creates topics, connectors and queries. It is for a development cluster.
+    /// Lets the overview offer a demo, which creates topics, connectors and queries. It is for a
+    /// development cluster.
     #[must_use]
     pub fn with_demo(mut self) -> Self {
         self.offers_demo = true;

@@ -61,7 +61,8 @@ pub(crate) struct RuleSet {
     enable_at: Option<String>,
 }
 
-/// The fields of a rule, with their defaults filled in and without empty ones, so that equal rules compare as equal.
+/// The fields of a rule, with their defaults filled in and without empty ones, so that equal rules
+/// compare as equal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Map<String, Value>")]
 struct Rule(Map<String, Value>);
@@ -284,8 +285,9 @@ impl Rule {
             .iter()
             .any(|field| self.text(field).contains(','));
         Some(if !is_name {
-            "needs a name of up to 64 letters, digits, `_` and `-` that begins with a letter or `_`"
-                .to_owned()
+            "needs a name of up to 64 letters, digits, `_` and `-` that begins with a letter or \
+             `_`"
+            .to_owned()
         } else if self.text("type").is_empty() {
             "has no type".to_owned()
         } else if !["TRANSFORM", "CONDITION"].contains(&self.text("kind")) {

@@ -1,4 +1,5 @@
-//! Pure: turns a request and a state into records to write and a response. It never changes the state.
+//! Pure: turns a request and a state into records to write and a response. It never changes the
+//! state.
 //!
 //! Sources: the behaviour of the REST API of Confluent's Schema Registry 8.
 
@@ -19,7 +20,8 @@ use crate::{record::Record, state::State};
 pub(crate) struct Rules {
     pub(crate) default_level: Level,
     pub(crate) is_mode_mutable: bool,
-    /// Whether a new schema must have valid names and defaults, and must not reference deleted versions.
+    /// Whether a new schema must have valid names and defaults, and must not reference deleted
+    /// versions.
     pub(crate) validates_new_schemas: bool,
     pub(crate) max_record_bytes: usize,
 }

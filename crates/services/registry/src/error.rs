@@ -1,4 +1,5 @@
-//! Pure: the errors of the REST API. Clients match their codes and the first words of their messages, so those are Confluent's.
+//! Pure: the errors of the REST API. Clients match their codes and the first words of their
+//! messages, so those are Confluent's.
 
 use std::fmt::Display;
 

@@ -1,6 +1,7 @@
 //! The schema registry, with Confluent's REST API and the topic `_schemas` as its state.
 //!
-//! [`Settings::review`] checks the settings, [`Server::start`] reads the topic, and [`Server::serve`] serves the API.
+//! [`Settings::review`] checks the settings, [`Server::start`] reads the topic, and
+//! [`Server::serve`] serves the API.
 //!
 //! | module | what it does |
 //! |---|---|
@@ -10,8 +11,9 @@
 //! | `server` | follows the topic, elects the leader, and writes |
 //! | `rest` | the routes, their rights, and forwarding to the leader |
 //!
-//! Invariants: a stored text is never printed anew, an id never stands for two schemas, and a change is confirmed only
-//! after this server has read it from the topic, with no foreign record before it.
+//! Invariants: a stored text is never printed anew, an id never stands for two schemas, and a
+//! change is confirmed only after this server has read it from the topic, with no foreign record
+//! before it.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![deny(clippy::print_stdout, clippy::print_stderr)]

@@ -1,6 +1,7 @@
 //! Pure: the records of the topic `_schemas`, in the format of Confluent's registry.
 //!
-//! Keys and values are JSON. Compaction compares the bytes of keys, so the order of their fields matters.
+//! Keys and values are JSON. Compaction compares the bytes of keys, so the order of their fields
+//! matters.
 
 use crate::contract::{AVRO, Contract, Metadata, Reference, RuleSet, or_default};
 use serde::{Deserialize, Serialize};
@@ -9,8 +10,9 @@ use serde_json::{Map, Value, json};
 /// A JSON object whose unknown fields are kept.
 pub(crate) type Fields = Map<String, Value>;
 
-/// The key of the highest ids. Other registries read it as a `NOOP` and skip its value. The blank makes it another key
-/// for compaction. One more field would do that too, but then Karapace changes the format of its own keys.
+/// The key of the highest ids. Other registries read it as a `NOOP` and skip its value. The blank
+/// makes it another key for compaction. One more field would do that too, but then Karapace changes
+/// the format of its own keys.
 const MAX_IDS_KEY: &[u8] = br#"{"keytype":"NOOP","magic":0 }"#;
 const TENANT: &str = "default";
 
@@ -25,12 +27,14 @@ pub(crate) enum Key {
     Mode(String),
     /// All versions up to the one in the value are deleted softly.
     DeleteSubject(String),
-    /// All softly deleted versions in the scope are gone. Without one, that is those of all contexts.
+    /// All softly deleted versions in the scope are gone. Without one, that is those of all
+    /// contexts.
     ClearSubject(Option<String>),
     Context(String),
     /// Ties a subject to a topic. The text is the whole key, with sorted fields.
     Association(String),
-    /// The highest id of each context, so that no id is given again after a permanent delete and compaction.
+    /// The highest id of each context, so that no id is given again after a permanent delete and
+    /// compaction.
     MaxIds,
     Noop,
     /// A kind of record that is not known here.
@@ -117,7 +121,8 @@ impl Key {
         })
     }
 
-    /// Returns the bytes that Confluent's registry writes, or `None` for a key that is only read here.
+    /// Returns the bytes that Confluent's registry writes, or `None` for a key that is only read
+    /// here.
     pub(crate) fn to_bytes(&self) -> Option<Vec<u8>> {
         let quoted = |text: &str| Value::from(text).to_string();
         let scoped = |keytype: &str, scope: &str| {

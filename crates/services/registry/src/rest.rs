@@ -1,6 +1,7 @@
 //! The routes of Confluent's REST API, each with the right that it needs.
 //!
-//! Every path of the API also exists behind `/contexts/CONTEXT`, so a client selects a context with its URL alone.
+//! Every path of the API also exists behind `/contexts/CONTEXT`, so a client selects a context with
+//! its URL alone.
 
 mod call;
 mod change;
@@ -139,7 +140,8 @@ fn add(
     (method, path, need): (Method, &'static str, Need),
     handler: Handler,
 ) -> Routes<Arc<Shared>> {
-    // `Need::ByName` would get the context. Each handler checks the rights on its subject too, behind aliases.
+    // `Need::ByName` would get the context. Each handler checks the rights on its subject too,
+    // behind aliases.
     let need = if path.starts_with(IN_CONTEXT) && matches!(need, Need::ByName(_)) {
         LOGIN
     } else {
@@ -182,8 +184,8 @@ async fn respond(
     response
 }
 
-/// A client can be faster than the replay. So a follower reads to the end of the topic before it uses what can change, and
-/// before it finds nothing.
+/// A client can be faster than the replay. So a follower reads to the end of the topic before it
+/// uses what can change, and before it finds nothing.
 async fn answer(mut call: Call, handler: Handler) -> Result<Response> {
     if matches!(call.parts.uri.path(), "/livez" | "/readyz" | "/metrics") {
         return handler(&call).await;

@@ -133,8 +133,8 @@ impl Server {
         Ok(Self { shared, reader })
     }
 
-    /// Serves the REST API and takes part in the election until `stop` is ready. Then it finishes its requests, and leaves the
-    /// group, so that another server leads at once.
+    /// Serves the REST API and takes part in the election until `stop` is ready. Then it finishes
+    /// its requests, and leaves the group, so that another server leads at once.
     pub async fn serve(
         self,
         listener: TcpListener,

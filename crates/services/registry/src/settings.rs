@@ -142,14 +142,17 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
 pub fn policy() -> &'static Policy {
     static POLICY: LazyLock<Policy> = LazyLock::new(|| {
         let clients = Policy::new().include(STORE, client_settings::admin_policy());
-        // The settings `ssl.*` are those of the port, because the clients of Kafka have theirs behind a prefix.
+        // The settings `ssl.*` are those of the port, because the clients of Kafka have theirs
+        // behind a prefix.
         let port = clients
             .include("", client::tls::policy())
             .include("", &Dialect::Ksql.policy());
         let port = port.obey(["ssl.enabled.protocols", "ssl.cipher.suites"]);
         WITHOUT_EFFECT
             .iter()
-            .fold(port, |policy, (keys, reason)| policy.without_effect(keys.iter().copied(), reason))
+            .fold(port, |policy, (keys, reason)| {
+                policy.without_effect(keys.iter().copied(), reason)
+            })
             .refuse(
                 [
                     "resource.extension.class",
@@ -159,12 +162,13 @@ pub fn policy() -> &'static Policy {
                     "kafkastore.update.handlers",
                     "schema.providers",
                 ],
-                "Java classes cannot be loaded; remove it. Rule sets are stored without an extension, and \
-                 `mainstem.http.authentication=cluster` checks rights",
+                "Java classes cannot be loaded; remove it. Rule sets are stored without an \
+                 extension, and `mainstem.http.authentication=cluster` checks rights",
             )
             .refuse(
                 ["metadata.encoder.secret", "metadata.encoder.old.secret"],
-                "sensitive metadata cannot be encrypted or decrypted; remove it if no schema has any",
+                "sensitive metadata cannot be encrypted or decrypted; remove it if no schema has \
+                 any",
             )
             // Confluent's own `schema-registry.properties` has these two.
             .without_effect_if(
@@ -174,11 +178,24 @@ pub fn policy() -> &'static Policy {
             )
             .without_effect_if(
                 "resource.extension.class",
-                |classes| classes.split(',').all(|class| HARMLESS_EXTENSIONS.contains(&class.trim())),
-                "rule sets are always stored, and requests for the keys of encrypted fields are refused",
+                |classes| {
+                    classes
+                        .split(',')
+                        .all(|class| HARMLESS_EXTENSIONS.contains(&class.trim()))
+                },
+                "rule sets are always stored, and requests for the keys of encrypted fields are \
+                 refused",
             )
-            .refuse_unless("schema.validate.fields", &["false"], "reserved fields are not checked; remove it")
-            .refuse_unless("enable.fips", &["false"], "the cryptography is not certified for FIPS; remove it")
+            .refuse_unless(
+                "schema.validate.fields",
+                &["false"],
+                "reserved fields are not checked; remove it",
+            )
+            .refuse_unless(
+                "enable.fips",
+                &["false"],
+                "the cryptography is not certified for FIPS; remove it",
+            )
             .refuse_unless(
                 "schema.providers.json.fetch.remote.schemas",
                 &["false"],
@@ -265,8 +282,8 @@ impl Settings {
         Self::read(Reader(properties), notices).map_err(|refusal| Refusals(vec![refusal]))
     }
 
-    /// Returns the settings of the one server that runs in the process of its broker. Until its first write, it creates no
-    /// topic and joins no group.
+    /// Returns the settings of the one server that runs in the process of its broker. Until its
+    /// first write, it creates no topic and joins no group.
     pub fn embedded(bootstrap_servers: &str) -> Result<Self, Refusals> {
         let properties = Properties::from([(
             format!("{STORE}bootstrap.servers"),

@@ -1,6 +1,7 @@
 //! Pure: all that the topic says.
 //!
-//! A copy of a state costs nothing, so each request works on one of its own and holds no lock. No schema is parsed here.
+//! A copy of a state costs nothing, so each request works on one of its own and holds no lock. No
+//! schema is parsed here.
 
 mod replay;
 
@@ -81,7 +82,8 @@ pub(crate) struct Schema {
     pub(crate) guid: Guid,
     /// The value of [`State::changes`] when it was read. No other schema has the same.
     pub(crate) origin: u64,
-    /// Whether Karapace has stored it, which sorts the keys of JSON and keeps the comments of Protobuf.
+    /// Whether Karapace has stored it, which sorts the keys of JSON and keeps the comments of
+    /// Protobuf.
     pub(crate) is_from_karapace: bool,
     /// Set by the first lookup that has to parse it.
     pub(crate) fingerprints: OnceLock<Fingerprints>,
@@ -134,8 +136,8 @@ impl State {
         }
     }
 
-    /// Returns the state from which the topic is read again. Records in other topics carry the old ids, so the highest ones stay, and
-    /// are written to the topic as a repair.
+    /// Returns the state from which the topic is read again. Records in other topics carry the old
+    /// ids, so the highest ones stay, and are written to the topic as a repair.
     pub(crate) fn emptied(&self) -> Self {
         let mut state = Self {
             changes: self.changes + 1,
@@ -200,7 +202,8 @@ impl State {
         }
     }
 
-    /// Returns the subject and, if it names no context, the subjects of the same name in other contexts. Reads try them in turn.
+    /// Returns the subject and, if it names no context, the subjects of the same name in other
+    /// contexts. Reads try them in turn.
     pub(crate) fn in_all_contexts(&self, subject: &str) -> Vec<String> {
         let mut subjects = vec![subject.to_owned()];
         if subject::context_of(subject) == DEFAULT_CONTEXT {
@@ -214,7 +217,8 @@ impl State {
         subjects
     }
 
-    /// Returns the subjects that begin with a prefix, in their order. Each has at least one version.
+    /// Returns the subjects that begin with a prefix, in their order. Each has at least one
+    /// version.
     pub(crate) fn subjects_with_prefix(&self, prefix: &str) -> Vec<&[Arc<Version>]> {
         let start = if prefix.starts_with(ANY_CONTEXT) {
             ""
@@ -250,7 +254,8 @@ impl State {
             .map_or(&[], |versions| versions)
     }
 
-    /// Returns the versions that have an id, in the context that `subject` names or in one where that subject has the id.
+    /// Returns the versions that have an id, in the context that `subject` names or in one where
+    /// that subject has the id.
     pub(crate) fn find_id(&self, id: i32, subject: &str) -> &[Arc<Version>] {
         let (context, name) = subject::split(subject);
         if !name.is_empty() && self.contexts.len() > 1 {

@@ -1,6 +1,7 @@
 //! Pure: the names of subjects and contexts.
 //!
-//! A subject outside the default context is written `:.CONTEXT:NAME`. Without a name, that stands for the context itself.
+//! A subject outside the default context is written `:.CONTEXT:NAME`. Without a name, that stands
+//! for the context itself.
 
 use crate::error::ApiError;
 
@@ -37,12 +38,14 @@ pub(crate) fn qualify(context: &str, subject: &str) -> String {
     }
 }
 
-/// Whether `scope` is this subject, or a context that has it. The empty scope is the default context.
+/// Whether `scope` is this subject, or a context that has it. The empty scope is the default
+/// context.
 pub(crate) fn is_in_scope(subject: &str, scope: &str) -> bool {
     subject == scope || scope == GLOBAL_SCOPE || split(scope) == (context_of(subject), "")
 }
 
-/// Whether a subject begins with a prefix. One that names no context stands for the default context.
+/// Whether a subject begins with a prefix. One that names no context stands for the default
+/// context.
 pub(crate) fn has_prefix(subject: &str, prefix: &str) -> bool {
     let (context, name) = split(subject);
     match (prefix.strip_prefix(ANY_CONTEXT), split(prefix)) {

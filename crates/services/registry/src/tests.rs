@@ -240,7 +240,8 @@ fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// Returns an Avro record with a field of the type `int` for each letter. A capital one has a default.
+/// Returns an Avro record with a field of the type `int` for each letter. A capital one has a
+/// default.
 fn record_text(fields: &str) -> String {
     let field = |letter: char| match letter.is_uppercase() {
         true => json!({ "name": letter.to_ascii_lowercase(), "type": "int", "default": 0 }),

@@ -54,7 +54,8 @@ pub trait Database: Send + Sync {
     /// Returns the table of this name. It need not be one of the [`relations`](Self::relations).
     fn table(&self, name: &str) -> Result<Option<Arc<Table>>>;
 
-    /// Whether this is the name of one of the tables returned so far, or of a column, that ksqlDB's dialect has in upper case.
+    /// Whether this is the name of one of the tables returned so far, or of a column, that ksqlDB's
+    /// dialect has in upper case.
     fn is_folded(&self, _name: &str) -> bool {
         false
     }

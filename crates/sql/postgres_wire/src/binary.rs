@@ -1,4 +1,5 @@
-//! The binary formats of values. Dates and timestamps count from 2000, and the digits of `numeric` have the base 10,000.
+//! The binary formats of values. Dates and timestamps count from 2000, and the digits of `numeric`
+//! have the base 10,000.
 use crate::{
     error::{codes, unsupported},
     message::{Reader, utf8},
@@ -15,7 +16,8 @@ const DATES: Range<i32> = -2_451_545..2_145_031_949;
 const TIMESTAMPS: Range<i64> = DATES.start as i64 * DAY_MICROS..i64::MAX - EPOCH_MICROS;
 const NEGATIVE: u16 = 0x4000;
 const JSONB_VERSION: u8 = 1;
-/// How many groups of four zeros a `numeric` may leave out. A few bytes could otherwise stand for a huge number.
+/// How many groups of four zeros a `numeric` may leave out. A few bytes could otherwise stand for a
+/// huge number.
 const MAX_IMPLIED_GROUPS: i32 = 100;
 
 /// Appends the length and the bytes of a value.

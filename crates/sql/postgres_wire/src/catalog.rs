@@ -1,4 +1,5 @@
-//! What a query sees: the tables of a [`Database`], and the system relations and functions that describe them.
+//! What a query sees: the tables of a [`Database`], and the system relations and functions that
+//! describe them.
 mod functions;
 mod information_schema;
 mod objects;
@@ -42,7 +43,8 @@ const ROLE_OID: u32 = 10;
 const INDEX: u32 = 1;
 const CONSTRAINT: u32 = 2;
 
-/// Returns the OID of the table with this name, which is the same on all servers. If two collide, one takes the next `attempt`.
+/// Returns the OID of the table with this name, which is the same on all servers. If two collide,
+/// one takes the next `attempt`.
 pub fn table_oid(name: &str, attempt: u32) -> u32 {
     const FIRST: u32 = 20_000;
     // FNV-1a. The result stays below 2^31, because some clients read it as a signed number.

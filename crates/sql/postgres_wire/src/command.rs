@@ -55,7 +55,8 @@ impl Body {
     }
 }
 
-/// Whether a text is one query of PostgreSQL's dialect, by its first word and the absence of `EMIT`.
+/// Whether a text is one query of PostgreSQL's dialect, by its first word and the absence of
+/// `EMIT`.
 pub fn is_query(text: &str) -> bool {
     Tokens::new(text).is_any(QUERY_STARTS)
         && emit_offset(text).is_none()
@@ -72,7 +73,8 @@ pub(crate) fn emit_offset(text: &str) -> Option<usize> {
     }
 }
 
-/// Returns the statements that are not empty, without their semicolons. Their offsets are those of the whole text.
+/// Returns the statements that are not empty, without their semicolons. Their offsets are those of
+/// the whole text.
 pub(crate) fn split(text: &str) -> impl Iterator<Item = Tokens<'_>> {
     let mut tokens = Tokens::new(text);
     std::iter::from_fn(move || {

@@ -1,4 +1,5 @@
-//! The state machine of a connection: it cuts bytes into messages, and gives each to the startup or to the session.
+//! The state machine of a connection: it cuts bytes into messages, and gives each to the startup or
+//! to the session.
 mod execute;
 mod extended;
 mod portal;
@@ -86,7 +87,8 @@ impl fmt::Debug for Connection {
 }
 
 impl Connection {
-    /// Handles the messages that these bytes complete, and sends the responses. It needs a stack of [`query::STACK_BYTES`].
+    /// Handles the messages that these bytes complete, and sends the responses. It needs a stack of
+    /// [`query::STACK_BYTES`].
     pub fn receive(&mut self, bytes: &[u8], backend: &mut dyn Backend) -> Next {
         self.input.extend_from_slice(bytes);
         let next = self.handle_input(backend).unwrap_or_else(|error| {
@@ -113,7 +115,8 @@ impl Connection {
         }
     }
 
-    /// Ends the unfinished queries of cursors, which frees their memory. Their next fetch gets the error.
+    /// Ends the unfinished queries of cursors, which frees their memory. Their next fetch gets the
+    /// error.
     pub fn expire_cursors(&mut self, error: &Error) {
         let Phase::Open(session) = &mut self.phase else {
             return;

@@ -1,11 +1,13 @@
 //! Pure: the server's side of PostgreSQL's protocol, version 3.0, and PostgreSQL's system catalog.
 //!
-//! A [`Connection`] takes the bytes of one client. It runs queries with `query`, and has settings, transaction status, cursors
-//! and `COPY`. Its [`Backend`] has the socket, the logins, the clock, and the engine for statements of ksqlDB's dialect.
-//! A [`Context`] adds `pg_catalog` and `information_schema` to the tables of a [`Database`].
+//! A [`Connection`] takes the bytes of one client. It runs queries with `query`, and has settings,
+//! transaction status, cursors and `COPY`. Its [`Backend`] has the socket, the logins, the clock,
+//! and the engine for statements of ksqlDB's dialect. A [`Context`] adds `pg_catalog` and
+//! `information_schema` to the tables of a [`Database`].
 //!
-//! Invariants: the length of a message is checked before its body is kept. What a client can make a connection keep has a
-//! limit. Describe runs nothing. Queries of the catalog are ordinary queries: none is recognized by its text.
+//! Invariants: the length of a message is checked before its body is kept. What a client can make a
+//! connection keep has a limit. Describe runs nothing. Queries of the catalog are ordinary queries:
+//! none is recognized by its text.
 //!
 //! Not here: `COPY FROM`, replication, notifications, and cursors that move backward.
 #![forbid(unsafe_code)]

@@ -1,4 +1,5 @@
-//! Gives parameters to statements of ksqlDB's dialect, which has none: each value is written as a literal.
+//! Gives parameters to statements of ksqlDB's dialect, which has none: each value is written as a
+//! literal.
 use crate::{
     Context, PUBLIC,
     command::{Tokens, emit_offset},

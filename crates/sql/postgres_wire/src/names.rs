@@ -1,7 +1,9 @@
-//! Lets INSERT, DELETE and subscriptions have names as the catalog shows them, which is how tools write them.
+//! Lets INSERT, DELETE and subscriptions have names as the catalog shows them, which is how tools
+//! write them.
 use crate::{Database, command::Tokens};
 
-/// Removes the schema, and gives quoted names the case that they have in ksqlDB's dialect. All offsets stay.
+/// Removes the schema, and gives quoted names the case that they have in ksqlDB's dialect. All
+/// offsets stay.
 pub(crate) fn unfold(statement: &str, database: &dyn Database) -> String {
     let mut tokens = Tokens::new(statement);
     let mut unfolded = statement.to_owned();

@@ -1,4 +1,5 @@
-//! What a comparison of results with PostgreSQL cannot see: pushdown, inferred parameters, and limits.
+//! What a comparison of results with PostgreSQL cannot see: pushdown, inferred parameters, and
+//! limits.
 use crate::{
     Catalog, Column, Environment, Error, Options, Result, STACK_BYTES, Scan, ScanRequest, SqlState,
     Table, Type, Value, Zone, prepare,
@@ -450,7 +451,8 @@ fn a_struct_ignores_case_after_it_is_changed_or_nested() {
     }
 
     check(
-        "with recursive r(j) as (select '1'::jsonb union all select jsonb_set('[0]', '{0}', j) from r) table r",
+        "with recursive r(j) as (select '1'::jsonb union all select jsonb_set('[0]', '{0}', j) \
+         from r) table r",
         "54000",
     );
 }
@@ -469,7 +471,8 @@ fn padding_makes_no_other_key() {
     for (query, expected) in [
         ("select count(distinct c) from v", "1"),
         (
-            "select count(distinct c) from (select c from v union all values (null::char), (' a')) s",
+            "select count(distinct c) from (select c from v union all values (null::char), (' \
+             a')) s",
             "2",
         ),
         ("select c from v group by c having count(*) = 3", "a  "),

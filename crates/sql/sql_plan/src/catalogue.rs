@@ -1,7 +1,7 @@
 //! Pure: what exists, and what may change.
 //!
-//! The [`Catalogue`] holds streams, tables, named types and running queries. It changes only by [`Catalogue::apply`],
-//! which applies a [`DdlCommand`] as the command topic has it.
+//! The [`Catalogue`] holds streams, tables, named types and running queries. It changes only by
+//! [`Catalogue::apply`], which applies a [`DdlCommand`] as the command topic has it.
 mod encodings;
 mod formats;
 mod properties;
@@ -110,7 +110,8 @@ impl Catalogue {
             .find(|known| known.to_uppercase() == name && *known != name)
         {
             return Some(format!(
-                "Did you mean \"{known}\"? Hint: wrap the source name in double quotes to make it case-sensitive."
+                "Did you mean \"{known}\"? Hint: wrap the source name in double quotes to make \
+                 it case-sensitive."
             ));
         }
 
@@ -183,7 +184,8 @@ impl Catalogue {
             DdlCommand::RegisterType { type_name, kind } => {
                 if let Some(known) = self.types.get(type_name) {
                     return Err(Error::new(format!(
-                        "Cannot register custom type '{type_name}' since it is already registered with type: {known}"
+                        "Cannot register custom type '{type_name}' since it is already \
+                         registered with type: {known}"
                     )));
                 }
                 self.types.insert(type_name.clone(), kind.0.clone());

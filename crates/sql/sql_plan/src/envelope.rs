@@ -1,7 +1,9 @@
-//! What Connect's `JsonConverter` writes with `schemas.enable=true`, its default: `{"schema": …, "payload": …}`.
+//! What Connect's `JsonConverter` writes with `schemas.enable=true`, its default:
+//! `{"schema": …, "payload": …}`.
 //!
-//! A payload cannot be read without its schema: a decimal is base64, a date is a number, and a map may be a list of pairs.
-//! [`Envelope::payload`] turns it into plain JSON. It validates nothing, so a value that does not fit its schema stays as it is.
+//! A payload cannot be read without its schema: a decimal is base64, a date is a number, and a map
+//! may be a list of pairs. [`Envelope::payload`] turns it into plain JSON. It validates nothing, so
+//! a value that does not fit its schema stays as it is.
 use crate::{
     eval::{RowError, print_date, print_timestamp},
     json::Json,
@@ -13,7 +15,8 @@ use schema::{
     json::{Dialect, Writer},
 };
 
-/// Limits the digits and the scale of a decimal, because printing takes time in proportion to the square of its length.
+/// Limits the digits and the scale of a decimal, because printing takes time in proportion to the
+/// square of its length.
 const MAX_DIGITS: u32 = 1000;
 /// The precision of a decimal whose schema names no higher one, as for the formats of the registry.
 const DEFAULT_PRECISION: u32 = 64;
@@ -44,7 +47,8 @@ impl<'a> Envelope<'a> {
         begins_with_schema(rest) || (rest.starts_with(b"\"payload\"") && ends_with_schema(rest))
     }
 
-    /// Returns `None` unless the bytes are an object of exactly a payload and a schema of Connect, which may be null.
+    /// Returns `None` unless the bytes are an object of exactly a payload and a schema of Connect,
+    /// which may be null.
     pub fn parse(bytes: &'a [u8]) -> Option<Self> {
         Self::may_be(bytes).then_some(())?;
         let json = Json::parse(str::from_utf8(bytes).ok()?).ok()?;
@@ -55,12 +59,14 @@ impl<'a> Envelope<'a> {
         is_envelope.then_some(Self(json))
     }
 
-    /// Returns the payload as plain JSON, with dates and times as text. It fails if a decimal cannot be read.
+    /// Returns the payload as plain JSON, with dates and times as text. It fails if a decimal
+    /// cannot be read.
     pub fn payload(&self) -> Result<String, RowError> {
         self.payload_as(&SqlType::String)
     }
 
-    /// Returns the payload as the format JSON has a value of this type. Fields that the type lacks are null.
+    /// Returns the payload as the format JSON has a value of this type. Fields that the type lacks
+    /// are null.
     pub fn payload_as(&self, target: &SqlType) -> Result<String, RowError> {
         plain(
             member(&self.0, "payload"),
@@ -279,7 +285,8 @@ fn write(
     Ok(())
 }
 
-/// Returns the column that a member of a JSON object fills: the one with its name, or else with its name in any case.
+/// Returns the column that a member of a JSON object fills: the one with its name, or else with its
+/// name in any case.
 pub fn column_of<'c>(name: &str, columns: &'c [Field]) -> Option<&'c Field> {
     let exact = columns.iter().find(|column| column.name == name);
     exact.or_else(|| {

@@ -1,8 +1,8 @@
 //! Pure: compiles expressions once, and then runs them for each row.
 //!
 //! [`compile()`] looks names and types up, picks a function's overload, and returns a [`Program`]: closures that know
-//! the index of each column and the type of each operand. [`Program::evaluate`] runs it for one row. What fails in a
-//! row is NULL there, and an entry in [`Scratch::log`].
+//! the index of each column and the type of each operand. [`Program::evaluate`] runs it for one
+//! row. What fails in a row is NULL there, and an entry in [`Scratch::log`].
 //!
 //! Time and randomness come in with the [`Scratch`], so equal input gives equal output.
 mod budget;
@@ -43,7 +43,8 @@ pub struct RowError(pub Cow<'static, str>);
 const FATAL: &str = "cannot run the function ";
 
 impl RowError {
-    /// Returns an error that must not become NULL, because the same row may have a value in another run.
+    /// Returns an error that must not become NULL, because the same row may have a value in another
+    /// run.
     pub fn fatal(function: &str, reason: &str) -> Self {
         format!("{FATAL}{function}: {reason}").into()
     }
@@ -129,7 +130,8 @@ impl Scratch {
         }
     }
 
-    /// Sets how many bytes an expression may hold at a time. The default is [`budget_bytes`], and text counts three times.
+    /// Sets how many bytes an expression may hold at a time. The default is [`budget_bytes`], and
+    /// text counts three times.
     pub fn with_budget(self, bytes: usize) -> Self {
         Self {
             budget: Budget::new(bytes),
@@ -162,7 +164,8 @@ impl Scratch {
         result
     }
 
-    /// Returns the bytes that all calls of [`share_budget`](Self::share_budget) have spent. It wraps around.
+    /// Returns the bytes that all calls of [`share_budget`](Self::share_budget) have spent. It
+    /// wraps around.
     pub fn spent(&self) -> u64 {
         self.spent
     }
@@ -173,7 +176,8 @@ impl Scratch {
         self.failed_parts = 0;
     }
 
-    /// Makes a part of an expression that has failed NULL. A lack of budget fails the whole expression.
+    /// Makes a part of an expression that has failed NULL. A lack of budget fails the whole
+    /// expression.
     #[cold]
     fn recover(&mut self, what: &dyn fmt::Display, error: RowError) -> Result<Value, RowError> {
         if self.is_strict || error.is_limit() {

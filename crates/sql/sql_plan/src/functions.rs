@@ -1,7 +1,8 @@
 //! Pure: the functions of SQL, in one table.
 //!
-//! The same table resolves calls, compiles them, and serves DESCRIBE FUNCTION; [`reference()`] writes the page about
-//! all functions from it. Functions of users join it by [`Functions::add`], or by [`Functions::changed_by`] for a statement.
+//! The same table resolves calls, compiles them, and serves DESCRIBE FUNCTION; [`reference()`]
+//! writes the page about all functions from it. Functions of users join it by [`Functions::add`],
+//! or by [`Functions::changed_by`] for a statement.
 mod aggregate;
 mod array;
 mod bytes;
@@ -141,7 +142,8 @@ impl<'a> Call<'a> {
             .check(count, length.saturating_mul(TEXT_COPIES))
     }
 
-    /// Checks that it has room for the parts of a text of this length. They are counted only if it is long.
+    /// Checks that it has room for the parts of a text of this length. They are counted only if it
+    /// is long.
     fn check_parts(&self, length: usize, count: impl FnOnce() -> usize) -> Result<(), RowError> {
         self.scratch
             .budget

@@ -1,4 +1,5 @@
-//! JSON as a tree, and SQL values as JSON. Numbers keep their digits, since a DECIMAL needs them all.
+//! JSON as a tree, and SQL values as JSON. Numbers keep their digits, since a DECIMAL needs them
+//! all.
 use crate::{
     eval::{
         OVER_BUDGET, RowError, max_text_bytes, print_date, print_time, print_timestamp, printed,
@@ -11,7 +12,8 @@ use schema::{
 };
 use std::{borrow::Cow, fmt};
 
-/// A JSON value, which borrows from the text that it was parsed from. It is displayed without white space.
+/// A JSON value, which borrows from the text that it was parsed from. It is displayed without white
+/// space.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Json<'a> {
     /// `null`.

@@ -6,13 +6,15 @@
 //! 2. [`analyse`] resolves its names and types against the [`catalogue`].
 //! 3. [`plan`] turns it into a plan, whose JSON form is ksqlDB's.
 //!
-//! [`eval`] compiles and runs expressions, [`functions`] has the table of all functions, and [`json`] reads and writes
-//! values as JSON. [`envelope`] reads the JSON that Connect writes with a schema.
+//! [`eval`] compiles and runs expressions, [`functions`] has the table of all functions, and
+//! [`json`] reads and writes values as JSON. [`envelope`] reads the JSON that Connect writes with a
+//! schema.
 //!
-//! Invariants: an expression is compiled once, and its error in one row is NULL in that row. Each statement is printed as
-//! ksqlDB prints it.
+//! Invariants: an expression is compiled once, and its error in one row is NULL in that row. Each
+//! statement is printed as ksqlDB prints it.
 //!
-//! Not here: topics, state stores and HTTP. The crate `mainstem-sql` runs the plans, and re-exports these modules.
+//! Not here: topics, state stores and HTTP. The crate `mainstem-sql` runs the plans, and re-exports
+//! these modules.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

@@ -1,7 +1,8 @@
 //! Pure: what a statement does, as ksqlDB's `ksqlPlanV1`.
 //!
 //! [`Planner`] turns a statement into a [`Plan`]: a command for the catalogue, a query of [`Step`]s, or both. It is written
-//! as JSON into the command topic, where it is read for ever, so names of fields and kinds never change.
+//! as JSON into the command topic, where it is read for ever, so names of fields and kinds never
+//! change.
 mod build;
 mod ddl;
 mod earlier_encoding;

@@ -1,9 +1,10 @@
 //! Pure: reads statements, and prints them in ksqlDB's form.
 //!
-//! [`parse`] turns text into [`Statement`]s whose parts know their position. A statement's [`Display`] is the text
-//! that ksqlDB's `SqlFormatter` writes into the command topic and shows in EXPLAIN; reading it again gives an equal
-//! statement. Time is linear in the length of the text, and nesting and the number of tokens are limited, so that hostile text is refused and
-//! never ends the process.
+//! [`parse`] turns text into [`Statement`]s whose parts know their position. A statement's
+//! [`Display`] is the text that ksqlDB's `SqlFormatter` writes into the command topic and shows in
+//! EXPLAIN; reading it again gives an equal statement. Time is linear in the length of the text,
+//! and nesting and the number of tokens are limited, so that hostile text is refused and never ends
+//! the process.
 //!
 //! Not here: whether sources, columns, functions and named types exist. The catalogue knows that.
 //!

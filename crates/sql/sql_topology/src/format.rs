@@ -1,6 +1,7 @@
 //! Pure: reads and writes the keys and values of records.
 //!
-//! A [`Codec`] knows the columns that a key or a value consists of. What cannot be read is an error of the record.
+//! A [`Codec`] knows the columns that a key or a value consists of. What cannot be read is an error
+//! of the record.
 mod debezium;
 mod delimited;
 mod envelopes;
@@ -148,7 +149,8 @@ impl Codec {
         self.clone().with_readers(wanted)
     }
 
-    /// Whether the bytes begin with the id of a schema, which a producer may have put into a header instead.
+    /// Whether the bytes begin with the id of a schema, which a producer may have put into a header
+    /// instead.
     pub(crate) fn has_schema_id(&self) -> bool {
         format_of(self.format).is_some()
     }
@@ -183,7 +185,8 @@ impl Codec {
         .with_readers(&|_| true)
     }
 
-    /// Keys in stores and internal topics. Kafka's own serializers keep them in ksqlDB's order where they can.
+    /// Keys in stores and internal topics. Kafka's own serializers keep them in ksqlDB's order
+    /// where they can.
     pub fn internal_key(columns: Vec<Field>) -> Self {
         let as_kafka = columns.iter().map(|it| &it.kind).all(|kind| {
             matches!(
@@ -362,7 +365,8 @@ impl Codec {
         }
     }
 
-    /// Appends what [`write`](Self::write) returns, for the most frequent formats and values. Returns `false` if it gives up.
+    /// Appends what [`write`](Self::write) returns, for the most frequent formats and values.
+    /// Returns `false` if it gives up.
     #[inline]
     pub(crate) fn try_append(&self, values: &[Value], buffer: &mut Vec<u8>) -> bool {
         match (self.format, values, &self.objects) {
@@ -421,7 +425,8 @@ pub(crate) fn null_row(width: usize) -> Arc<[Value]> {
     (0..width).map(|_| Value::Null).collect()
 }
 
-/// Reads JSON as Jackson does: without a byte order mark, and up to the end of the first object, array or string.
+/// Reads JSON as Jackson does: without a byte order mark, and up to the end of the first object,
+/// array or string.
 fn first_json(text: &str) -> Result<Json<'_>, RowError> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     if text.trim_start().starts_with(['{', '[', '"']) {

@@ -1,8 +1,8 @@
 //! Turns a plan into a topology of `streams`.
 //!
-//! Keys and rows are values by position; which column is where, and its type, is known when the topology is made. Each
-//! step of the plan becomes the operator of `streams` with the same meaning. Stores and internal topics are named after
-//! the step's context in the plan.
+//! Keys and rows are values by position; which column is where, and its type, is known when the
+//! topology is made. Each step of the plan becomes the operator of `streams` with the same meaning.
+//! Stores and internal topics are named after the step's context in the plan.
 mod aggregate;
 mod distinct;
 mod edges;
@@ -183,7 +183,8 @@ struct TopologyBuilder<'a> {
     keeps_versions: bool,
     /// Whether nobody reads the key columns in the rows of the next table.
     omits_table_key: bool,
-    /// Whether only an operator reads the next aggregate, so that no stored format binds its repartition topic.
+    /// Whether only an operator reads the next aggregate, so that no stored format binds its
+    /// repartition topic.
     packs_groups: bool,
     /// The only columns that the next join must have.
     joined_columns: Option<Vec<String>>,
@@ -215,7 +216,8 @@ impl<'a> TopologyBuilder<'a> {
         }
     }
 
-    /// Tells the readers of the built plan which columns it uses. A repartition topic behind a source gets all of them.
+    /// Tells the readers of the built plan which columns it uses. A repartition topic behind a
+    /// source gets all of them.
     fn prune_columns(&self, plan: &Step) {
         for (topic, used) in
             usage::used_columns(plan, &|step, source| self.converts_keys(step, source))

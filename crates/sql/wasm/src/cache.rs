@@ -12,7 +12,8 @@ static LOCAL: Mutex<Vec<(String, Arc<Module>)>> = Mutex::new(Vec::new());
 /// Newest first.
 static COMPILED: Mutex<Vec<Arc<Module>>> = Mutex::new(Vec::new());
 
-/// Returns the library of a cluster, without connecting. While it lives, functions find their modules in it.
+/// Returns the library of a cluster, without connecting. While it lives, functions find their
+/// modules in it.
 pub fn open(cluster: client::Config) -> Arc<Library> {
     let library = Arc::new(Library::new(cluster));
     let mut all = LIBRARIES.lock();
@@ -28,7 +29,8 @@ pub fn add_local(name: &str, bytes: &[u8]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Checks a function in WebAssembly against its module, and sets the module's hash. It blocks while it reads a library.
+/// Checks a function in WebAssembly against its module, and sets the module's hash. It blocks while
+/// it reads a library.
 ///
 /// Without a library, the definition needs a hash or a local module.
 pub fn resolve(definition: &mut Definition, library: Option<&Library>) -> Result<(), Error> {

@@ -1,6 +1,7 @@
 //! Gives each call an instance, and decides what its failure means.
 //!
-//! The expressions of one step share their instances. Each thread takes one for the time of a call, and all go with the query.
+//! The expressions of one step share their instances. Each thread takes one for the time of a call,
+//! and all go with the query.
 use crate::{
     Error, cache,
     instance::{Failure, Instance},
@@ -26,7 +27,8 @@ thread_local! {
     static REUSES_INSTANCES: Cell<bool> = const { Cell::new(true) };
 }
 
-/// Runs a test with a new instance for each call on this thread. Its results differ if a module keeps state between rows.
+/// Runs a test with a new instance for each call on this thread. Its results differ if a module
+/// keeps state between rows.
 pub fn with_new_instances<R>(test: impl FnOnce() -> R) -> R {
     let before = REUSES_INSTANCES.replace(false);
     let result = test();

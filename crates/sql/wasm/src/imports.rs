@@ -1,4 +1,5 @@
-//! The functions that a guest can import: `mainstem_v1`, and as much of WASI as the runtimes of languages need to start.
+//! The functions that a guest can import: `mainstem_v1`, and as much of WASI as the runtimes of
+//! languages need to start.
 use crate::{limits::Account, values::check_signature};
 use sql_plan::eval::Scratch;
 use wasmi::{
@@ -16,11 +17,12 @@ const CALL_FUEL: u64 = 100;
 const MAX_TEXT_BYTES: usize = 2048;
 
 /// The functions of WASI for files and sockets. No descriptor is valid for them.
-const WITHOUT_FILES: &str = "fd_advise fd_allocate fd_close fd_datasync fd_fdstat_get fd_fdstat_set_flags fd_fdstat_set_rights \
-    fd_filestat_get fd_filestat_set_size fd_filestat_set_times fd_pread fd_prestat_dir_name fd_prestat_get fd_pwrite fd_read \
-    fd_readdir fd_renumber fd_seek fd_sync fd_tell path_create_directory path_filestat_get path_filestat_set_times path_link \
-    path_open path_readlink path_remove_directory path_rename path_symlink path_unlink_file sock_accept sock_recv sock_send \
-    sock_shutdown";
+const WITHOUT_FILES: &str = "fd_advise fd_allocate fd_close fd_datasync fd_fdstat_get fd_fdstat_set_flags \
+     fd_fdstat_set_rights fd_filestat_get fd_filestat_set_size fd_filestat_set_times fd_pread \
+     fd_prestat_dir_name fd_prestat_get fd_pwrite fd_read fd_readdir fd_renumber fd_seek fd_sync \
+     fd_tell path_create_directory path_filestat_get path_filestat_set_times path_link path_open \
+     path_readlink path_remove_directory path_rename path_symlink path_unlink_file sock_accept \
+     sock_recv sock_send sock_shutdown";
 
 /// What a guest has said about its result.
 pub(crate) enum Reply {
@@ -94,7 +96,8 @@ pub(crate) fn find(import: &ImportType<'_>) -> Result<(FuncType, Body), String> 
     let name = import.name();
     let unknown = || {
         format!(
-            "the module has the unknown import `{module}.{name}`; only functions of `mainstem_v1` and `{WASI}` exist"
+            "the module has the unknown import `{module}.{name}`; only functions of \
+             `mainstem_v1` and `{WASI}` exist"
         )
     };
     let found = import.ty().func().ok_or_else(unknown)?;

@@ -1,13 +1,15 @@
 //! Runs users' functions in WebAssembly for SQL and Connect, on the interpreter `wasmi`.
 //!
-//! A [`Library`] keeps modules in a topic. [`resolve`] checks a definition against its module, and fixes the module's hash.
-//! A compiled expression then finds the module by that hash at its first call.
+//! A [`Library`] keeps modules in a topic. [`resolve`] checks a definition against its module, and
+//! fixes the module's hash. A compiled expression then finds the module by that hash at its first
+//! call.
 //!
 //! Invariants:
 //!
 //! - A guest has no files, sockets or environment, and all that it returns is checked.
 //! - An instance is discarded after a trap, and the call is tried once in a new one.
-//! - A limit or a missing module is a [fatal](sql_plan::eval::RowError::fatal) error, and never NULL.
+//! - A limit or a missing module is a [fatal](sql_plan::eval::RowError::fatal) error, and never
+//!   NULL.
 //!
 //! The limits, the metrics and the compiled modules belong to the process.
 #![forbid(unsafe_code)]

@@ -1,7 +1,8 @@
 //! Keeps modules in a compacted topic.
 //!
-//! A module is cut into records with the keys `piece/NAME@HASH/INDEX`. The record `version/NAME@HASH` is written last, so a version
-//! that is listed is complete. The latest such record of a name is its current version.
+//! A module is cut into records with the keys `piece/NAME@HASH/INDEX`. The record
+//! `version/NAME@HASH` is written last, so a version that is listed is complete. The latest such
+//! record of a name is its current version.
 use crate::{
     Error,
     instance::Instance,
@@ -58,7 +59,8 @@ impl Version {
     }
 }
 
-/// The modules of a cluster. All methods block, and let the other tasks of a multi-threaded runtime go on.
+/// The modules of a cluster. All methods block, and let the other tasks of a multi-threaded runtime
+/// go on.
 pub struct Library {
     cluster: client::Config,
 }
@@ -104,7 +106,8 @@ impl Library {
         Ok(versions)
     }
 
-    /// Removes the version `NAME@HASH`, or all versions of a name. `user_of` returns what still uses a version.
+    /// Removes the version `NAME@HASH`, or all versions of a name. `user_of` returns what still
+    /// uses a version.
     pub fn remove(
         &self,
         reference: &str,
@@ -256,7 +259,8 @@ async fn create_topic(cluster: &Cluster) -> Result<(), client::Error> {
     }
 }
 
-/// Runs requests on a thread and a runtime of their own, because expressions cannot await, and their thread may be inside a runtime.
+/// Runs requests on a thread and a runtime of their own, because expressions cannot await, and
+/// their thread may be inside a runtime.
 fn run(
     requests: Pin<Box<dyn Future<Output = Result<(), client::Error>> + Send + '_>>,
 ) -> Result<(), Error> {

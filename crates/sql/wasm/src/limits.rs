@@ -52,7 +52,8 @@ impl Limit {
     }
 }
 
-/// What one instance has of [`USED_BYTES`]. A refusal traps, so that no guest can turn it into a result.
+/// What one instance has of [`USED_BYTES`]. A refusal traps, so that no guest can turn it into a
+/// result.
 #[derive(Default)]
 pub(crate) struct Account {
     pub bytes: u64,

@@ -34,7 +34,8 @@ impl Module {
         // An engine never frees code, so each module has its own.
         let compiled = wasmi::Module::new(&Engine::new(&config), bytes).map_err(|error| {
             Error::Invalid(format!(
-                "the module is invalid, or uses shared memory, SIMD or another unsupported feature: {error}"
+                "the module is invalid, or uses shared memory, SIMD or another unsupported \
+                 feature: {error}"
             ))
         })?;
         compiled

@@ -1,8 +1,9 @@
 //! Runs a topology in a test: no cluster, and a clock that only the test moves.
 //!
-//! The driver uses the same [`Task`] as an application. It commits after every record, and feeds what the topology writes
-//! to its own topics back into it, as Kafka's `TopologyTestDriver` does. Async calls run on a thread of the
-//! library, and a call of the driver returns when they have ended.
+//! The driver uses the same [`Task`] as an application. It commits after every record, and feeds
+//! what the topology writes to its own topics back into it, as Kafka's `TopologyTestDriver` does.
+//! Async calls run on a thread of the library, and a call of the driver returns when they have
+//! ended.
 
 use crate::{
     model::{
@@ -233,7 +234,8 @@ impl TestDriver {
         self.outputs.remove(topic).into_iter().flatten().collect()
     }
 
-    /// The topics that have records which nobody has read, changelogs and repartition topics among them.
+    /// The topics that have records which nobody has read, changelogs and repartition topics among
+    /// them.
     pub fn topics(&self) -> Vec<Arc<str>> {
         self.outputs.keys().cloned().collect()
     }

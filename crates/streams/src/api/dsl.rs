@@ -1,5 +1,5 @@
-//! Streams and tables as a program writes them down. These are handles: calling a method adds operators to the builder
-//! that they came from, and processes nothing.
+//! Streams and tables as a program writes them down. These are handles: calling a method adds
+//! operators to the builder that they came from, and processes nothing.
 
 mod builder;
 mod calls;

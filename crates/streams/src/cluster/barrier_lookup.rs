@@ -20,7 +20,8 @@ use std::{
 };
 use tokio::time::sleep;
 
-/// The shortest time between two requests for the same thing. It grows while the writers have a backlog.
+/// The shortest time between two requests for the same thing. It grows while the writers have a
+/// backlog.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
 /// A wait for writers that make no progress is logged after this time.
@@ -50,7 +51,8 @@ pub(crate) async fn take_on_request(shared: Arc<Shared>, component: i32) -> Resu
                 shared.wake_threads();
                 sleep(MIN_PAUSE).await;
             }
-            // The monitor decides when the cluster has been away for too long, and what a missing topic means.
+            // The monitor decides when the cluster has been away for too long, and what a missing
+            // topic means.
             Err(error) if failures::is_transient(&error) => {
                 tracing::debug!(
                     "sub-topology {component}: cannot look up offsets: {}",
@@ -97,7 +99,8 @@ async fn take(
     })
 }
 
-/// Waits until the other applications upstream have processed all that their sources have now. Returns where their results end.
+/// Waits until the other applications upstream have processed all that their sources have now.
+/// Returns where their results end.
 async fn wait_for_others(
     shared: &Shared,
     component: i32,
@@ -144,7 +147,8 @@ fn inputs_of(layout: &Layout, subtopologies: impl IntoIterator<Item = i32>) -> V
 }
 
 async fn ends(shared: &Shared, partitions: &[TopicPartition]) -> Result<Offsets, client::Error> {
-    // In a repartition topic, committed records may lie behind another writer's open transaction, which ends soon.
+    // In a repartition topic, committed records may lie behind another writer's open transaction,
+    // which ends soon.
     let isolation_of = |at: &TopicPartition| match shared.repartitions.contains(&at.topic)
         || shared.has_other_writer(&at.topic)
     {
@@ -169,7 +173,8 @@ async fn ends(shared: &Shared, partitions: &[TopicPartition]) -> Result<Offsets,
     Ok(ends)
 }
 
-/// Waits until the group has committed these offsets, or has made no progress for `task.timeout.ms`.
+/// Waits until the group has committed these offsets, or has made no progress for
+/// `task.timeout.ms`.
 async fn wait_until_committed(
     shared: &Shared,
     reader: i32,
@@ -207,13 +212,15 @@ async fn wait_until_committed(
             (least, progress_at) = (total, Instant::now());
         } else if progress_at.elapsed() > shared.config.patience {
             tracing::warn!(
-                "{group}: sub-topology {reader} goes on without {behind}, whose records may be late now"
+                "{group}: sub-topology {reader} goes on without {behind}, whose records may be \
+                 late now"
             );
             break;
         } else if progress_at.elapsed() > WARNING_AFTER && !std::mem::replace(&mut has_warned, true)
         {
             tracing::warn!(
-                "{group}: sub-topology {reader} waits for the task that reads {behind}, which does not commit"
+                "{group}: sub-topology {reader} waits for the task that reads {behind}, which \
+                 does not commit"
             );
         }
 

@@ -55,8 +55,8 @@ impl ClassicProtocol {
         }
     }
 
-    /// Notes the lags of the standbys, and whose backlog is being read. Returns whether the leader has yet to learn of
-    /// something that lets tasks move.
+    /// Notes the lags of the standbys, and whose backlog is being read. Returns whether the leader
+    /// has yet to learn of something that lets tasks move.
     pub(crate) fn advance(
         &mut self,
         lags: &BTreeMap<TaskId, i64>,

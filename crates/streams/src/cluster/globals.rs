@@ -1,7 +1,9 @@
-//! Reads the topics of global tables: up to their ends before any task begins, and then for as long as the instance runs.
+//! Reads the topics of global tables: up to their ends before any task begins, and then for as long
+//! as the instance runs.
 //!
-//! A table on disk goes on from its checkpoints by the rules of a changelog. If a running instance finds that a topic was
-//! replaced or has lost records that it never read, it fails, because tasks would join with a table that is being rebuilt.
+//! A table on disk goes on from its checkpoints by the rules of a changelog. If a running instance
+//! finds that a topic was replaced or has lost records that it never read, it fails, because tasks
+//! would join with a table that is being rebuilt.
 
 use super::{logs, outputs};
 use crate::{
@@ -130,7 +132,8 @@ impl GlobalReader {
         self.save().await
     }
 
-    /// Whether an error is an outage that has not lasted too long. Meanwhile tasks join with what the tables have.
+    /// Whether an error is an outage that has not lasted too long. Meanwhile tasks join with what
+    /// the tables have.
     fn may_pass(&mut self, error: &Error) -> bool {
         let is_outage = error.is_outage()
             || matches!(error, Error::Client(error) if failures::is_outage(error));
@@ -299,7 +302,8 @@ impl GlobalReader {
         }
     }
 
-    /// Writes the checkpoints. The entries are in the state already, and applying a record twice does no harm.
+    /// Writes the checkpoints. The entries are in the state already, and applying a record twice
+    /// does no harm.
     async fn save(&mut self) -> Result<(), Error> {
         if !self.dead_letters.is_empty() {
             Box::pin(self.send_dead_letters()).await?;
@@ -419,8 +423,9 @@ async fn look_up(shared: Arc<Shared>, delay: Duration) -> Result<Logs, client::E
     ))
 }
 
-/// Returns the checkpoints from which the tables of a topic go on. If one of them cannot, all are cleared: a table does not
-/// know from which partition an entry came. So a partition that was added since the last run clears them, too.
+/// Returns the checkpoints from which the tables of a topic go on. If one of them cannot, all are
+/// cleared: a table does not know from which partition an entry came. So a partition that was added
+/// since the last run clears them, too.
 fn resume_or_clear(
     shared: &Shared,
     topic: &str,

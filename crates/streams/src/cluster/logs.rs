@@ -1,4 +1,5 @@
-//! Looks up the topics that state is built from: their ids, their offsets, and how long they keep deletions.
+//! Looks up the topics that state is built from: their ids, their offsets, and how long they keep
+//! deletions.
 
 use crate::{
     instance::{failures::is_outage, shared::Shared},
@@ -75,7 +76,8 @@ async fn deletions_kept_ms(shared: &Shared, topic: &str) -> Result<Option<i64>, 
         Err(error) if is_outage(&error) => return Err(error),
         Err(error) => {
             tracing::info!(
-                "assuming that `{topic}` keeps deletions for a day, as its settings cannot be read: {error}"
+                "assuming that `{topic}` keeps deletions for a day, as its settings cannot be \
+                 read: {error}"
             );
             Vec::new()
         }

@@ -1,5 +1,5 @@
-//! A stream thread's membership: in a classic group, where a member decides, or in a streams group, where the brokers do
-//! (KIP-1071).
+//! A stream thread's membership: in a classic group, where a member decides, or in a streams group,
+//! where the brokers do (KIP-1071).
 
 use super::classic_protocol::{ClassicProtocol, offset_sums};
 use crate::{
@@ -27,7 +27,8 @@ use std::{
 };
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
-/// A member learns from a heartbeat that another one has died. With standbys, that is most of the time of a failover.
+/// A member learns from a heartbeat that another one has died. With standbys, that is most of the
+/// time of a failover.
 const HEARTBEAT_INTERVAL_WITH_STANDBYS: Duration = Duration::from_millis(250);
 
 pub(crate) enum Membership {
@@ -72,7 +73,8 @@ impl Membership {
             .rebalance_timeout
             .unwrap_or(config.patience.max(config.session_timeout));
         if config.protocol == GroupProtocol::Streams {
-            // Brokers compare this with the topology of other members. Java says -1 where nothing is set.
+            // Brokers compare this with the topology of other members. Java says -1 where nothing
+            // is set.
             let replicas = config.replication_factor.unwrap_or(-1);
             let layout = shared.layout();
             let parts = layout.parts.iter();
@@ -131,7 +133,8 @@ impl Membership {
         Self::Classic(Box::new(member))
     }
 
-    /// Waits for news. If this call is dropped, nothing is lost. The next call shows that the news was acted upon.
+    /// Waits for news. If this call is dropped, nothing is lost. The next call shows that the news
+    /// was acted upon.
     pub(crate) async fn next(&mut self) -> GroupEvent {
         match self {
             Self::Classic(member) => match member.next().await {
@@ -185,8 +188,8 @@ impl Membership {
         }
     }
 
-    /// Tells the group how far the standbys are, and whose backlog is being read. Returns whether tasks could move in
-    /// another rebalance of a classic group.
+    /// Tells the group how far the standbys are, and whose backlog is being read. Returns whether
+    /// tasks could move in another rebalance of a classic group.
     pub(crate) fn advance(
         &mut self,
         lags: &BTreeMap<TaskId, i64>,

@@ -1,5 +1,5 @@
-//! Looks at the topics of the application every few seconds. So even an idle instance notices that they have changed, or
-//! that the cluster is away.
+//! Looks at the topics of the application every few seconds. So even an idle instance notices that
+//! they have changed, or that the cluster is away.
 
 use crate::{
     instance::{
@@ -22,7 +22,8 @@ use tokio::time::{sleep, timeout};
 
 /// The usual time between two looks. A smaller `metadata.max.age.ms` counts instead.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// The instances of a large pool look less often: together this often, but each at least once in [`MAX_POOL_INTERVAL`].
+/// The instances of a large pool look less often: together this often, but each at least once in
+/// [`MAX_POOL_INTERVAL`].
 const POOL_LOOKS_PER_SECOND: u64 = 50;
 const MAX_POOL_INTERVAL: Duration = Duration::from_secs(20);
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
@@ -80,15 +81,16 @@ fn pooled_interval(instances: usize) -> Duration {
 /// The error for a topic that is not the one with which the instance has begun.
 pub(crate) fn gone(topic: &str, how: &str) -> Error {
     Error::Topics(vec![format!(
-        "`{topic}` was {how} while the application was running; start the application again when the topic is there, \
-         and reset it first if its state came from the old records"
+        "`{topic}` was {how} while the application was running; start the application again when \
+         the topic is there, and reset it first if its state came from the old records"
     )])
 }
 
 struct Monitor<'a> {
     shared: &'a Shared,
     unavailable_since: Option<Instant>,
-    /// Since when a topic seems to be deleted. A broker that has just started may only not know it yet.
+    /// Since when a topic seems to be deleted. A broker that has just started may only not know it
+    /// yet.
     missing_since: Option<Instant>,
     leaderless: Option<TopicPartition>,
 }
@@ -191,7 +193,8 @@ impl Monitor<'_> {
         let since = *self.unavailable_since.get_or_insert_with(|| {
             let error = transport::Chain(&error);
             tracing::warn!(
-                "{application}: the cluster is unavailable, and is tried for {limit:?} more: {error}"
+                "{application}: the cluster is unavailable, and is tried for {limit:?} more: \
+                 {error}"
             );
             Instant::now()
         });

@@ -35,7 +35,8 @@ pub(crate) struct OpenTask {
     pub(crate) task: Task,
     /// Where to read each input.
     pub(crate) starts: Vec<(TopicPartition, Start)>,
-    /// Whether a start depends on the time at which the task was opened, so that it must be committed at once.
+    /// Whether a start depends on the time at which the task was opened, so that it must be
+    /// committed at once.
     pub(crate) has_new_start: bool,
     pub(crate) committed: BTreeMap<TopicPartition, i64>,
     pub(crate) ownership: Ownership,
@@ -118,10 +119,11 @@ pub(crate) async fn open(
     })
 }
 
-/// Looks up the log start offsets of the inputs without a first offset. If that fails, the consumer looks them up.
+/// Looks up the log start offsets of the inputs without a first offset. If that fails, the consumer
+/// looks them up.
 ///
-/// The consumer's request waits behind its fetch, so that each new task would hold up the stream thread for
-/// `fetch.max.wait.ms`.
+/// The consumer's request waits behind its fetch, so that each new task would hold up the stream
+/// thread for `fetch.max.wait.ms`.
 async fn log_starts(
     shared: &Shared,
     first_offsets: &BTreeMap<TopicPartition, Option<i64>>,
@@ -148,10 +150,11 @@ async fn log_starts(
         .unwrap_or_default()
 }
 
-/// Returns where to begin in an input without a committed offset (`auto.offset.reset`). `None` is the log start offset.
+/// Returns where to begin in an input without a committed offset (`auto.offset.reset`). `None` is
+/// the log start offset.
 ///
-/// The result is an offset, so that the task commits it even if no record comes. Otherwise each restart would jump to the
-/// end again, past the records that were written meanwhile.
+/// The result is an offset, so that the task commits it even if no record comes. Otherwise each
+/// restart would jump to the end again, past the records that were written meanwhile.
 async fn first_offset(shared: &Shared, at: &TopicPartition) -> Result<Option<i64>, client::Error> {
     if let Some(offset) = shared.tuning.start_offsets.get(at) {
         return Ok(Some(*offset));
@@ -186,8 +189,9 @@ async fn first_offset(shared: &Shared, at: &TopicPartition) -> Result<Option<i64
     }
 }
 
-/// Keeps the state of a standby task up to date until `stop` changes. `lag` is the number of records that the saved state
-/// lacks, or -1 while that is not known. It can be aborted at any time.
+/// Keeps the state of a standby task up to date until `stop` changes. `lag` is the number of
+/// records that the saved state lacks, or -1 while that is not known. It can be aborted at any
+/// time.
 pub(crate) async fn follow_standby(
     shared: Arc<Shared>,
     id: TaskId,
@@ -225,8 +229,8 @@ async fn committed(
     }
 }
 
-/// Waits for the group's offsets, which takes until a transaction of the last owner has ended. Meanwhile the state is
-/// restored, and queries can read it as a standby.
+/// Waits for the group's offsets, which takes until a transaction of the last owner has ended.
+/// Meanwhile the state is restored, and queries can read it as a standby.
 async fn committed_while_following(
     shared: &Shared,
     id: TaskId,

@@ -1,8 +1,9 @@
-//! Sends what the tasks of a stream thread write, and lets the policy decide about records that cannot be written.
+//! Sends what the tasks of a stream thread write, and lets the policy decide about records that
+//! cannot be written.
 //!
-//! `limits` foresees most refusals. After one that it has not foreseen, the thread begins again from its last commit and
-//! sends records one by one, until it has found the one that is to blame. A changelog record is never left out: the state
-//! would be wrong after the next restore.
+//! `limits` foresees most refusals. After one that it has not foreseen, the thread begins again
+//! from its last commit and sends records one by one, until it has found the one that is to blame.
+//! A changelog record is never left out: the state would be wrong after the next restore.
 
 mod channel;
 mod limits;
@@ -56,7 +57,8 @@ pub(crate) struct Outputs {
     sent: usize,
     /// How many more records are sent one by one.
     suspects: usize,
-    /// Records that have ended a transaction, by a hash of their content. They come again in the next one.
+    /// Records that have ended a transaction, by a hash of their content. They come again in the
+    /// next one.
     rejections: HashMap<u64, Rejection>,
     hasher: RandomState,
     drops: Drops,
@@ -102,8 +104,8 @@ impl Outputs {
             .for_each(|rejection| rejection.is_decided = false);
     }
 
-    /// Learns from an error that ends the work since the last commit. Returns whether a broker has refused a record, which
-    /// the next attempt will find.
+    /// Learns from an error that ends the work since the last commit. Returns whether a broker has
+    /// refused a record, which the next attempt will find.
     pub(crate) fn suspect(&mut self, error: &client::Error) -> bool {
         if is_refusal(error) {
             self.limits.clear();
@@ -161,8 +163,8 @@ impl Outputs {
         Ok(logged)
     }
 
-    /// Waits until everything is delivered. Returns why that must be repeated later, if it must. In a transaction, a failure
-    /// is left to the next send or commit.
+    /// Waits until everything is delivered. Returns why that must be repeated later, if it must. In
+    /// a transaction, a failure is left to the next send or commit.
     pub(crate) async fn flush(&self) -> Result<Option<client::Error>, client::Error> {
         match self.channel.flush().await {
             Ok(flushed) => flushed.map(|()| None),
@@ -170,8 +172,8 @@ impl Outputs {
         }
     }
 
-    /// Waits until everything is delivered, and commits the offsets with it. Returns why the commit must be repeated
-    /// later, if it must. That happens only without transactions.
+    /// Waits until everything is delivered, and commits the offsets with it. Returns why the commit
+    /// must be repeated later, if it must. That happens only without transactions.
     pub(crate) async fn commit(
         &mut self,
         member: &GroupMetadata,
@@ -233,7 +235,8 @@ impl Outputs {
         };
         if self.changelogs.contains(&record.topic) {
             let advice = "a changelog record cannot be skipped; raise the limit that it exceeds, such as \
-                          `producer.max.request.size` and the topic's `max.message.bytes`, or keep the value smaller";
+                 `producer.max.request.size` and the topic's `max.message.bytes`, or keep the \
+                 value smaller";
             return Err(unwritable(record, format!("{refusal}; {advice}").into()));
         }
 
@@ -282,7 +285,8 @@ impl Outputs {
         Ok(None)
     }
 
-    /// If the queue refuses the record as well, it gets the key and the headers, with the present time.
+    /// If the queue refuses the record as well, it gets the key and the headers, with the present
+    /// time.
     async fn send_dead_letter(
         &mut self,
         letter: OutputRecord,
@@ -355,7 +359,8 @@ impl Outputs {
         }
     }
 
-    /// Judges a record by the limits of its topic, which are looked up if they are not known or may have changed.
+    /// Judges a record by the limits of its topic, which are looked up if they are not known or may
+    /// have changed.
     async fn verdict(&mut self, record: &OutputRecord) -> Result<Verdict, client::Error> {
         if let Some((limits, known_at)) = self.limits.get(&record.topic) {
             let verdict = self.judge(record, limits, now_ms());
@@ -402,7 +407,8 @@ impl Outputs {
     }
 }
 
-/// Returns how far the timestamps of an input may be ahead of the clock in the topics that get them. Only known limits count.
+/// Returns how far the timestamps of an input may be ahead of the clock in the topics that get
+/// them. Only known limits count.
 pub(crate) async fn max_ahead_ms(shared: &Shared, input: &Arc<str>) -> i64 {
     let topology = shared.current_topology();
     let with_outputs = !shared.tuning.retimes_results;

@@ -1,6 +1,8 @@
-//! Reads changelogs into the stores of a task: up to their ends before the task begins, or for ever for a standby.
+//! Reads changelogs into the stores of a task: up to their ends before the task begins, or for ever
+//! for a standby.
 //!
-//! Both write to the state that the task will use, so a standby that becomes active only reads what it still lacks.
+//! Both write to the state that the task will use, so a standby that becomes active only reads what
+//! it still lacks.
 
 use super::{logs, watermark_tracker::changelog_watermarks};
 use crate::{
@@ -30,13 +32,16 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 const SAVE_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a standby without new records writes its checkpoints, so that they do not age.
 const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(60);
-/// How often the ends of changelogs are looked up. That confirms the lag, and logs can be truncated.
+/// How often the ends of changelogs are looked up. That confirms the lag, and logs can be
+/// truncated.
 const END_INTERVAL: Duration = Duration::from_secs(1);
 /// How often listeners hear how far a restore is.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
-/// How far before a checkpoint its last record is looked for. Markers of transactions lie in between.
+/// How far before a checkpoint its last record is looked for. Markers of transactions lie in
+/// between.
 const LOOK_BACK: i64 = 16;
-/// The end is the high watermark, not the last stable offset: an open transaction may be committed in a moment.
+/// The end is the high watermark, not the last stable offset: an open transaction may be committed
+/// in a moment.
 const END: IsolationLevel = IsolationLevel::ReadUncommitted;
 
 /// Reads what the stores of a task do not have yet of their changelogs.
@@ -97,7 +102,8 @@ struct ChangelogRestore<'a> {
 }
 
 impl<'a> ChangelogRestore<'a> {
-    /// Finds out where to read, and clears the stores that must be rebuilt. `None` if the task has no changelogs.
+    /// Finds out where to read, and clears the stores that must be rebuilt. `None` if the task has
+    /// no changelogs.
     async fn begin(shared: &'a Shared, id: TaskId) -> Result<Option<Self>, Error> {
         let config = &shared.config;
         let mut restoration =
@@ -196,7 +202,8 @@ impl<'a> ChangelogRestore<'a> {
             .subscribe(&shared.restore, self.restoration.positions());
         let mut ends = Box::pin(look_up_ends(shared, &changelogs));
 
-        // A task may begin to wait for watermarks with any commit. So entries expire only when the offsets have been looked at.
+        // A task may begin to wait for watermarks with any commit. So entries expire only when the
+        // offsets have been looked at.
         let next_watermarks = |restoration: &Restoration| {
             Box::pin(look_up_watermarks(
                 shared,
@@ -294,7 +301,8 @@ impl<'a> ChangelogRestore<'a> {
             .then_some(lag)
     }
 
-    /// Prepares another attempt if a changelog has lost the position of its store. Returns any other error.
+    /// Prepares another attempt if a changelog has lost the position of its store. Returns any
+    /// other error.
     fn recover(self, error: Error) -> Result<(), Error> {
         let Error::Client(cause) = &error else {
             return Err(error);

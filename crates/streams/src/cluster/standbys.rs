@@ -1,7 +1,8 @@
-//! The standby and warm-up tasks of a stream thread. They follow the changelogs of tasks that run elsewhere.
+//! The standby and warm-up tasks of a stream thread. They follow the changelogs of tasks that run
+//! elsewhere.
 //!
-//! A standby writes into the same state that the task would use. To promote it, it is stopped, and the task opens as any
-//! other does: it finds only the last few records missing.
+//! A standby writes into the same state that the task would use. To promote it, it is stopped, and
+//! the task opens as any other does: it finds only the last few records missing.
 
 use super::opening;
 use crate::{
@@ -84,7 +85,8 @@ impl Standbys {
         lags.filter(|(_, lag)| *lag >= 0).collect_map()
     }
 
-    /// Waits until a standby fails for good, as with a full disk. If this call is dropped, nothing is lost.
+    /// Waits until a standby fails for good, as with a full disk. If this call is dropped, nothing
+    /// is lost.
     pub(crate) async fn failure(&mut self) -> Error {
         while let Some(ended) = self.jobs.join_next().await {
             if let Err(error) = finished(ended) {

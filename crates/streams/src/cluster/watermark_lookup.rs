@@ -79,7 +79,8 @@ impl WatermarkLookup {
         );
     }
 
-    /// After an error, windows stay open. The monitor decides when the cluster has been away for too long.
+    /// After an error, windows stay open. The monitor decides when the cluster has been away for
+    /// too long.
     async fn look_up(&mut self) {
         let slot = &self.shared.watermarks[&self.subtopology];
         let found = self

@@ -29,7 +29,8 @@ use tokio::time::timeout;
 /// How long a reader waits at its start for the topologies of announced writers.
 const ANNOUNCED_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Looks up the watermarks of some topics, for the owner of a [`Task`](crate::Task). An application does that itself.
+/// Looks up the watermarks of some topics, for the owner of a [`Task`](crate::Task). An application
+/// does that itself.
 pub struct WatermarkTracker {
     admin: Admin,
     reader: String,
@@ -46,7 +47,8 @@ impl WatermarkTracker {
     /// The pause between two calls of [`look_up`](Self::look_up) that an application takes.
     pub const INTERVAL: Duration = Duration::from_millis(200);
 
-    /// Returns a tracker with the writers and timeouts of these settings. `None` if they turn watermarks off.
+    /// Returns a tracker with the writers and timeouts of these settings. `None` if they turn
+    /// watermarks off.
     pub fn new(admin: &Admin, settings: &Settings, topics: &[&str]) -> Option<Self> {
         let (Settings { config, tuning, .. }, inputs) = (
             settings,
@@ -73,7 +75,8 @@ impl WatermarkTracker {
         }
     }
 
-    /// Waits only for records. Without an idle timeout, a watermark also tells when its probe has started.
+    /// Waits only for records. Without an idle timeout, a watermark also tells when its probe has
+    /// started.
     pub(crate) fn for_barriers(self) -> Self {
         Self {
             awaits_pending: false,
@@ -122,8 +125,8 @@ impl WatermarkTracker {
         })
     }
 
-    /// Asks the brokers once. Returns `None` if the next watermark is still on its way. `is_retimed` says that the reader goes
-    /// by other times than the timestamps in the topics.
+    /// Asks the brokers once. Returns `None` if the next watermark is still on its way.
+    /// `is_retimed` says that the reader goes by other times than the timestamps in the topics.
     pub async fn look_up(&mut self, is_retimed: bool) -> Result<Option<Watermark>, Error> {
         let upstream = self.writers.upstream_of(&self.inputs);
         if upstream != self.planner.upstream {
@@ -154,8 +157,9 @@ impl fmt::Debug for WatermarkTracker {
     }
 }
 
-/// Returns the watermarks that an application has committed, by changelog partition. The retention of a changelog counts from
-/// this time, because its latest records may be far ahead. Tasks that do not wait for watermarks are left out.
+/// Returns the watermarks that an application has committed, by changelog partition. The retention
+/// of a changelog counts from this time, because its latest records may be far ahead. Tasks that do
+/// not wait for watermarks are left out.
 pub async fn changelog_watermarks(
     admin: &Admin,
     application_id: &str,

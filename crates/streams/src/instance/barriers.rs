@@ -1,15 +1,18 @@
 //! Finds out when an empty repartition topic is really idle, and not only waiting for its writers.
 //!
-//! A task that joins a source with a repartition topic must not run ahead in the source while older records are still on
-//! their way. The writers may be in any instance, so their committed offsets tell how far they are. A *barrier* is taken so:
+//! A task that joins a source with a repartition topic must not run ahead in the source while older
+//! records are still on their way. The writers may be in any instance, so their committed offsets
+//! tell how far they are. A *barrier* is taken so:
 //!
 //! 1. Look up the end offsets of the reader's inputs.
-//! 2. Look up the end offsets of all inputs upstream, and wait until they are committed. Repeat that for each
-//!    repartition topic on the way. A lookup in a table first waits for the other applications upstream.
+//! 2. Look up the end offsets of all inputs upstream, and wait until they are committed. Repeat
+//!    that for each repartition topic on the way. A lookup in a table first waits for the other
+//!    applications upstream.
 //! 3. Look up the end offsets of the reader's inputs again.
 //!
-//! Whoever has read a repartition topic up to (3) has everything that comes from records which existed at (1). So it may
-//! process its other inputs up to (1). Writers never wait for readers, and barriers are taken only while a task needs one.
+//! Whoever has read a repartition topic up to (3) has everything that comes from records which
+//! existed at (1). So it may process its other inputs up to (1). Writers never wait for readers,
+//! and barriers are taken only while a task needs one.
 
 use crate::{model::sync::lock, planning::dataflow::Dataflow};
 use client::TopicPartition;

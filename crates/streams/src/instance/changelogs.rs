@@ -1,5 +1,5 @@
-//! One consumer reads the changelogs for all restores and standbys of an instance, so that their number does not multiply
-//! connections and fetch buffers.
+//! One consumer reads the changelogs for all restores and standbys of an instance, so that their
+//! number does not multiply connections and fetch buffers.
 
 use super::connections::ConnectedClient;
 use crate::model::{
@@ -18,7 +18,8 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// How often positions are reported that have moved without a record, as over the marker of a transaction.
+/// How often positions are reported that have moved without a record, as over the marker of a
+/// transaction.
 const REPORT_INTERVAL: Duration = Duration::from_millis(25);
 /// How many events wait for a subscriber at most.
 const QUEUE_LENGTH: usize = 4;
@@ -47,7 +48,8 @@ pub(crate) enum Event {
     Reached(TopicPartition, i64),
 }
 
-/// The committed records of some changelog partitions. They are no longer read when this is dropped.
+/// The committed records of some changelog partitions. They are no longer read when this is
+/// dropped.
 pub(crate) struct Subscription {
     events: mpsc::Receiver<Result<Event, Error>>,
     count: Arc<()>,
@@ -95,7 +97,8 @@ impl ChangelogReader {
         }
     }
 
-    /// How many records the saved state of a task lacks. `None` unless it has followed its changelogs a moment ago.
+    /// How many records the saved state of a task lacks. `None` unless it has followed its
+    /// changelogs a moment ago.
     pub(crate) fn lag(&self, task: TaskId) -> Option<u64> {
         lock(&self.lags)
             .get(&task)

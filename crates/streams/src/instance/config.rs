@@ -7,8 +7,9 @@ use crate::{
 use client::IntoConfig;
 use std::{collections::BTreeMap, time::Duration};
 
-/// The settings of an [`Application`](crate::Application). Names in brackets are those of Kafka Streams.
-/// [`Settings`](crate::Settings) has more, such as those of the producer and the consumers.
+/// The settings of an [`Application`](crate::Application). Names in brackets are those of Kafka
+/// Streams. [`Settings`](crate::Settings) has more, such as those of the producer and the
+/// consumers.
 ///
 /// ```
 /// use mainstem_streams::{Config, Guarantee};
@@ -19,47 +20,56 @@ use std::{collections::BTreeMap, time::Duration};
 /// ```
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// All instances with the same id share the work. Begins the names of the application's own topics
-    /// (`application.id`).
+    /// All instances with the same id share the work. Begins the names of the application's own
+    /// topics (`application.id`).
     pub application_id: String,
     /// How to reach the cluster.
     pub cluster: client::Config,
-    /// How many threads process records (`num.stream.threads`). More than one for each task have nothing to do.
+    /// How many threads process records (`num.stream.threads`). More than one for each task have
+    /// nothing to do.
     pub threads: usize,
     /// What happens to records when an instance dies (`processing.guarantee`).
     pub guarantee: Guarantee,
-    /// Who divides the tasks among the instances (`group.protocol`). It must be the same for all of them.
+    /// Who divides the tasks among the instances (`group.protocol`). It must be the same for all of
+    /// them.
     pub protocol: GroupProtocol,
-    /// How often results are committed (`commit.interval.ms`). `None` is 30 seconds, and 100 milliseconds for
-    /// [`Guarantee::ExactlyOnce`], where others see results only when they are committed.
+    /// How often results are committed (`commit.interval.ms`). `None` is 30 seconds, and 100
+    /// milliseconds for [`Guarantee::ExactlyOnce`], where others see results only when they are
+    /// committed.
     pub commit_interval: Option<Duration>,
-    /// Where tables and aggregates are kept. In memory, they are restored from the cluster after each start.
+    /// Where tables and aggregates are kept. In memory, they are restored from the cluster after
+    /// each start.
     pub state: State,
     /// Whether tables send a key's changes once per commit and not one by one.
     pub caches: bool,
     /// Who decides about records that cannot be read, processed or written.
     pub errors: ErrorPolicy,
-    /// Where other programs reach this instance (`application.server`). The library does not listen there.
+    /// Where other programs reach this instance (`application.server`). The library does not listen
+    /// there.
     pub host: Option<Host>,
-    /// The number of replicas of the application's own topics (`replication.factor`). `None` leaves it to the brokers.
+    /// The number of replicas of the application's own topics (`replication.factor`). `None` leaves
+    /// it to the brokers.
     pub replication_factor: Option<i16>,
-    /// Settings for the application's own topics when they are created, over those that they have otherwise (`topic.*`).
+    /// Settings for the application's own topics when they are created, over those that they have
+    /// otherwise (`topic.*`).
     pub topic_settings: BTreeMap<String, String>,
     /// How many records of a partition wait in memory at most (`buffered.records.per.partition`).
     pub buffered_records: usize,
     /// The group removes this instance if it is silent for so long (`session.timeout.ms`).
     pub session_timeout: Duration,
-    /// For how long an instance tries again what the cluster refuses for a time (`task.timeout.ms`).
+    /// For how long an instance tries again what the cluster refuses for a time
+    /// (`task.timeout.ms`).
     pub patience: Duration,
 }
 
 /// What happens to records when an instance dies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Guarantee {
-    /// Records since the last commit are processed again, so results can come twice. Works with every cluster.
+    /// Records since the last commit are processed again, so results can come twice. Works with
+    /// every cluster.
     AtLeastOnce,
-    /// Each record counts once in everything that the application writes. Readers of the results need
-    /// `isolation.level=read_committed`.
+    /// Each record counts once in everything that the application writes. Readers of the results
+    /// need `isolation.level=read_committed`.
     ExactlyOnce,
 }
 
@@ -77,7 +87,8 @@ impl Config {
 
     /// The default settings: one thread, at least once, state in memory.
     ///
-    /// `cluster` is one or more addresses as `HOST:PORT`, separated by commas, or a whole [`client::Config`].
+    /// `cluster` is one or more addresses as `HOST:PORT`, separated by commas, or a whole
+    /// [`client::Config`].
     pub fn new(
         application_id: impl Into<String>,
         cluster: impl IntoConfig,

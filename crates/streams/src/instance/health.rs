@@ -5,8 +5,8 @@ use std::{fmt, sync::Arc};
 /// What an application does. The names are those of Kafka Streams. [`Health`] tells more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// Some tasks do not process records: the instances divide them, state is being restored, the cluster is away, or
-    /// the instance stops. Other tasks go on.
+    /// Some tasks do not process records: the instances divide them, state is being restored, the
+    /// cluster is away, or the instance stops. Other tasks go on.
     Rebalancing,
     /// All tasks of this instance have their state, and process records unless they are paused.
     Running,
@@ -36,7 +36,8 @@ pub enum Health {
     Restoring,
     /// The instance joins its group, or the group divides the tasks anew.
     Rebalancing,
-    /// The cluster, a partition, or a service that the topology calls does not respond. The instance keeps trying.
+    /// The cluster, a partition, or a service that the topology calls does not respond. The
+    /// instance keeps trying.
     Unavailable,
     /// It commits its last work and leaves the group.
     Stopping,
@@ -74,7 +75,8 @@ impl fmt::Display for Health {
     }
 }
 
-/// The text of the error with which an instance has ended, with all its causes. Every [`Handle`](crate::Handle) gets it.
+/// The text of the error with which an instance has ended, with all its causes. Every
+/// [`Handle`](crate::Handle) gets it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ApplicationFailure(pub(crate) Arc<str>);

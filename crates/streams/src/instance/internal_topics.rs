@@ -34,7 +34,8 @@ fn configs(own: &[(&'static str, String)], config: &Config) -> Vec<(String, Stri
     configs.into_iter().collect()
 }
 
-/// Creates the topics that are missing, and returns the layout. Other instances do the same at the same time.
+/// Creates the topics that are missing, and returns the layout. Other instances do the same at the
+/// same time.
 ///
 /// `before` is the layout with which the instance has run so far.
 pub(crate) async fn prepare(
@@ -101,7 +102,8 @@ pub(crate) async fn prepare(
     Ok(layout)
 }
 
-/// Returns the topics of the topology that exist. Only patterns need all topics, which the client then keeps in memory.
+/// Returns the topics of the topology that exist. Only patterns need all topics, which the client
+/// then keeps in memory.
 async fn existing(
     admin: &Admin,
     topology: &Topology,

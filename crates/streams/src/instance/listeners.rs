@@ -8,7 +8,8 @@ use std::{
     sync::{Arc, mpsc},
 };
 
-/// How far the state of a task is restored. See [`Settings::on_restore`](crate::Settings::on_restore).
+/// How far the state of a task is restored. See
+/// [`Settings::on_restore`](crate::Settings::on_restore).
 ///
 /// The numbers count offsets. A compacted changelog has fewer records than that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

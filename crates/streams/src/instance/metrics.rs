@@ -1,5 +1,5 @@
-//! The metrics of an application. Those that Kafka Streams has go by its names, as the usual rules of the JMX exporter
-//! spell them. The others begin with `mainstem_streams_`.
+//! The metrics of an application. Those that Kafka Streams has go by its names, as the usual rules
+//! of the JMX exporter spell them. The others begin with `mainstem_streams_`.
 
 use super::{
     health::{Health, Status},

@@ -1,8 +1,8 @@
 //! Threads that several applications of one program share.
 //!
-//! The network runs in one tokio runtime for all of them. The loop of a stream thread is a future, which borrows a thread
-//! of the runtime's blocking pool whenever it has been woken. So it may compute or block without holding up anybody else,
-//! and has no thread while it waits.
+//! The network runs in one tokio runtime for all of them. The loop of a stream thread is a future,
+//! which borrows a thread of the runtime's blocking pool whenever it has been woken. So it may
+//! compute or block without holding up anybody else, and has no thread while it waits.
 
 use crate::model::{
     error::Error,
@@ -19,15 +19,17 @@ use std::{
 };
 use tokio::runtime::{self, Builder, Runtime};
 
-/// How long a borrowed thread waits for more work. Threads take turns, so a longer time would keep all those of a burst.
+/// How long a borrowed thread waits for more work. Threads take turns, so a longer time would keep
+/// all those of a burst.
 const KEEP_ALIVE: Duration = Duration::from_millis(200);
 /// Each stream thread that blocks needs a thread, or it would stop the others.
 const MAX_THREADS: usize = 1 << 16;
 
 /// Threads for many applications in one program. Clones share them.
 ///
-/// An application that is given the pool with [`Settings::share_threads`](crate::Settings::share_threads) has no thread
-/// while it waits for records, and sends fewer requests meanwhile. Its functions are called on changing threads.
+/// An application that is given the pool with
+/// [`Settings::share_threads`](crate::Settings::share_threads) has no thread while it waits for
+/// records, and sends fewer requests meanwhile. Its functions are called on changing threads.
 ///
 /// ```no_run
 /// use mainstem_streams::{Application, Config, Settings, ThreadPool, Topology};
@@ -46,7 +48,8 @@ const MAX_THREADS: usize = 1 << 16;
 pub struct ThreadPool(pub(crate) Arc<Workers>);
 
 impl ThreadPool {
-    /// Starts the threads for the network. They end when the pool and all its applications are dropped.
+    /// Starts the threads for the network. They end when the pool and all its applications are
+    /// dropped.
     pub fn new() -> Result<Self, Error> {
         // Two more, so that the network does not wait for restores.
         let threads = std::thread::available_parallelism().map_or(1, usize::from) + 2;

@@ -9,7 +9,8 @@ pub(crate) fn link_serdes(shared: Weak<Shared>) {
     waiting::set_owner(Box::new(SerdeOwner(shared)));
 }
 
-/// The instance as the serdes of its threads see it. It does not keep the state open while a thread ends.
+/// The instance as the serdes of its threads see it. It does not keep the state open while a thread
+/// ends.
 struct SerdeOwner(Weak<Shared>);
 
 impl waiting::Owner for SerdeOwner {

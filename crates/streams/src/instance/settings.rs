@@ -1,7 +1,8 @@
 //! The settings of an application as text, by the names of Kafka Streams.
 //!
-//! [`Settings::policy`] says what happens to each key. Those of the application are read by the table here. Those of its
-//! clients are kept as text, and `clients` applies them over defaults that depend on the processing guarantee.
+//! [`Settings::policy`] says what happens to each key. Those of the application are read by the
+//! table here. Those of its clients are kept as text, and `clients` applies them over defaults that
+//! depend on the processing guarantee.
 
 mod clients;
 mod policy;
@@ -37,7 +38,8 @@ use std::{
 };
 use transport::settings::table::{INT, POSITIVE, Setting, Value, fill, keys, setting};
 
-/// A [`Config`], and all settings that can be given as text. Start with [`Application::start_with`].
+/// A [`Config`], and all settings that can be given as text. Start with
+/// [`Application::start_with`].
 ///
 /// ```
 /// use mainstem_streams::{Config, Settings};
@@ -71,7 +73,8 @@ pub struct Settings {
 pub(crate) struct Tuning {
     /// Bytes of uncommitted changes in all threads together, above which a thread commits early.
     pub(crate) cache_bytes: Option<usize>,
-    /// How long a task waits for an input without lag. With `None`, it does not even wait for one with lag.
+    /// How long a task waits for an input without lag. With `None`, it does not even wait for one
+    /// with lag.
     pub(crate) max_task_idle: Option<Duration>,
     /// How often processed records of repartition topics are deleted.
     pub(crate) purge_interval: Duration,
@@ -90,7 +93,8 @@ pub(crate) struct Tuning {
     pub(crate) max_warmups: usize,
     /// How many records a copy may lack for its task to move there.
     pub(crate) acceptable_lag: i64,
-    /// After this time a member with warm-up tasks asks for a rebalance, even if they have not caught up.
+    /// After this time a member with warm-up tasks asks for a rebalance, even if they have not
+    /// caught up.
     pub(crate) probing_interval: Duration,
     pub(crate) stop_timeout: Duration,
     pub(crate) listeners: Listeners,
@@ -375,42 +379,48 @@ impl Settings {
         }
     }
 
-    /// Lets a topic begin at its first record, whatever `auto.offset.reset` says. A table needs all its rows, also if the
-    /// stream that is joined with it begins at the end.
+    /// Lets a topic begin at its first record, whatever `auto.offset.reset` says. A table needs all
+    /// its rows, also if the stream that is joined with it begins at the end.
     pub fn read_from_start(&mut self, topic: impl Into<String>) {
         self.tuning.read_from_start.insert(topic.into());
     }
 
-    /// Lets a partition begin at an offset if the group has none for it, whatever `auto.offset.reset` says.
+    /// Lets a partition begin at an offset if the group has none for it, whatever
+    /// `auto.offset.reset` says.
     pub fn start_at(&mut self, partition: TopicPartition, offset: i64) {
         self.tuning.start_offsets.insert(partition, offset);
     }
 
-    /// Makes the instance a standby of the tasks whose state it has, until the group has given it its tasks. Queries that
-    /// [accept standbys](crate::QueryStore::with_standbys) are then answered at once after a restart, and need not wait
-    /// until the group has noticed that the earlier process is gone.
+    /// Makes the instance a standby of the tasks whose state it has, until the group has given it
+    /// its tasks. Queries that [accept standbys](crate::QueryStore::with_standbys) are then
+    /// answered at once after a restart, and need not wait until the group has noticed that the
+    /// earlier process is gone.
     pub fn follow_state_at_start(&mut self) {
         self.tuning.follows_at_start = true;
     }
 
-    /// Lets windows and lookups wait for the applications that write the input topics, as they do for the writers of
-    /// repartition topics. This needs the permission to describe their groups and topics.
+    /// Lets windows and lookups wait for the applications that write the input topics, as they do
+    /// for the writers of repartition topics. This needs the permission to describe their groups
+    /// and topics.
     pub fn wait_for_writers(&mut self, writers: &Writers) {
         self.tuning.writers = writers.clone();
     }
 
-    /// Writes a history to the output topics in the order of time, as to repartition topics. That helps readers that know no
-    /// watermarks, and lookups in tables. One thread then reads the backlog that the application finds at its start.
+    /// Writes a history to the output topics in the order of time, as to repartition topics. That
+    /// helps readers that know no watermarks, and lookups in tables. One thread then reads the
+    /// backlog that the application finds at its start.
     pub fn order_results(&mut self) {
         self.tuning.orders_results = true;
     }
 
-    /// Says that results get timestamps of their own, so `mainstem.timestamp.after.max.ms=topics` ignores the output topics.
+    /// Says that results get timestamps of their own, so `mainstem.timestamp.after.max.ms=topics`
+    /// ignores the output topics.
     pub fn results_have_own_timestamps(&mut self) {
         self.tuning.retimes_results = true;
     }
 
-    /// Says that a result can be many times as large as its record. Tasks then take one record at a time, which is slower and bounds their memory.
+    /// Says that a result can be many times as large as its record. Tasks then take one record at a
+    /// time, which is slower and bounds their memory.
     pub fn expect_large_results(&mut self) {
         self.tuning.has_large_results = true;
     }
@@ -420,17 +430,20 @@ impl Settings {
         self.tuning.pool = Some(pool.clone());
     }
 
-    /// Sets how long a stop may take after the record that is being processed. The default is two seconds.
+    /// Sets how long a stop may take after the record that is being processed. The default is two
+    /// seconds.
     ///
-    /// What cannot be committed in this time is processed again by the next owner of its task, and the stop returns an
-    /// error that says so.
+    /// What cannot be committed in this time is processed again by the next owner of its task, and
+    /// the stop returns an error that says so.
     pub fn stop_timeout(&mut self, timeout: Duration) {
         self.tuning.stop_timeout = timeout;
     }
 
-    /// Calls a function with the old and the new value each time the [`Health`] of the instance changes.
+    /// Calls a function with the old and the new value each time the [`Health`] of the instance
+    /// changes.
     ///
-    /// Listeners run one after the other on a thread of their own, so a slow one does not hold up records.
+    /// Listeners run one after the other on a thread of their own, so a slow one does not hold up
+    /// records.
     pub fn on_health_change(&mut self, listener: impl Fn(Health, Health) + Send + Sync + 'static) {
         self.tuning.listeners.health.push(Arc::new(listener));
     }
@@ -446,14 +459,15 @@ impl Settings {
         &policy::POLICY
     }
 
-    /// Applies settings by the names of Kafka Streams. They replace earlier values. Returns those without effect, which
-    /// the caller should show.
+    /// Applies settings by the names of Kafka Streams. They replace earlier values. Returns those
+    /// without effect, which the caller should show.
     ///
-    /// Settings of clients can have the prefixes `producer.`, `consumer.`, `main.consumer.`, `restore.consumer.`,
-    /// `global.consumer.` and `admin.`. Those of internal topics have the prefix `topic.`.
+    /// Settings of clients can have the prefixes `producer.`, `consumer.`, `main.consumer.`,
+    /// `restore.consumer.`, `global.consumer.` and `admin.`. Those of internal topics have the
+    /// prefix `topic.`.
     ///
-    /// Fails, and changes nothing, if a setting is refused, has a wrong value, or contradicts another one. It reads no
-    /// file and opens no connection.
+    /// Fails, and changes nothing, if a setting is refused, has a wrong value, or contradicts
+    /// another one. It reads no file and opens no connection.
     pub fn apply(
         &mut self,
         settings: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
@@ -495,7 +509,8 @@ impl Settings {
         Ok(notices)
     }
 
-    /// Checks the settings together. Returns those of the clients, and those that have no effect beside the others.
+    /// Checks the settings together. Returns those of the clients, and those that have no effect
+    /// beside the others.
     fn check(&self) -> Result<(Clients, Vec<Notice>), Refusal> {
         let Self { config, tuning, .. } = self;
         if config.application_id.is_empty() {
@@ -569,7 +584,8 @@ impl Settings {
                 ];
 
                 let reason = format!(
-                    "{reason}; change the settings of the group, such as `streams.num.standby.replicas`"
+                    "{reason}; change the settings of the group, such as \
+                     `streams.num.standby.replicas`"
                 );
                 let changed = of_assignor
                     .into_iter()
@@ -620,8 +636,8 @@ fn state_in(_: &Path) -> Result<State, Error> {
 }
 
 impl Handlers {
-    /// Returns a policy that follows the handlers that are set, and `other` for the rest. Skipped records go to the dead
-    /// letter queue, if there is one.
+    /// Returns a policy that follows the handlers that are set, and `other` for the rest. Skipped
+    /// records go to the dead letter queue, if there is one.
     fn over(self, other: ErrorPolicy) -> ErrorPolicy {
         let queue: Option<Arc<str>> = self.dead_letter_queue.as_deref().map(Arc::from);
         let reads_records = other.reads_records() || queue.is_some();

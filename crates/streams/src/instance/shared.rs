@@ -201,10 +201,11 @@ impl Shared {
         self.layout.borrow().topology.clone()
     }
 
-    /// Whether an input without a committed offset begins at its first record, whatever `auto.offset.reset` says.
+    /// Whether an input without a committed offset begins at its first record, whatever
+    /// `auto.offset.reset` says.
     ///
-    /// Other tasks may already have written to a repartition topic. And all records of a partition that was added since
-    /// the start are new.
+    /// Other tasks may already have written to a repartition topic. And all records of a partition
+    /// that was added since the start are new.
     pub(crate) fn reads_from_start(&self, at: &TopicPartition) -> bool {
         self.repartitions.contains(&at.topic)
             || self.tuning.read_from_start.contains(&*at.topic)

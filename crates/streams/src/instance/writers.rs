@@ -7,8 +7,8 @@ use crate::{
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::watch;
 
-/// The applications whose results others read, so that watermarks pass from one to the next. They can run anywhere.
-/// Clones share their content, and changes reach running applications.
+/// The applications whose results others read, so that watermarks pass from one to the next. They
+/// can run anywhere. Clones share their content, and changes reach running applications.
 ///
 /// ```
 /// # use mainstem_streams::{Config, Settings, Writers, prelude::*, serde::Str};
@@ -37,7 +37,8 @@ impl Writers {
         self.set(application_id, flows_of(topology, application_id));
     }
 
-    /// Adds an application that writes a topic, and whose topology is not known yet. Until then it counts as stalled.
+    /// Adds an application that writes a topic, and whose topology is not known yet. Until then it
+    /// counts as stalled.
     pub fn announce(&self, application_id: &str, topic: &str) {
         let flow = Flow {
             group: application_id.into(),

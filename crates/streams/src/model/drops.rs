@@ -3,7 +3,8 @@
 use super::error::ErrorKind;
 use std::fmt;
 
-/// Each reason is logged for at most this many records in an interval. The others are counted in one line.
+/// Each reason is logged for at most this many records in an interval. The others are counted in
+/// one line.
 const LOGGED_PER_INTERVAL: u32 = 5;
 const INTERVAL_MS: i64 = 60_000;
 
@@ -21,7 +22,8 @@ pub enum DropReason {
     Late,
     /// A join of tables already has a newer value of the key. No result is lost.
     Outdated,
-    /// It could not be read, and the [`ErrorPolicy`](crate::ErrorPolicy) has skipped it or made a dead letter of it.
+    /// It could not be read, and the [`ErrorPolicy`](crate::ErrorPolicy) has skipped it or made a
+    /// dead letter of it.
     Unreadable,
     /// The same after a function has failed.
     ProcessingFailed,

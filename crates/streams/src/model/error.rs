@@ -1,9 +1,11 @@
 //! What can go wrong, and who decides about it.
 //!
-//! A record that cannot be read, processed or written goes to the task's [`ErrorPolicy`], which skips it, sends it to a
-//! dead letter queue, or stops the task. A panic in a user's function counts as a failure of its record.
+//! A record that cannot be read, processed or written goes to the task's [`ErrorPolicy`], which
+//! skips it, sends it to a dead letter queue, or stops the task. A panic in a user's function
+//! counts as a failure of its record.
 //!
-//! What is not the record's fault never reaches the policy: an outage of a service, or state that cannot be read.
+//! What is not the record's fault never reaches the policy: an outage of a service, or state that
+//! cannot be read.
 
 use super::{record::InputRecord, serde::Unavailable};
 use client::TopicPartition;
@@ -73,7 +75,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether a service is away that a serde or a function needs, so that the same record may succeed later.
+    /// Whether a service is away that a serde or a function needs, so that the same record may
+    /// succeed later.
     ///
     /// These are the errors marked as [`Unavailable`], and async calls that have timed out.
     pub fn is_outage(&self) -> bool {
@@ -112,8 +115,8 @@ impl fmt::Display for ErrorKind {
     }
 }
 
-/// The error of a result that no single input record has caused. The [`ErrorPolicy`] gets the cause as the error, and the
-/// content as the record, without a partition.
+/// The error of a result that no single input record has caused. The [`ErrorPolicy`] gets the cause
+/// as the error, and the content as the record, without a partition.
 #[derive(Debug, thiserror::Error)]
 #[error("a result has failed")]
 pub struct FailedResult {
@@ -207,7 +210,8 @@ impl ErrorPolicy {
         }
     }
 
-    /// Decides about [late](crate::DropReason::Late) records, once for each. Without this call they are counted and skipped.
+    /// Decides about [late](crate::DropReason::Late) records, once for each. Without this call they
+    /// are counted and skipped.
     ///
     /// ```
     /// use mainstem_streams::{Decision, ErrorPolicy};
@@ -227,10 +231,12 @@ impl ErrorPolicy {
         }
     }
 
-    /// Commits counts of the records that tasks skip with their offsets, so that they outlive a restart or a failover.
+    /// Commits counts of the records that tasks skip with their offsets, so that they outlive a
+    /// restart or a failover.
     ///
-    /// `counter` names the count of a failed record. Late ones count as `late`, and dead letters also as `deadLetters`.
-    /// [`Handle::skipped_records`](crate::Handle::skipped_records) returns the counts.
+    /// `counter` names the count of a failed record. Late ones count as `late`, and dead letters
+    /// also as `deadLetters`. [`Handle::skipped_records`](crate::Handle::skipped_records) returns
+    /// the counts.
     #[must_use]
     pub fn count_as(
         self,
@@ -244,8 +250,8 @@ impl ErrorPolicy {
 
     /// Spares caches a copy of each input record that changes them.
     ///
-    /// If a result fails when its cache is flushed, [`FailedRecord::record`] then has only the offset of the input record. A
-    /// dead letter for it has neither key nor value.
+    /// If a result fails when its cache is flushed, [`FailedRecord::record`] then has only the
+    /// offset of the input record. A dead letter for it has neither key nor value.
     #[must_use]
     pub fn without_copies(self) -> Self {
         Self {
@@ -254,8 +260,8 @@ impl ErrorPolicy {
         }
     }
 
-    /// Keeps the reason why a record has failed out of the log and the instance's status, because it can quote the record.
-    /// The policy and the returned [`Error`] still have it.
+    /// Keeps the reason why a record has failed out of the log and the instance's status, because
+    /// it can quote the record. The policy and the returned [`Error`] still have it.
     #[must_use]
     pub fn without_logged_causes(self) -> Self {
         Self {
@@ -308,7 +314,8 @@ impl Failure {
         Self::Record(ErrorKind::Process, error.into())
     }
 
-    /// The failure of a record whose timestamp is negative, or so large that sums of it and a few durations overflow.
+    /// The failure of a record whose timestamp is negative, or so large that sums of it and a few
+    /// durations overflow.
     #[cold]
     pub(crate) fn invalid_timestamp(timestamp: i64) -> Self {
         if timestamp < 0 {
@@ -323,8 +330,9 @@ impl Failure {
     #[cold]
     pub(crate) fn future_timestamp(timestamp: i64, latest: i64) -> Self {
         let reason = format!(
-            "the timestamp {timestamp} is in the future, and at most {latest} is allowed; check the clock and the \
-             unit of its producer, or raise `mainstem.timestamp.after.max.ms` and the topics' `message.timestamp.after.max.ms`"
+            "the timestamp {timestamp} is in the future, and at most {latest} is allowed; check \
+             the clock and the unit of its producer, or raise `mainstem.timestamp.after.max.ms` \
+             and the topics' `message.timestamp.after.max.ms`"
         );
         Self::Record(ErrorKind::Deserialize, reason.into())
     }
@@ -358,7 +366,8 @@ impl From<Error> for Failure {
     }
 }
 
-/// Calls a user's function. A panic becomes the failure of the current record, and keeps its type if it is a [`BoxError`].
+/// Calls a user's function. A panic becomes the failure of the current record, and keeps its type
+/// if it is a [`BoxError`].
 #[inline]
 pub(crate) fn guard<R>(kind: ErrorKind, call: impl FnOnce() -> R) -> Result<R, Failure> {
     match panic::catch_unwind(AssertUnwindSafe(call)) {

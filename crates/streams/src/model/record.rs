@@ -155,9 +155,11 @@ pub struct InputRecord {
 }
 
 impl InputRecord {
-    /// Moves the headers `__key_schema_id` and `__value_schema_id` in front of the key and the value, where chosen.
+    /// Moves the headers `__key_schema_id` and `__value_schema_id` in front of the key and the
+    /// value, where chosen.
     ///
-    /// The bytes then stand for themselves in a store, and no record that is made from this one names the wrong schema.
+    /// The bytes then stand for themselves in a store, and no record that is made from this one
+    /// names the wrong schema.
     #[must_use]
     pub fn with_schema_ids_in_front(mut self, of_key: bool, of_value: bool) -> Self {
         for (is_chosen, name, part) in [

@@ -24,7 +24,8 @@ use std::{fmt, marker::PhantomData, sync::Arc, time::Duration};
 /// Why bytes could not be read, or a value not be written.
 pub type SerdeError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The error of a serde that has failed for a reason outside the record, such as a schema registry that is down.
+/// The error of a serde that has failed for a reason outside the record, such as a schema registry
+/// that is down.
 ///
 /// Return it as the [`SerdeError`] itself, not as the cause of another error. It never reaches the
 /// [`ErrorPolicy`](crate::ErrorPolicy), so the record is neither skipped nor committed.
@@ -41,7 +42,8 @@ impl Unavailable {
 
 /// Turns a type into bytes and back.
 ///
-/// The topic is the one that the bytes are from or for; formats with a schema registry find their subject by it.
+/// The topic is the one that the bytes are from or for; formats with a schema registry find their
+/// subject by it.
 ///
 /// ```
 /// use mainstem_streams::serde::{Serde, SerdeError};
@@ -66,35 +68,43 @@ pub trait Serde<T>: Send + Sync + 'static {
     /// Reads a value from the bytes of a record of this topic.
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<T, SerdeError>;
 
-    /// Appends the bytes of a value to a buffer, which spares an allocation. They must be those of [`serialize`](Self::serialize),
-    /// for any topic. If it returns `false`, the buffer is discarded, and `serialize` is called.
+    /// Appends the bytes of a value to a buffer, which spares an allocation. They must be those of
+    /// [`serialize`](Self::serialize), for any topic. If it returns `false`, the buffer is
+    /// discarded, and `serialize` is called.
     fn try_append(&self, _value: &T, _buffer: &mut Vec<u8>) -> bool {
         false
     }
 
-    /// The part of a serialised key that chooses its partition: all of it, unless a window stands behind it.
+    /// The part of a serialised key that chooses its partition: all of it, unless a window stands
+    /// behind it.
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
         key.clone()
     }
 
-    /// Whether the bytes begin with the id of a schema, which a producer may have put into a header instead.
+    /// Whether the bytes begin with the id of a schema, which a producer may have put into a header
+    /// instead.
     ///
-    /// A source then [moves that header](crate::InputRecord::with_schema_ids_in_front) to the front of the bytes.
+    /// A source then [moves that header](crate::InputRecord::with_schema_ids_in_front) to the front
+    /// of the bytes.
     fn has_schema_id(&self) -> bool {
         false
     }
 
-    /// Takes the id of the schema off serialised bytes, if it belongs into a header. Returns the header's value and the rest.
+    /// Takes the id of the schema off serialised bytes, if it belongs into a header. Returns the
+    /// header's value and the rest.
     ///
-    /// A sink calls it for the topics that others read. Stores and internal topics keep the id in front.
+    /// A sink calls it for the topics that others read. Stores and internal topics keep the id in
+    /// front.
     fn split_schema_id(&self, _bytes: &Bytes) -> Result<Option<(Bytes, Bytes)>, SerdeError> {
         Ok(None)
     }
 
-    /// Returns a function that estimates the memory of a value in bytes, if stores may keep values decoded.
+    /// Returns a function that estimates the memory of a value in bytes, if stores may keep values
+    /// decoded.
     ///
-    /// An aggregate in a cached store is then serialized once for each commit, and a table that a stream is joined with
-    /// deserializes each row once. Return it only if serializing never fails, and reading the bytes gives the same value.
+    /// An aggregate in a cached store is then serialized once for each commit, and a table that a
+    /// stream is joined with deserializes each row once. Return it only if serializing never fails,
+    /// and reading the bytes gives the same value.
     fn size_in_memory(&self) -> Option<fn(&T) -> usize> {
         None
     }
@@ -196,7 +206,8 @@ numbers! {
     F64: f64;
 }
 
-/// Stands where the DSL was given no serde. The builder has noted the problem, so nothing is ever read by it.
+/// Stands where the DSL was given no serde. The builder has noted the problem, so nothing is ever
+/// read by it.
 pub(crate) struct MissingSerde;
 
 impl<T> Serde<T> for MissingSerde {
@@ -209,7 +220,8 @@ impl<T> Serde<T> for MissingSerde {
     }
 }
 
-/// Keys of windowed tables in a topic, as Java's `TimeWindowedSerializer` writes them: the key and the window's start.
+/// Keys of windowed tables in a topic, as Java's `TimeWindowedSerializer` writes them: the key and
+/// the window's start.
 pub struct TimeWindowed<K> {
     inner: DynSerde<K>,
     size: i64,
@@ -262,7 +274,8 @@ impl<K: 'static> Serde<Windowed<K>> for TimeWindowed<K> {
     }
 }
 
-/// Keys of session tables in a topic, as Java's `SessionWindowedSerializer` writes them: key, end and start.
+/// Keys of session tables in a topic, as Java's `SessionWindowedSerializer` writes them: key, end
+/// and start.
 pub struct SessionWindowed<K> {
     inner: DynSerde<K>,
 }
@@ -303,8 +316,8 @@ impl<K: 'static> Serde<Windowed<K>> for SessionWindowed<K> {
     }
 }
 
-/// Changes of a table on their way through a repartition topic, as Java's `ChangedSerializer` writes them: the new value,
-/// the old one, or both, and a byte that tells which.
+/// Changes of a table on their way through a repartition topic, as Java's `ChangedSerializer`
+/// writes them: the new value, the old one, or both, and a byte that tells which.
 pub(crate) struct ChangeSerde<V>(pub(crate) DynSerde<V>);
 
 impl<V: 'static> Serde<Change<V>> for ChangeSerde<V> {
@@ -332,7 +345,8 @@ impl<V: 'static> Serde<Change<V>> for ChangeSerde<V> {
         };
         let rest = bytes.slice(..rest.len());
 
-        // Kinds 3 to 5 are those of versioned tables, with one more byte that tells whether the change is the latest.
+        // Kinds 3 to 5 are those of versioned tables, with one more byte that tells whether the
+        // change is the latest.
         let (kind, rest, is_latest) = match kind {
             0..=2 => (*kind, rest, true),
             3..=5 => {

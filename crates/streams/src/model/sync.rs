@@ -1,4 +1,5 @@
-//! Jobs of tokio with little generated code, and locks that stay usable after a panic in a user's function.
+//! Jobs of tokio with little generated code, and locks that stay usable after a panic in a user's
+//! function.
 
 use std::{
     pin::Pin,

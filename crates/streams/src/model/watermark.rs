@@ -8,7 +8,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Marks a record in a repartition topic that was out of order in its source partition. It has that partition's time.
+/// Marks a record in a repartition topic that was out of order in its source partition. It has that
+/// partition's time.
 pub(crate) const PARTITION_TIME_HEADER: &str = "__streams.partition.time";
 
 /// Returns the headers that the program sees.
@@ -24,12 +25,14 @@ pub(crate) fn without_partition_time(headers: &Headers) -> Headers {
         .collect()
 }
 
-/// A time that all writers have passed. It counts once the records before its [offsets](Self::end_of) are processed.
+/// A time that all writers have passed. It counts once the records before its
+/// [offsets](Self::end_of) are processed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Watermark {
     /// The end offsets of the inputs that have known writers.
     pub(crate) ends: BTreeMap<TopicPartition, i64>,
-    /// Those of the other inputs. They are in order, so a task may pass the watermark as far as it has read them.
+    /// Those of the other inputs. They are in order, so a task may pass the watermark as far as it
+    /// has read them.
     pub(crate) source_ends: BTreeMap<TopicPartition, i64>,
     /// Those of them that are not idle.
     pub(crate) active_sources: BTreeSet<TopicPartition>,
@@ -76,7 +79,8 @@ impl Watermark {
     }
 }
 
-/// How far time has come in a task, as [`Handle::watermarks`](crate::Handle::watermarks) returns it.
+/// How far time has come in a task, as [`Handle::watermarks`](crate::Handle::watermarks) returns
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TaskWatermark {
@@ -100,7 +104,8 @@ impl fmt::Display for TaskWatermark {
     }
 }
 
-/// Adds to a queue of bounded length. A full one loses every second entry, but never the first, so its reader goes on.
+/// Adds to a queue of bounded length. A full one loses every second entry, but never the first, so
+/// its reader goes on.
 pub(crate) fn push_thinned<T>(queue: &mut Vec<T>, entry: T) {
     const MAX_LENGTH: usize = 256;
     if queue.len() >= MAX_LENGTH {

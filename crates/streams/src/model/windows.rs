@@ -7,8 +7,8 @@ use std::{
     time::Duration,
 };
 
-/// A span of time. Whether `end` belongs to it depends on its kind: not for tumbling and hopping windows, but for
-/// sliding windows and sessions.
+/// A span of time. Whether `end` belongs to it depends on its kind: not for tumbling and hopping
+/// windows, but for sliding windows and sessions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Window {
     /// The start, in milliseconds since 1970.
@@ -65,7 +65,8 @@ impl TimeWindows {
         }
     }
 
-    /// How long a window still takes records in after its end, by stream time. Without this call not at all.
+    /// How long a window still takes records in after its end, by stream time. Without this call
+    /// not at all.
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
         Self {
@@ -113,7 +114,8 @@ impl Hopping {
     }
 }
 
-/// Windows that end at each record, and hold all others up to a time difference before it. Both ends belong to them.
+/// Windows that end at each record, and hold all others up to a time difference before it. Both
+/// ends belong to them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlidingWindows {
     pub(crate) difference: i64,
@@ -129,7 +131,8 @@ impl SlidingWindows {
         }
     }
 
-    /// How long a window still takes records in after its end, by stream time. Without this call not at all.
+    /// How long a window still takes records in after its end, by stream time. Without this call
+    /// not at all.
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
         Self {
@@ -157,7 +160,8 @@ impl SessionWindows {
         }
     }
 
-    /// Never merges a record into a session that has closed, so that results depend on neither caches nor retention.
+    /// Never merges a record into a session that has closed, so that results depend on neither
+    /// caches nor retention.
     ///
     /// Without this call that happens while the store still has the session, as in Kafka Streams.
     #[must_use]
@@ -168,7 +172,8 @@ impl SessionWindows {
         }
     }
 
-    /// How long a session still takes records in after it could have ended, by stream time. Without this call not at all.
+    /// How long a session still takes records in after it could have ended, by stream time. Without
+    /// this call not at all.
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
         Self {
@@ -178,7 +183,8 @@ impl SessionWindows {
     }
 }
 
-/// Which records of two streams are joined: those of the other side that lie in a span of time around the record.
+/// Which records of two streams are joined: those of the other side that lie in a span of time
+/// around the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JoinWindows {
     pub(crate) before: i64,
@@ -202,8 +208,8 @@ impl JoinWindows {
         }
     }
 
-    /// Joins a record without a partner at once if it arrives during the grace period of its window, as Kafka Streams does.
-    /// If a partner still comes, the record is joined a second time.
+    /// Joins a record without a partner at once if it arrives during the grace period of its
+    /// window, as Kafka Streams does. If a partner still comes, the record is joined a second time.
     #[must_use]
     pub fn eager_in_grace(self) -> Self {
         Self {
@@ -212,8 +218,8 @@ impl JoinWindows {
         }
     }
 
-    /// Joins a record without a partner at once, as Kafka Streams did before 3.1. If one comes later, the record is joined a
-    /// second time.
+    /// Joins a record without a partner at once, as Kafka Streams did before 3.1. If one comes
+    /// later, the record is joined a second time.
     ///
     /// ```
     /// use mainstem_streams::{prelude::*, serde::Str, JoinWindows, StreamJoined, TestDriver};
@@ -260,7 +266,8 @@ impl JoinWindows {
         }
     }
 
-    /// How long a record without a partner waits beyond the span, by stream time. Without this call not at all.
+    /// How long a record without a partner waits beyond the span, by stream time. Without this call
+    /// not at all.
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
         Self {

@@ -33,7 +33,8 @@ pub(crate) trait Fold<K, V, A>: Send + Sync + 'static {
         *aggregate = self.add(key, value.clone(), Some(aggregate.clone()));
     }
 
-    /// Whether it changes aggregates where they are. A session that only grows is then not merged with a new aggregate.
+    /// Whether it changes aggregates where they are. A session that only grows is then not merged
+    /// with a new aggregate.
     fn is_in_place(&self) -> bool {
         false
     }
@@ -260,7 +261,8 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
         }
 
         let found = self.store.get(context.engine, &key)?;
-        // Java sends the start as the old value of a new key. An aggregate behind it would subtract a row that never was.
+        // Java sends the start as the old value of a new key. An aggregate behind it would subtract
+        // a row that never was.
         let sends_old = self.store.old_values && (found.is_some() || !self.store.feeds_regroup);
         let (old, timestamp) = match found {
             Some(old) => (Some(old.value), record.timestamp.max(old.timestamp)),

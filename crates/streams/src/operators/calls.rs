@@ -1,4 +1,5 @@
-//! Async processors: operators that await something for each record. `engine::stages` keeps their results in order.
+//! Async processors: operators that await something for each record. `engine::stages` keeps their
+//! results in order.
 
 use crate::{
     model::{
@@ -18,9 +19,9 @@ use tokio::sync::OnceCell;
 
 /// An operator that awaits something for each record, such as the response of a service.
 ///
-/// A task makes one for its partition, and calls it for many records at once. It has no state stores: put a
-/// [`Processor`](crate::Processor) before or behind it for these. [`KStream::map_async`](crate::KStream::map_async) has
-/// the rules of order, errors and commits.
+/// A task makes one for its partition, and calls it for many records at once. It has no state
+/// stores: put a [`Processor`](crate::Processor) before or behind it for these.
+/// [`KStream::map_async`](crate::KStream::map_async) has the rules of order, errors and commits.
 ///
 /// ```
 /// use mainstem_streams::{prelude::*, serde::Str, AsyncProcessor, BoxError, Concurrency, StreamRecord, TestDriver};
@@ -53,7 +54,8 @@ pub trait AsyncProcessor<K, V>: Send + Sync + 'static {
     /// Values of the records that it returns.
     type Value: Datum;
 
-    /// Runs before the first record. An error is an [outage](crate::Error::is_outage), so no record is skipped for it.
+    /// Runs before the first record. An error is an [outage](crate::Error::is_outage), so no record
+    /// is skipped for it.
     fn init(&self) -> impl Future<Output = Result<(), BoxError>> + Send {
         async { Ok(()) }
     }

@@ -24,7 +24,8 @@ pub(crate) struct Source<K, V> {
     pub(crate) skips_negative_times: bool,
 }
 
-/// Reads keys and values. A negative timestamp is an error, unless a function of the user has chosen it.
+/// Reads keys and values. A negative timestamp is an error, unless a function of the user has
+/// chosen it.
 pub(crate) fn source<K: Datum, V: Datum>(
     keys: DynSerde<K>,
     values: DynSerde<V>,
@@ -310,7 +311,8 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
 /// Calls `Serde::split_schema_id`.
 type SplitId<'a> = &'a dyn Fn(&Bytes) -> Result<Option<(Bytes, Bytes)>, BoxError>;
 
-/// Moves the ids of the schemas from the front of the key and the value into headers, if the serdes want them there.
+/// Moves the ids of the schemas from the front of the key and the value into headers, if the serdes
+/// want them there.
 fn move_schema_ids<'a>(
     record: &mut OutputRecord,
     of_key: SplitId<'a>,

@@ -1,7 +1,7 @@
 //! Operators that a program writes itself, and that go by watermarks.
 //!
-//! Unlike a processor, such an operator takes batches, may keep changes in memory until the commit, and holds the watermarks of
-//! later operators back while its results wait.
+//! Unlike a processor, such an operator takes batches, may keep changes in memory until the commit,
+//! and holds the watermarks of later operators back while its results wait.
 use crate::{
     model::{
         error::{BoxError, Error, ErrorKind, Failure, guard},
@@ -15,10 +15,12 @@ use std::{fmt, sync::Arc};
 
 /// An operator pauses after so many rows, so that the task can send their results.
 const ROWS_PER_STEP: usize = 4096;
-/// An operator that has paused is flushed only after so many steps, because its next rows change the same entries.
+/// An operator that has paused is flushed only after so many steps, because its next rows change
+/// the same entries.
 const STEPS_PER_FLUSH: usize = 16;
 
-/// An operator with one ordered state store and a clock. See [`KStream::operate`](crate::KStream::operate).
+/// An operator with one ordered state store and a clock. See
+/// [`KStream::operate`](crate::KStream::operate).
 ///
 /// Each error stops the task.
 pub trait EventTimeOperator<K: Datum, V, R: Datum>: Send {
@@ -118,7 +120,8 @@ impl<K: Datum, R: Datum> OperatorContext<'_, '_, K, R> {
         })
     }
 
-    /// Whether the watermark follows the writers of the inputs. Otherwise it is the largest timestamp so far.
+    /// Whether the watermark follows the writers of the inputs. Otherwise it is the largest
+    /// timestamp so far.
     pub fn waits_for_writers(&mut self) -> bool {
         self.clock
             .is_some_and(|clock| self.context.engine.clocks.get(clock).watermark.is_some())
@@ -129,14 +132,16 @@ impl<K: Datum, R: Datum> OperatorContext<'_, '_, K, R> {
         self.context.engine.stores.has_caches
     }
 
-    /// Counts memory that the next [`flush`](EventTimeOperator::flush) frees. Too much of it causes an early commit.
+    /// Counts memory that the next [`flush`](EventTimeOperator::flush) frees. Too much of it causes
+    /// an early commit.
     pub fn hold(&mut self, bytes: usize) {
         self.context.engine.held.records += 1;
         self.context.engine.held.bytes += bytes;
     }
 
-    /// Counts rows that have left. If it returns true, [`advance`](EventTimeOperator::advance) should return, and is called
-    /// again before the watermark moves. A commit and further records can come in between.
+    /// Counts rows that have left. If it returns true, [`advance`](EventTimeOperator::advance)
+    /// should return, and is called again before the watermark moves. A commit and further records
+    /// can come in between.
     pub fn should_pause(&mut self, rows: usize) -> bool {
         self.rows_left = self.rows_left.map(|left| left.saturating_sub(rows));
         self.rows_left == Some(0)

@@ -1,8 +1,8 @@
 //! Joins of two tables where a row of the left one names a key of the right one (KIP-213).
 //!
-//! The left side sends a *subscription* to the partition of the foreign key. The right side keeps it, answers with its value,
-//! and answers again whenever that value changes. A response carries the hash of the left value that asked, so that the left
-//! side can tell answers to older values.
+//! The left side sends a *subscription* to the partition of the foreign key. The right side keeps
+//! it, answers with its value, and answers again whenever that value changes. A response carries
+//! the hash of the left value that asked, so that the left side can tell answers to older values.
 //!
 //! ```text
 //! left table ─► Subscribe ─► topic ─► Register ─► Answer ─────┐
@@ -11,10 +11,11 @@
 //!
 //! Two rules go beyond Kafka Streams, which keeps rows that have lost their partner:
 //!
-//! - A message waits for the commit while a cache holds a change of the row that it reads. That change may be undone before
-//!   the commit, and nobody would hear of it then.
-//! - In an inner join, the right side is silent about a missing partner unless the foreign key has changed. So when a
-//!   response without a value is outdated, the left side asks again whether the partner is missing.
+//! - A message waits for the commit while a cache holds a change of the row that it reads. That
+//!   change may be undone before the commit, and nobody would hear of it then.
+//! - In an inner join, the right side is silent about a missing partner unless the foreign key has
+//!   changed. So when a response without a value is outdated, the left side asks again whether the
+//!   partner is missing.
 
 mod messages;
 
@@ -49,8 +50,8 @@ use std::{
     sync::Arc,
 };
 
-/// The header of a subscription that wants a response only if there is no value. Older versions respond in any case,
-/// which only repeats a result.
+/// The header of a subscription that wants a response only if there is no value. Older versions
+/// respond in any case, which only repeats a result.
 const IF_MISSING: &str = "__streams.foreign.if-missing";
 
 /// Messages that wait until a table has sent on the changes of their keys.

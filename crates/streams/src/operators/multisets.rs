@@ -1,6 +1,7 @@
 //! Sets of values that are too large for the aggregate that they belong to.
 //!
-//! A second store has one entry for each value, so a record costs the same however large its set is.
+//! A second store has one entry for each value, so a record costs the same however large its set
+//! is.
 //!
 //! | key | value |
 //! |---|---|
@@ -8,8 +9,9 @@
 //! | `h`, set | the number of distinct values, and the end of the set's window |
 //! | `e`, end of the window, set | nothing: it orders the sets by their expiry |
 //!
-//! A set is named by its aggregate's key, a column, and the end that its window had when the set was created. So a record
-//! that is processed again finds the same set. The sets of closed windows are deleted bit by bit, with later records.
+//! A set is named by its aggregate's key, a column, and the end that its window had when the set
+//! was created. So a record that is processed again finds the same set. The sets of closed windows
+//! are deleted bit by bit, with later records.
 
 use crate::{
     model::error::{Error, Failure, call},
@@ -19,7 +21,8 @@ use crate::{
 use bytes::{Buf as _, Bytes};
 use std::{fmt, sync::Arc};
 
-/// Maximum number of expired values that one record deletes, and of values that a merge reads at once.
+/// Maximum number of expired values that one record deletes, and of values that a merge reads at
+/// once.
 const PAGE: usize = 256;
 
 /// Names one set of an aggregate.
@@ -31,7 +34,8 @@ pub struct MultisetId {
     pub number: i64,
 }
 
-/// The sets of one aggregate. See [`Materialized::with_multisets`](crate::Materialized::with_multisets).
+/// The sets of one aggregate. See
+/// [`Materialized::with_multisets`](crate::Materialized::with_multisets).
 pub struct Multisets<'a> {
     store: SetStore<'a>,
     key: &'a [u8],
@@ -54,9 +58,11 @@ impl Multisets<'_> {
         }
     }
 
-    /// Adds each value so many times, or removes it if that number is negative. Returns the number of distinct values.
+    /// Adds each value so many times, or removes it if that number is negative. Returns the number
+    /// of distinct values.
     ///
-    /// Call it for each record of a session, also without values, so that the set lives as long as the session.
+    /// Call it for each record of a session, also without values, so that the set lives as long as
+    /// the session.
     pub fn add(&mut self, id: MultisetId, values: &[(Bytes, i64)]) -> Result<i64, Error> {
         let set = self.name(id);
         let header = self.store.header(&set)?;
@@ -150,7 +156,8 @@ impl SetStore<'_> {
         Ok(header.try_get_i64().ok().zip(header.try_get_i64().ok()))
     }
 
-    /// Returns the first entries whose keys have a prefix and then at least `from`. The keys come without the prefix.
+    /// Returns the first entries whose keys have a prefix and then at least `from`. The keys come
+    /// without the prefix.
     fn scan(&self, prefix: &[u8], from: &[u8], limit: usize) -> Result<Vec<(Bytes, i64)>, Error> {
         let mut end = prefix.to_vec();
         while end.pop_if(|last| *last == u8::MAX).is_some() {}
@@ -169,7 +176,8 @@ impl SetStore<'_> {
         Ok(entries)
     }
 
-    /// Removes the next values of a set, or the set if it has no more. `position` spares the search the deleted ones.
+    /// Removes the next values of a set, or the set if it has no more. `position` spares the search
+    /// the deleted ones.
     fn take_page(
         &mut self,
         set: &[u8],
@@ -248,7 +256,8 @@ impl<A> Spiller<A> {
         }
     }
 
-    /// Takes an aggregate that has changed. `window` has the end of its window, and the time before which windows are closed.
+    /// Takes an aggregate that has changed. `window` has the end of its window, and the time before
+    /// which windows are closed.
     pub(crate) fn spill(
         &mut self,
         engine: &mut Engine,

@@ -20,7 +20,8 @@ pub trait PackedSerde<K, V>: Send + Sync {
     /// Reads a row. `None` stops the task.
     fn read(&self, bytes: &[u8]) -> Option<(Option<K>, V)>;
 
-    /// Whether the rows of different writers should arrive in the order of time. Each then gets a record of its own.
+    /// Whether the rows of different writers should arrive in the order of time. Each then gets a
+    /// record of its own.
     fn needs_order(&self) -> bool;
 }
 

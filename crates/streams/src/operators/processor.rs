@@ -21,8 +21,8 @@ use transport::Chain;
 
 /// An operator that a program writes itself.
 ///
-/// A task makes one of its own for each partition, so that it may keep what it likes in its fields; but only what is in a
-/// [`Store`] survives the task.
+/// A task makes one of its own for each partition, so that it may keep what it likes in its fields;
+/// but only what is in a [`Store`] survives the task.
 ///
 /// ```
 /// use mainstem_streams::{prelude::*, serde::{I64, Str}, BoxError, Clock, Processor, ProcessorContext, Setup, Store,
@@ -100,7 +100,8 @@ pub trait Processor<K, V>: Send + 'static {
         Ok(())
     }
 
-    /// The task ends, after its last commit or after an error. Nothing can be forwarded or stored any more.
+    /// The task ends, after its last commit or after an error. Nothing can be forwarded or stored
+    /// any more.
     fn close(&mut self) {}
 }
 
@@ -108,7 +109,8 @@ pub trait Processor<K, V>: Send + 'static {
 pub struct Setup<'a, 'b>(&'a mut InitContext<'b>);
 
 impl Setup<'_, '_> {
-    /// Sets a timer. On stream time it first fires with the first record, on the wall's clock after one interval.
+    /// Sets a timer. On stream time it first fires with the first record, on the wall's clock after
+    /// one interval.
     pub fn schedule(&mut self, clock: Clock, interval: Duration) -> Timer {
         self.0.clocks.schedule(self.0.node, clock, interval)
     }
@@ -123,7 +125,8 @@ impl fmt::Debug for Setup<'_, '_> {
 /// What a [`Processor`] can do while it works.
 pub struct ProcessorContext<'a, 'b, K: Datum, V: Datum> {
     context: &'a mut Context<'b, StreamRecord<K, V>>,
-    /// The first failure that stops the task. The processor only gets its text, so it can neither ignore nor disguise it.
+    /// The first failure that stops the task. The processor only gets its text, so it can neither
+    /// ignore nor disguise it.
     stopped: OnceCell<Failure>,
 }
 

@@ -335,7 +335,8 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
                 );
             }
         } else {
-            // Java sends no old value for a session that keeps its window, so an aggregate behind it would count it twice.
+            // Java sends no old value for a session that keeps its window, so an aggregate behind
+            // it would count it twice.
             let replaced = found
                 .first()
                 .filter(|_| self.feeds_regroup && window == own);

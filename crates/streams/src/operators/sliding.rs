@@ -16,7 +16,8 @@ use crate::{
 };
 use std::{cell::Cell, sync::Arc};
 
-/// Sliding windows: one ends at each record, and one begins right behind it if others follow within the time difference.
+/// Sliding windows: one ends at each record, and one begins right behind it if others follow within
+/// the time difference.
 struct Sliding<K, V, A> {
     windows: SlidingWindows,
     fold: Arc<dyn Fold<K, V, A>>,
@@ -203,7 +204,8 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         self.make_right(context, record, around)
     }
 
-    /// A record before the first full time difference. Its own window begins at 0, as there is no time before.
+    /// A record before the first full time difference. Its own window begins at 0, as there is no
+    /// time before.
     fn process_early(
         &self,
         context: &mut Context<'_, Out<K, A>>,

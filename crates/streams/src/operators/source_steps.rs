@@ -1,4 +1,5 @@
-//! A source that also runs the first steps behind it, so that a program can take most records through all of them at once.
+//! A source that also runs the first steps behind it, so that a program can take most records
+//! through all of them at once.
 
 use super::edges::Source;
 use crate::{
@@ -14,9 +15,11 @@ use crate::{
 use client::TopicPartition;
 use std::sync::Arc;
 
-/// Steps without state that [a source](crate::StreamsBuilder::stream_with_steps) runs itself. They keep the key and the time.
+/// Steps without state that [a source](crate::StreamsBuilder::stream_with_steps) runs itself. They
+/// keep the key and the time.
 pub trait SourceSteps<K, V, R>: Send + Sync {
-    /// Returns the result of a deserialized record, or `None` to filter it out. `position` has its partition and its offset.
+    /// Returns the result of a deserialized record, or `None` to filter it out. `position` has its
+    /// partition and its offset.
     fn apply(
         &self,
         record: StreamRecord<K, V>,
@@ -24,11 +27,12 @@ pub trait SourceSteps<K, V, R>: Send + Sync {
         wall_time: i64,
     ) -> Result<Option<StreamRecord<K, R>>, BoxError>;
 
-    /// Computes from the bytes what the serdes, the timestamp function and [`apply`](Self::apply) would give. It is called ahead of
-    /// the record's turn, so it must have no side effects.
+    /// Computes from the bytes what the serdes, the timestamp function and [`apply`](Self::apply)
+    /// would give. It is called ahead of the record's turn, so it must have no side effects.
     fn shortcut(&self, record: &InputRecord, partition: i32) -> Shortcut<K, R>;
 
-    /// Is called instead of [`apply`](Self::apply) when it is the turn of a record that has taken the shortcut.
+    /// Is called instead of [`apply`](Self::apply) when it is the turn of a record that has taken
+    /// the shortcut.
     fn count_shortcut(&self, wall_time: i64);
 }
 

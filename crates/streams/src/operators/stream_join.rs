@@ -1,10 +1,12 @@
 //! Joins of two streams: records with the same key that lie close enough in time.
 //!
-//! Each side keeps its records for as long as a partner may come. A record that must be joined even without a partner also
-//! waits in a store that both sides share, ordered by time, until none can come any more.
+//! Each side keeps its records for as long as a partner may come. A record that must be joined even
+//! without a partner also waits in a store that both sides share, ordered by time, until none can
+//! come any more.
 //!
-//! With watermarks, both wait for the slower side. If each side has the order of its source partition, a record is late by the
-//! time of its own side, and has no partner to wait for once the other side has passed it.
+//! With watermarks, both wait for the slower side. If each side has the order of its source
+//! partition, a record is late by the time of its own side, and has no partner to wait for once the
+//! other side has passed it.
 
 mod unmatched;
 
@@ -178,7 +180,8 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
         ((time - before).max(0), (time + after).max(0))
     }
 
-    /// Returns the time by which a record is late, because a partner may have expired or have been sent without it.
+    /// Returns the time by which a record is late, because a partner may have expired or have been
+    /// sent without it.
     fn late_time(&self, engine: &mut Engine, alone: bool) -> i64 {
         let clock = engine.clocks.get(self.clock);
         let stores = &engine.stores;

@@ -1,4 +1,5 @@
-//! Holds changes of a table back, until a time has passed or a window is closed, and sends only the last one.
+//! Holds changes of a table back, until a time has passed or a window is closed, and sends only the
+//! last one.
 
 use super::{
     buffered_change::BufferedChange,
@@ -173,7 +174,8 @@ impl<K: Datum, V: Datum> Suppress<K, V> {
                 |value: Option<Bytes>| value.map(|value| format.read_value(&value)).transpose();
             let origin = held.origin(key.clone());
 
-            // Java sends the value before the last change, which an aggregate behind it has never added.
+            // Java sends the value before the last change, which an aggregate behind it has never
+            // added.
             let old = if self.feeds_regroup {
                 held.prior
             } else {

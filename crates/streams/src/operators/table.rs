@@ -1,8 +1,8 @@
 //! Tables: where their changes come from, and how other operators read their values.
 //!
-//! A table is stored only if somebody needs its values. Which operators need them, and who wants old values with each
-//! change, is known when the last method of the DSL has been called; so both are switches that the operators read when a
-//! task starts.
+//! A table is stored only if somebody needs its values. Which operators need them, and who wants
+//! old values with each change, is known when the last method of the DSL has been called; so both
+//! are switches that the operators read when a task starts.
 
 use super::table_reader::TableReader;
 use crate::{
@@ -49,7 +49,8 @@ pub(crate) trait View<K, V>: Send + Sync {
     /// Makes the table keep its values, and names the stores that a reader needs.
     fn stores(&self) -> Vec<String>;
     fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error>;
-    /// Makes the table send old values with its changes. A table that is not stored does so only if `force` is set.
+    /// Makes the table send old values with its changes. A table that is not stored does so only if
+    /// `force` is set.
     fn send_old_values(&self, force: bool) -> bool;
 
     /// Whether the table knows earlier values, and sends changes that are not the latest.
@@ -164,7 +165,8 @@ impl<K: Datum, V: Datum> Getter<K, V> for KeyValues<K, V> {
     }
 }
 
-/// The store of a table, which hands on what changes in it: at once, or with the commit if it is cached.
+/// The store of a table, which hands on what changes in it: at once, or with the commit if it is
+/// cached.
 pub(crate) struct TableStore<K, V> {
     pub(crate) store: KeyValues<K, V>,
     cached: bool,
@@ -305,7 +307,8 @@ impl<K: Datum, V: Datum> Operator for TableSource<K, V> {
 /// Gives the value that a table makes of its parent's, or none.
 pub(crate) type Derive<K, V, V2> = Arc<dyn Fn(&K, &V) -> Option<V2> + Send + Sync>;
 
-/// Tells from the old value of a key whether the readers of a filtered table may have a row that the filter now rejects.
+/// Tells from the old value of a key whether the readers of a filtered table may have a row that
+/// the filter now rejects.
 pub(crate) type WasSent<K, V> = Arc<dyn Fn(&K, Option<&V>) -> bool + Send + Sync>;
 
 /// Whether a change from nothing to nothing is sent on.

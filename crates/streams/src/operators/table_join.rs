@@ -1,8 +1,9 @@
 //! Joins of two tables with the same key.
 //!
-//! A change of one side is joined with the other side's value. That is only right if the other side has sent that value on.
-//! It has not while a cache holds it, or while the same record is still on its way to the other side, as in a self join. The
-//! change is held until then, and the changes of both sides go on as one.
+//! A change of one side is joined with the other side's value. That is only right if the other side
+//! has sent that value on. It has not while a cache holds it, or while the same record is still on
+//! its way to the other side, as in a self join. The change is held until then, and the changes of
+//! both sides go on as one.
 
 use super::{
     stateless::stateless,
@@ -230,8 +231,8 @@ pub(crate) fn join<K: Datum, A: Datum, B: Datum, R: Datum>(
         let traits = init.traits;
         let old_values = table.old_values.load(Ordering::Relaxed);
 
-        // An outer join over other joins of the same table keeps Java's results, one for each side. Its last row is right
-        // all the same, and nothing subtracts the others.
+        // An outer join over other joins of the same table keeps Java's results, one for each side.
+        // Its last row is right all the same, and nothing subtracts the others.
         let is_outer = !table.needs.this && !table.needs.other;
         let is_eager = traits.rejoins
             && is_outer
@@ -353,7 +354,8 @@ enum Values<V> {
 }
 
 impl<V> Values<V> {
-    /// Reads the value of a side that has not changed. The result is at least as late as that value.
+    /// Reads the value of a side that has not changed. The result is at least as late as that
+    /// value.
     fn of(
         change: Option<Change<V>>,
         read: impl FnOnce() -> Result<Option<ValueAndTimestamp<V>>, Failure>,

@@ -1,4 +1,5 @@
-//! Joins of a stream with a table: each record of the stream is joined with what the table says at that moment.
+//! Joins of a stream with a table: each record of the stream is joined with what the table says at
+//! that moment.
 
 use super::{
     buffered_change::BufferedChange,
@@ -67,7 +68,8 @@ pub(crate) fn lookup<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum>(
     })
 }
 
-/// The records that wait for the end of the grace period, under Kafka's keys: `0 | time i64 | key | sequence number i32`.
+/// The records that wait for the end of the grace period, under Kafka's keys:
+/// `0 | time i64 | key | sequence number i32`.
 struct GraceBuffer {
     store: StoreId,
     grace: i64,

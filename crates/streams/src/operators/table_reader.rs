@@ -9,8 +9,9 @@ use std::{fmt, sync::Arc};
 
 type ReadValue<K, V> = Arc<dyn Fn(&K, &Bytes) -> Result<Option<V>, BoxError> + Send + Sync>;
 
-/// Makes the rows of a table from the entries of the store that it has, or that it is filtered and mapped from. So a
-/// query needs no second store. Made by [`KTable::reader`](crate::KTable::reader), for
+/// Makes the rows of a table from the entries of the store that it has, or that it is filtered and
+/// mapped from. So a query needs no second store. Made by
+/// [`KTable::reader`](crate::KTable::reader), for
 /// [`Queries::raw_store`](crate::Queries::raw_store).
 pub struct TableReader<K, V> {
     store: Arc<str>,

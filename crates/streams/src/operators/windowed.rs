@@ -102,7 +102,8 @@ pub(super) struct Output<K, A> {
     pub(super) clock: ClockId,
 }
 
-/// Sends final results: with each commit, and before it not more often than the task's options say, by the wall clock.
+/// Sends final results: with each commit, and before it not more often than the task's options say,
+/// by the wall clock.
 pub(crate) struct FinalResults {
     emit: Emit,
     store: StoreId,
@@ -138,7 +139,8 @@ impl FinalResults {
         last.is_none_or(|last| last < close).then_some(last)
     }
 
-    /// Tells a clock of the first window that is not sent. `first_open` is the least time that it can have in the store.
+    /// Tells a clock of the first window that is not sent. `first_open` is the least time that it
+    /// can have in the store.
     pub(crate) fn note_pending(&mut self, engine: &mut Engine, clock: ClockId, first_open: i64) {
         self.throttle = EmitThrottle::default();
         engine.clocks.get(clock).pending = engine
@@ -200,7 +202,8 @@ impl<K: Datum, A: Datum> Output<K, A> {
         new: Option<ValueAndTimestamp<A>>,
         record: (i64, &Headers),
     ) -> Result<(), Failure> {
-        // Java sends the start as the old value of a new window. An aggregate behind it would subtract a row that never was.
+        // Java sends the start as the old value of a new window. An aggregate behind it would
+        // subtract a row that never was.
         let is_new = self.feeds_regroup
             && !self.cached
             && self
@@ -238,7 +241,8 @@ impl<K: Datum, A: Datum> Output<K, A> {
         }
     }
 
-    /// Sends the windows that start in a span of time. Those before it have been sent, perhaps by an earlier task.
+    /// Sends the windows that start in a span of time. Those before it have been sent, perhaps by
+    /// an earlier task.
     pub(super) fn send_closed(
         &self,
         context: &mut Context<'_, Out<K, A>>,

@@ -1,15 +1,16 @@
 //! Pure: keeps tasks together that write to the same topics of their application.
 //!
-//! A repartition brings records of all partitions into one topic. When a backlog is read, one task may be days ahead of
-//! another. Behind the repartition, windows would stay open for it, and its records would see the future of tables. So the tasks
-//! of a stream thread go on together, up to a time that all of them have reached, and their records are sent in the
-//! order of time.
+//! A repartition brings records of all partitions into one topic. When a backlog is read, one task
+//! may be days ahead of another. Behind the repartition, windows would stay open for it, and its
+//! records would see the future of tables. So the tasks of a stream thread go on together, up to a
+//! time that all of them have reached, and their records are sent in the order of time.
 //!
-//! The assignor lets one thread begin with all such tasks, until it has read the backlog that it found. `barriers` lets the readers
-//! of a repartition topic wait for its writers.
+//! The assignor lets one thread begin with all such tasks, until it has read the backlog that it
+//! found. `barriers` lets the readers of a repartition topic wait for its writers.
 //!
-//! Not covered: a backlog that arises while several threads have the tasks, results of async calls, and records that are out of
-//! order in their partition. Windows do not depend on it: they close by `watermarks`.
+//! Not covered: a backlog that arises while several threads have the tasks, results of async calls,
+//! and records that are out of order in their partition. Windows do not depend on it: they close by
+//! `watermarks`.
 
 use crate::model::record::OutputRecord;
 use std::sync::Arc;
@@ -25,7 +26,8 @@ pub(crate) enum Input {
     Idle,
 }
 
-/// Returns the time up to which tasks may process records; `None` if they must wait for one of them.
+/// Returns the time up to which tasks may process records; `None` if they must wait for one of
+/// them.
 pub(crate) fn up_to(inputs: impl IntoIterator<Item = Input>) -> Option<i64> {
     let mut least = i64::MAX;
     for input in inputs {
@@ -38,9 +40,11 @@ pub(crate) fn up_to(inputs: impl IntoIterator<Item = Input>) -> Option<i64> {
     Some(least)
 }
 
-/// Joins what several tasks have written in the order of time. What one task has written to one topic stays in its order.
+/// Joins what several tasks have written in the order of time. What one task has written to one
+/// topic stays in its order.
 ///
-/// Each topic is merged by itself, because a task writes a whole batch to one sink before it comes to the next.
+/// Each topic is merged by itself, because a task writes a whole batch to one sink before it comes
+/// to the next.
 pub(crate) fn joined(mut outputs: Vec<Vec<OutputRecord>>) -> Vec<OutputRecord> {
     outputs.retain(|records| !records.is_empty());
     if outputs.len() < 2 {
@@ -66,7 +70,8 @@ pub(crate) fn joined(mut outputs: Vec<Vec<OutputRecord>>) -> Vec<OutputRecord> {
     }
 }
 
-/// Returns a list for each repartition topic. The other topics share one, since a task may choose any number of them.
+/// Returns a list for each repartition topic. The other topics share one, since a task may choose
+/// any number of them.
 fn by_topic(records: Vec<OutputRecord>) -> Vec<Vec<OutputRecord>> {
     if records
         .iter()

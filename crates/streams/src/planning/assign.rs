@@ -1,10 +1,12 @@
 //! Pure: who runs which task in a classic group, as Kafka Streams' assignor `stream` decides it.
 //!
-//! The members of the group are consumers to the broker. One of them leads: it learns what the others run and what state
-//! they have, and gives each its tasks. Members in Java and in Rust can share a group, and either can lead.
+//! The members of the group are consumers to the broker. One of them leads: it learns what the
+//! others run and what state they have, and gives each its tasks. Members in Java and in Rust can
+//! share a group, and either can lead.
 //!
-//! Members go on with their tasks while the group begins a rebalance (KIP-429). So a task that moves is free for one
-//! rebalance: its old member gives it up, and the new one asks for the rebalance in which it gets it.
+//! Members go on with their tasks while the group begins a rebalance (KIP-429). So a task that
+//! moves is free for one rebalance: its old member gives it up, and the new one asks for the
+//! rebalance in which it gets it.
 
 pub(crate) mod balance;
 pub(crate) mod messages;
@@ -30,7 +32,8 @@ use std::{
 pub(crate) const PROTOCOL: &str = "stream";
 
 /// The next step when instances have different topologies.
-pub(crate) const SAME_TOPOLOGY: &str = "stop all instances before you start one with another topology, or give it another application id";
+pub(crate) const SAME_TOPOLOGY: &str = "stop all instances before you start one with another topology, or give it another \
+     application id";
 
 /// The input partitions of each task.
 pub(crate) type Tasks = BTreeMap<TaskId, BTreeSet<TopicPartition>>;
@@ -87,11 +90,13 @@ pub(crate) struct Leader<'a> {
     /// The topics that each member should read. `None` if they change with a pattern.
     pub(crate) topics: Option<&'a BTreeSet<Arc<str>>>,
     pub(crate) rules: &'a Rules,
-    /// When members with a provisional share ask for a rebalance at the latest, in milliseconds since 1970.
+    /// When members with a provisional share ask for a rebalance at the latest, in milliseconds
+    /// since 1970.
     pub(crate) probe_at: i64,
 }
 
-/// Decides as the leader who gets which tasks. Returns the assignment of each member, and warnings about members.
+/// Decides as the leader who gets which tasks. Returns the assignment of each member, and warnings
+/// about members.
 ///
 /// Members whose message cannot be read get nothing to do.
 pub(crate) fn lead(

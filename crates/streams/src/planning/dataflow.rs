@@ -1,10 +1,12 @@
-//! Pure: finds out which sub-topologies must stay aligned with which, from the way records flow between them.
+//! Pure: finds out which sub-topologies must stay aligned with which, from the way records flow
+//! between them.
 //!
-//! Order matters to a sub-topology that has windows or versions, or that looks records up in a store which another input
-//! fills. It also matters to all that write to such a one. Joins of tables end with the same result in any order.
+//! Order matters to a sub-topology that has windows or versions, or that looks records up in a
+//! store which another input fills. It also matters to all that write to such a one. Joins of
+//! tables end with the same result in any order.
 //!
-//! Tasks are aligned by strongly connected *component*: one sub-topology, or a cycle of them. A component has the id of
-//! its first sub-topology.
+//! Tasks are aligned by strongly connected *component*: one sub-topology, or a cycle of them. A
+//! component has the id of its first sub-topology.
 
 use super::layout::id_of;
 use crate::{
@@ -26,13 +28,15 @@ pub(crate) struct Dataflow {
     pub(crate) ordered: BTreeSet<i32>,
     /// The components that wait for the writers of their repartition topics.
     pub(crate) readers: HashMap<i32, Reader>,
-    /// The sub-topologies that somebody waits for. They commit often, because that shows how far they are.
+    /// The sub-topologies that somebody waits for. They commit often, because that shows how far
+    /// they are.
     pub(crate) awaited: BTreeSet<i32>,
     /// Whether one of these has state.
     pub(crate) awaits_state: bool,
     /// The components that read what they write, as far as order matters to them.
     pub(crate) cycles: BTreeMap<i32, Cycle>,
-    /// The components that look rows up, with their topics of others. They wait for the known writers of these, too.
+    /// The components that look rows up, with their topics of others. They wait for the known
+    /// writers of these, too.
     pub(crate) lookups: HashMap<i32, BTreeSet<Arc<str>>>,
     /// How far in stream time a cycle goes on before it waits for its own records.
     pub(crate) slice_ms: i64,
@@ -190,8 +194,8 @@ impl Traits {
     }
 }
 
-/// Finds the cycles that must stay aligned. That of a join by a foreign key need not, unless windows depend on it: its
-/// results follow the tables with a delay in a live run, too.
+/// Finds the cycles that must stay aligned. That of a join by a foreign key need not, unless
+/// windows depend on it: its results follow the tables with a delay in a live run, too.
 fn cycles(all: &BTreeMap<i32, Traits>) -> BTreeMap<i32, Cycle> {
     let mut cycles = BTreeMap::new();
     for (id, traits) in all.iter().filter(|(_, traits)| !traits.loops.is_empty()) {

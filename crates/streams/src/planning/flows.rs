@@ -1,4 +1,5 @@
-//! Pure: the ways on which records go from topic to topic, within an application and between applications.
+//! Pure: the ways on which records go from topic to topic, within an application and between
+//! applications.
 
 use crate::{
     processing::topology::{Plan, PlanKind, PlanNode, Role, SinkTopic, Topology},
@@ -12,7 +13,8 @@ use std::{
 
 pub(crate) type Topics = BTreeSet<Arc<str>>;
 
-/// An application that makes records of one topic from those of another. A table that it only looks rows up in is no input.
+/// An application that makes records of one topic from those of another. A table that it only looks
+/// rows up in is no input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Flow {
     pub(crate) group: Arc<str>,
@@ -69,7 +71,8 @@ pub(crate) fn timed_inputs(topology: &Topology, application_id: &str) -> BTreeMa
     inputs
 }
 
-/// The internal topics that get records with the timestamps of an input, and the output topics if `with_outputs`.
+/// The internal topics that get records with the timestamps of an input, and the output topics if
+/// `with_outputs`.
 pub(crate) fn topics_behind(
     topology: &Topology,
     application_id: &str,
@@ -174,22 +177,24 @@ impl Upstream {
             .collect_set()
     }
 
-    /// Whether a flow reads a topic that no known application has written, so that each partition is in order.
+    /// Whether a flow reads a topic that no known application has written, so that each partition
+    /// is in order.
     pub(crate) fn is_source(&self, flow: &Flow) -> bool {
         flow.input
             .as_ref()
             .is_none_or(|input| !self.derived.contains(input))
     }
 
-    /// Whether a derived topic has no writer any more, so that nothing tells the time of its records.
+    /// Whether a derived topic has no writer any more, so that nothing tells the time of its
+    /// records.
     pub(crate) fn has_orphan(&self) -> bool {
         self.derived
             .iter()
             .any(|topic| self.writers_of(topic).next().is_none())
     }
 
-    /// Whether records can reach the reader in another order than their sources have. A single task keeps the order, and
-    /// barriers keep that between the inputs of one application, the `reader`.
+    /// Whether records can reach the reader in another order than their sources have. A single task
+    /// keeps the order, and barriers keep that between the inputs of one application, the `reader`.
     pub(crate) fn can_reorder(&self, reader: &str, partitions: &dyn Fn(&str) -> usize) -> bool {
         let reorders = |flow: &Flow| {
             flow.reorders

@@ -1,8 +1,8 @@
 //! Pure: the topics and tasks of an application at one time, and what it means when they change.
 //!
-//! A sub-topology without state follows new partitions and new matches of its patterns. With state, a key would come to
-//! another task than the one that has its past, so the application must stop. So it must when a topic is deleted, because
-//! offsets and state belong to the old one.
+//! A sub-topology without state follows new partitions and new matches of its patterns. With state,
+//! a key would come to another task than the one that has its past, so the application must stop.
+//! So it must when a topic is deleted, because offsets and state belong to the old one.
 
 use super::{
     assign::{self, SAME_TOPOLOGY, Tasks},
@@ -70,7 +70,8 @@ pub(crate) enum Change {
 }
 
 impl Layout {
-    /// Plans the layout for the topics that exist. Fails if they do not fit the topology, or the state from `before`.
+    /// Plans the layout for the topics that exist. Fails if they do not fit the topology, or the
+    /// state from `before`.
     pub(crate) fn plan(
         written: &Topology,
         application_id: &str,
@@ -119,20 +120,25 @@ impl Layout {
 
     /// Names a source with partitions for which a sub-topology with state has no tasks.
     fn growth_with_state(&self, parts: &[Subtopology], existing: &TopicsByName) -> Option<String> {
-        parts.iter().filter(|part| self.has_state(id_of(part))).find_map(|part| {
-            let tasks = self.tasks_of(id_of(part)).count();
-            let (topic, partitions) = part.sources.iter().find_map(|topic| {
-                let partitions = usize::try_from(existing.get(topic)?.partitions).ok()?;
-                (tasks > 0 && partitions > tasks).then_some((topic, partitions))
-            })?;
-            Some(format!(
-                "`{topic}` has {partitions} partitions now, but the state that is made from it has {tasks}, so keys would \
-                 lose their past; reset the application with `mainstem streams reset`, or give it another id"
-            ))
-        })
+        parts
+            .iter()
+            .filter(|part| self.has_state(id_of(part)))
+            .find_map(|part| {
+                let tasks = self.tasks_of(id_of(part)).count();
+                let (topic, partitions) = part.sources.iter().find_map(|topic| {
+                    let partitions = usize::try_from(existing.get(topic)?.partitions).ok()?;
+                    (tasks > 0 && partitions > tasks).then_some((topic, partitions))
+                })?;
+                Some(format!(
+                    "`{topic}` has {partitions} partitions now, but the state that is made from it \
+                 has {tasks}, so keys would lose their past; reset the application with `mainstem \
+                 streams reset`, or give it another id"
+                ))
+            })
     }
 
-    /// Compares the layout with the topics that exist. With patterns, these must be all topics of the cluster.
+    /// Compares the layout with the topics that exist. With patterns, these must be all topics of
+    /// the cluster.
     pub(crate) fn change(
         &self,
         written: &Topology,
@@ -188,7 +194,8 @@ impl Layout {
             .is_empty()
     }
 
-    /// Returns those of the assigned tasks and inputs that this layout has. The rest may come with the next one.
+    /// Returns those of the assigned tasks and inputs that this layout has. The rest may come with
+    /// the next one.
     ///
     /// Fails if the assignment was made for another topology.
     pub(crate) fn runnable(&self, assigned: &Tasks) -> Result<Tasks, String> {

@@ -1,7 +1,7 @@
 //! Pure: brings the stores of a task up to date with their changelogs.
 //!
-//! A store lies beside the offset up to which it has its changelog, so what is missing is all that is read. `trust` decides
-//! when that offset says nothing, so that the store is built anew.
+//! A store lies beside the offset up to which it has its changelog, so what is missing is all that
+//! is read. `trust` decides when that offset says nothing, so that the store is built anew.
 
 mod trust;
 
@@ -41,7 +41,8 @@ struct Follower {
     /// The offset that has been saved.
     saved: i64,
     end: i64,
-    /// An end that the changelog had, and when. Who has reached it has missed no deletion from before that time.
+    /// An end that the changelog had, and when. Who has reached it has missed no deletion from
+    /// before that time.
     goal: Checkpoint,
 }
 
@@ -100,7 +101,8 @@ impl Restoration {
             .collect()
     }
 
-    /// The checkpoints of a version that did not record topic ids. Each needs a call of [`adopt`](Self::adopt).
+    /// The checkpoints of a version that did not record topic ids. Each needs a call of
+    /// [`adopt`](Self::adopt).
     pub(crate) fn without_topic_id(&self) -> Result<Vec<(TopicPartition, i64)>, Error> {
         let mut found = Vec::new();
         for Follower { at, name, .. } in &self.followers {
@@ -112,7 +114,8 @@ impl Restoration {
         Ok(found)
     }
 
-    /// Records the topic id for a checkpoint without one, if the store has the `last` record before its offset.
+    /// Records the topic id for a checkpoint without one, if the store has the `last` record before
+    /// its offset.
     pub(crate) fn adopt(
         &self,
         (at, offset): (&TopicPartition, i64),
@@ -134,7 +137,8 @@ impl Restoration {
             .write_rows(vec![identity.row(&follower.name, at.partition)])
     }
 
-    /// Clears the stores that cannot go on from their checkpoints. `now` is from before the changelogs were looked up.
+    /// Clears the stores that cannot go on from their checkpoints. `now` is from before the
+    /// changelogs were looked up.
     pub(crate) fn begin(
         &mut self,
         logs: &BTreeMap<TopicPartition, Log>,
@@ -153,7 +157,8 @@ impl Restoration {
                 Verdict::Rebuild(reason) => {
                     if !self.stores.is_empty(follower.store) {
                         tracing::warn!(
-                            "task {task}: clearing the store `{name}` to rebuild it from {at}: {reason}"
+                            "task {task}: clearing the store `{name}` to rebuild it from {at}: \
+                             {reason}"
                         );
                     }
                     if reason == Reason::OtherTopic {
@@ -185,7 +190,8 @@ impl Restoration {
             .collect()
     }
 
-    /// The changelogs of the stores whose entries expire, each with the largest time that was applied.
+    /// The changelogs of the stores whose entries expire, each with the largest time that was
+    /// applied.
     pub(crate) fn latest_times(&self) -> Vec<(TopicPartition, i64)> {
         let expiring = self
             .followers
@@ -213,14 +219,16 @@ impl Restoration {
         self.stores.replay(store, record)
     }
 
-    /// Notes that there is nothing before this offset that was not applied. The last offsets of a log may have no records.
+    /// Notes that there is nothing before this offset that was not applied. The last offsets of a
+    /// log may have no records.
     pub(crate) fn reach(&mut self, at: &TopicPartition, position: i64) {
         if let Some(follower) = self.follower(at) {
             follower.reach(position);
         }
     }
 
-    /// Notes the end that a changelog had at a time. It is lower than before if the log was truncated.
+    /// Notes the end that a changelog had at a time. It is lower than before if the log was
+    /// truncated.
     pub(crate) fn set_end(&mut self, at: &TopicPartition, end: i64, time: i64) {
         let Some(follower) = self.follower(at) else {
             return;
@@ -242,7 +250,8 @@ impl Restoration {
         }
     }
 
-    /// Forgets how far a store follows its changelog, so that the next restore rebuilds it. Nothing may be saved after this.
+    /// Forgets how far a store follows its changelog, so that the next restore rebuilds it. Nothing
+    /// may be saved after this.
     pub(crate) fn distrust(&self, at: &TopicPartition) -> Result<(), Error> {
         let followers = self.followers.iter().filter(|follower| follower.at == *at);
         let row = |follower: &Follower| {
@@ -310,9 +319,11 @@ impl Restoration {
     }
 }
 
-/// Returns the offset up to which this state has processed an input, and forgets the time that it had reached there.
+/// Returns the offset up to which this state has processed an input, and forgets the time that it
+/// had reached there.
 ///
-/// The group's committed offsets carry that time, too. Only theirs is right after the offsets were reset.
+/// The group's committed offsets carry that time, too. Only theirs is right after the offsets were
+/// reset.
 pub(crate) fn take_input_position(
     state: &State,
     at: &TopicPartition,
@@ -331,7 +342,8 @@ pub(crate) fn take_input_position(
     Ok(Some(position))
 }
 
-/// Empties the stores without a changelog, which have the results of records that the task is about to read again.
+/// Empties the stores without a changelog, which have the results of records that the task is about
+/// to read again.
 pub(crate) fn clear_unlogged(
     topology: &Topology,
     task: TaskId,
@@ -377,7 +389,8 @@ fn unlogged_stores(topology: &Topology, task: TaskId) -> Vec<StoreSpec> {
         .collect()
 }
 
-/// The stores of a task that have changelogs, as they are restored: nothing is logged again, and nothing sent on.
+/// The stores of a task that have changelogs, as they are restored: nothing is logged again, and
+/// nothing sent on.
 fn logged_stores(topology: &Topology, task: TaskId) -> Vec<StoreSpec> {
     let logged = stores(topology, task)
         .into_iter()
@@ -399,7 +412,8 @@ fn logged_stores(topology: &Topology, task: TaskId) -> Vec<StoreSpec> {
         .collect()
 }
 
-/// The sum of the offsets up to which the state has the changelogs of a task. `None` if it has nothing of them.
+/// The sum of the offsets up to which the state has the changelogs of a task. `None` if it has
+/// nothing of them.
 pub(crate) fn offset_sum(
     topology: &Topology,
     task: TaskId,

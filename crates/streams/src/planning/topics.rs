@@ -1,8 +1,9 @@
 //! Pure: which topics of its own an application needs, and with how many partitions.
 //!
-//! A repartition topic has as many partitions as the largest of the topics that are read before it. Topics whose records
-//! meet in a store must have equal numbers, because a task reads the same partition of each. A changelog has one for each
-//! task. Names and settings are those of Kafka Streams, so that an application can move from Java with its topics.
+//! A repartition topic has as many partitions as the largest of the topics that are read before it.
+//! Topics whose records meet in a store must have equal numbers, because a task reads the same
+//! partition of each. A changelog has one for each task. Names and settings are those of Kafka
+//! Streams, so that an application can move from Java with its topics.
 
 use crate::processing::topology::{Changelog, Subtopology};
 use base::CollectOrdered;
@@ -93,7 +94,8 @@ pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topic
             .filter(|found| **found != topic.partitions)
         {
             problems.push(format!(
-                "`{}` has {found} partitions and needs {}; delete the application's topics and its state to begin anew",
+                "`{}` has {found} partitions and needs {}; delete the application's topics and \
+                 its state to begin anew",
                 topic.name, topic.partitions
             ));
         }
@@ -113,8 +115,8 @@ fn count_repartitions(parts: &[Subtopology], known: &mut Partitions, problems: &
         .flat_map(|part| &part.repartition_sources)
         .collect();
 
-    // Topics whose writers read topics that are not counted yet have to wait. Those of a join by a foreign key wait for each
-    // other, so in the end the topics that are known must do.
+    // Topics whose writers read topics that are not counted yet have to wait. Those of a join by a
+    // foreign key wait for each other, so in the end the topics that are known must do.
     let mut needs_all_inputs = true;
     while !left.is_empty() {
         let before = left.len();

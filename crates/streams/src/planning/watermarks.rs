@@ -2,45 +2,56 @@
 //!
 //! # The problem
 //!
-//! Several tasks write to one partition of a repartition topic, or of another application's output. One may be hours ahead of
-//! another. A reader that closed windows by the largest timestamp would drop the records of the slower one.
+//! Several tasks write to one partition of a repartition topic, or of another application's output.
+//! One may be hours ahead of another. A reader that closed windows by the largest timestamp would
+//! drop the records of the slower one.
 //!
 //! # The design
 //!
-//! Flink and RisingWave send watermarks between the records, and an operator takes the least of its inputs. In a topic, other
-//! consumers would see those as records. But each writer already commits the largest timestamp of each input partition with its
-//! offset, after its results are in their topics. So the reader asks the brokers, and writers need not know their readers:
+//! Flink and RisingWave send watermarks between the records, and an operator takes the least of its
+//! inputs. In a topic, other consumers would see those as records. But each writer already commits
+//! the largest timestamp of each input partition with its offset, after its results are in their
+//! topics. So the reader asks the brokers, and writers need not know their readers:
 //!
-//! 1. A [`Sample`] has the committed offsets of all applications upstream, and the end offsets of their topics *after* that.
+//! 1. A [`Sample`] has the committed offsets of all applications upstream, and the end offsets of
+//!    their topics *after* that.
 //! 2. Each sample starts a [`Probe`] with the least time of all source partitions.
-//! 3. The probe follows the records. It passes a topic when the next application has committed the end offsets that the topic
-//!    had at the probe's arrival. Results that wait there for a window, as in an outer join, lower its time.
-//! 4. At the reader it becomes a [`Watermark`] with the end offsets of the inputs, and counts when these are processed.
+//! 3. The probe follows the records. It passes a topic when the next application has committed the
+//!    end offsets that the topic had at the probe's arrival. Results that wait there for a window,
+//!    as in an outer join, lower its time.
+//! 4. At the reader it becomes a [`Watermark`] with the end offsets of the inputs, and counts when
+//!    these are processed.
 //!
-//! All of it comes from commits, so a failover, a replay or an aborted transaction takes no promise back. It needs only
-//! Metadata, OffsetFetch and ListOffsets, and only while a task has seen records beyond its watermark. A watermark never moves
-//! a clock beyond the records that it has seen, so no record is late that Kafka Streams would accept. Only an
-//! [`EventTimeOperator`](crate::EventTimeOperator) whose results wait follows the writers further, and keeps asking.
+//! All of it comes from commits, so a failover, a replay or an aborted transaction takes no promise
+//! back. It needs only Metadata, OffsetFetch and ListOffsets, and only while a task has seen
+//! records beyond its watermark. A watermark never moves a clock beyond the records that it has
+//! seen, so no record is late that Kafka Streams would accept. Only an
+//! [`EventTimeOperator`](crate::EventTimeOperator) whose results wait follows the writers further,
+//! and keeps asking.
 //!
 //! # Writers that do not go on
 //!
-//! - A source partition is *idle* when it has had no unprocessed record for the idle timeout. It has then passed all that the
-//!   reader had seen before. A writer with a backlog is never idle, however slow it is (the fault that FLIP-471 describes).
-//! - A writer is *stalled* when it has a backlog or pending results, and commits no progress. It is left out after the stall
-//!   timeout. With a backlog, that runs only if there is another writer, or for a minute after the reader has got records. So
-//!   with the default timeout, a pause of the only writer closes nothing.
-//! - Keeping records delays no result. So a join keeps them for an idle side until the stall timeout.
+//! - A source partition is *idle* when it has had no unprocessed record for the idle timeout. It
+//!   has then passed all that the reader had seen before. A writer with a backlog is never idle,
+//!   however slow it is (the fault that FLIP-471 describes).
+//! - A writer is *stalled* when it has a backlog or pending results, and commits no progress. It is
+//!   left out after the stall timeout. With a backlog, that runs only if there is another writer,
+//!   or for a minute after the reader has got records. So with the default timeout, a pause of the
+//!   only writer closes nothing.
+//! - Keeping records delays no result. So a join keeps them for an idle side until the stall
+//!   timeout.
 //!
 //! # Without comparable times
 //!
-//! If timestamps change on the way, or the writer of a topic is gone, a probe also waits at the sources and for pending results.
-//! It then says that all
-//! has arrived which existed when it started, and the reader goes on to what it had seen an idle timeout before that.
+//! If timestamps change on the way, or the writer of a topic is gone, a probe also waits at the
+//! sources and for pending results. It then says that all has arrived which existed when it
+//! started, and the reader goes on to what it had seen an idle timeout before that.
 //!
 //! # Not here
 //!
-//! Watermarks do not sort records. A lookup in a table without versions needs order, which `alignment` and `barriers` give. No
-//! history of watermarks is kept: a reader that starts far behind its writers closes windows when it has caught up.
+//! Watermarks do not sort records. A lookup in a table without versions needs order, which
+//! `alignment` and `barriers` give. No history of watermarks is kept: a reader that starts far
+//! behind its writers closes windows when it has caught up.
 
 #[cfg(test)]
 mod tests;
@@ -54,7 +65,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A longer time between two samples was a pause or an outage of the reader, and no writer is to blame for it.
+/// A longer time between two samples was a pause or an outage of the reader, and no writer is to
+/// blame for it.
 const MAX_SAMPLE_GAP: Duration = Duration::from_secs(2);
 /// For so long after the reader's inputs have grown, some writer counts as going on.
 const RECENT_GROWTH: Duration = Duration::from_secs(60);
@@ -82,7 +94,8 @@ pub(crate) struct Sample {
     pub(crate) flows: Vec<Vec<WriterInput>>,
     /// The end offsets of the reader's inputs.
     pub(crate) ends: BTreeMap<TopicPartition, i64>,
-    /// The results of so many of the first flows may get other timestamps before they reach the reader's windows.
+    /// The results of so many of the first flows may get other timestamps before they reach the
+    /// reader's windows.
     pub(crate) retimed_flows: usize,
 }
 
@@ -125,7 +138,8 @@ enum Cause {
 pub(crate) struct WatermarkPlanner {
     pub(crate) upstream: Upstream,
     timeouts: Timeouts,
-    /// When each sample of the last idle timeout began, and one more, each with the largest time of its sources.
+    /// When each sample of the last idle timeout began, and one more, each with the largest time of
+    /// its sources.
     sampled_at: Vec<(Instant, i64)>,
     inputs: HashMap<InputId, InputHistory>,
     /// The end offset of each input of the reader, and when it last changed.
@@ -273,7 +287,8 @@ impl WatermarkPlanner {
                     },
                 );
                 tracing::warn!(
-                    "after {:?} without progress, windows no longer wait for {cause}; its records may be late",
+                    "after {:?} without progress, windows no longer wait for {cause}; its \
+                     records may be late",
                     self.timeouts.stall
                 );
             }
@@ -385,7 +400,8 @@ impl WatermarkPlanner {
         true
     }
 
-    /// Returns an input that has not committed what a probe waits for. Its log may have been truncated meanwhile.
+    /// Returns an input that has not committed what a probe waits for. Its log may have been
+    /// truncated meanwhile.
     fn blocker(&self, probe: &Probe, sample: &Sample) -> Option<(InputId, Cause)> {
         let inputs = sample.flows[probe.flow]
             .iter()

@@ -1,6 +1,8 @@
-//! Keeps aggregates decoded in front of their store, if their serde allows it ([`Serde::size_in_memory`]).
+//! Keeps aggregates decoded in front of their store, if their serde allows it
+//! ([`Serde::size_in_memory`]).
 //!
-//! An aggregate that changes often is then encoded once for each commit. The stored bytes are the same.
+//! An aggregate that changes often is then encoded once for each commit. The stored bytes are the
+//! same.
 
 mod slices;
 
@@ -22,12 +24,14 @@ use slices::Slice;
 
 /// What an entry takes besides its key and value, here or later in its store.
 const ENTRY_SIZE: usize = 300;
-/// The same for an aggregate, whose flush holds it in the store, in the changelog and on its way downstream at once.
+/// The same for an aggregate, whose flush holds it in the store, in the changelog and on its way
+/// downstream at once.
 const AGGREGATE_SIZE: usize = 500;
 /// A store with windows also has a group and a longer key for it.
 const WINDOW_SIZE: usize = 1000;
 
-/// The aggregates that have changed since their cached store was last flushed. The store does not know them yet.
+/// The aggregates that have changed since their cached store was last flushed. The store does not
+/// know them yet.
 pub(crate) struct ChangedAggregates<A> {
     store: StoreId,
     size_of: fn(&A) -> usize,
@@ -49,7 +53,8 @@ struct ChangedKey<A> {
     slice: Option<Slice<A>>,
     /// By suffix.
     entries: Vec<Changed<A>>,
-    /// The store is known to have nothing of this key from this time on. It gets nothing until the write-back.
+    /// The store is known to have nothing of this key from this time on. It gets nothing until the
+    /// write-back.
     store_ends_at: i64,
 }
 
@@ -66,7 +71,8 @@ impl<A: Datum> ChangedAggregates<A> {
     /// The suffix in a store without windows.
     pub(crate) const NO_WINDOW: Suffix = Suffix::window(0, 0);
 
-    /// Returns `None` if anybody could see the store between two flushes, or if the serde does not allow it.
+    /// Returns `None` if anybody could see the store between two flushes, or if the serde does not
+    /// allow it.
     pub(crate) fn open<K>(
         init: &InitContext<'_>,
         store: StoreId,
@@ -119,7 +125,8 @@ impl<A: Datum> ChangedAggregates<A> {
         Some(&mut self.keys[key.0].entries[at].aggregate.value)
     }
 
-    /// The aggregates of a key whose suffix has this time or a later one, in the order of their suffixes.
+    /// The aggregates of a key whose suffix has this time or a later one, in the order of their
+    /// suffixes.
     pub(crate) fn since(&self, key: KeyIndex, time: i64) -> impl Iterator<Item = (Suffix, &A)> {
         let entries = &self.keys[key.0].entries;
         let first = entries.partition_point(|entry| entry.suffix.time() < time);
@@ -169,7 +176,8 @@ impl<A: Datum> ChangedAggregates<A> {
         self.count(engine, (1, size), freed);
     }
 
-    /// Changes an aggregate for the current record, which has this timestamp. Returns whether it was here.
+    /// Changes an aggregate for the current record, which has this timestamp. Returns whether it
+    /// was here.
     #[inline]
     pub(crate) fn update(
         &mut self,
@@ -185,8 +193,8 @@ impl<A: Datum> ChangedAggregates<A> {
             .map(|()| true)
     }
 
-    /// Adds the current record to the last session of a key, if it belongs to that one alone. Returns whether it does. Sessions that
-    /// end before `first_open` are left alone.
+    /// Adds the current record to the last session of a key, if it belongs to that one alone.
+    /// Returns whether it does. Sessions that end before `first_open` are left alone.
     #[inline]
     pub(crate) fn extend_session(
         &mut self,
@@ -291,7 +299,8 @@ impl<A: Datum> ChangedAggregates<A> {
     }
 
     fn find(&self, key: KeyIndex, suffix: Suffix) -> Result<usize, usize> {
-        /// Most records change the latest windows, and looking at older ones would only miss the processor's cache.
+        /// Most records change the latest windows, and looking at older ones would only miss the
+        /// processor's cache.
         const RECENT: usize = 8;
         let entries = &self.keys[key.0].entries;
         let older = entries.len().saturating_sub(RECENT);

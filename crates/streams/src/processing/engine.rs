@@ -1,8 +1,9 @@
 //! How records go through the operators of a task.
 //!
-//! Operators are connected by type-erased batches, so that a batch costs one dynamic call for each operator. Where two
-//! paths lead to the same place the batch is cut into single records, and each goes all the way down before the next
-//! starts, as in Kafka Streams. `topology::batching` decides where that is.
+//! Operators are connected by type-erased batches, so that a batch costs one dynamic call for each
+//! operator. Where two paths lead to the same place the batch is cut into single records, and each
+//! goes all the way down before the next starts, as in Kafka Streams. `topology::batching` decides
+//! where that is.
 
 mod calls;
 mod clocks;
@@ -102,7 +103,8 @@ impl Engine {
         }
     }
 
-    /// Takes records of a partition through the operators behind its source. `newest` is the latest of their times.
+    /// Takes records of a partition through the operators behind its source. `newest` is the latest
+    /// of their times.
     pub(crate) fn process(
         &mut self,
         source: usize,
@@ -139,7 +141,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Calls an operator for something other than a record. Returns whether it has released one that it held back.
+    /// Calls an operator for something other than a record. Returns whether it has released one
+    /// that it held back.
     pub(crate) fn call(&mut self, at: usize, callback: Callback) -> Result<bool, Failure> {
         let current = &mut self.current;
         match &callback {
@@ -185,8 +188,9 @@ impl Engine {
         result.map(drop)
     }
 
-    /// Advances a clock to the current record, and returns the time by which that record is late. Watermarks excuse only
-    /// the disorder between writers: a record that was late in its source partition stays so.
+    /// Advances a clock to the current record, and returns the time by which that record is late.
+    /// Watermarks excuse only the disorder between writers: a record that was late in its source
+    /// partition stays so.
     #[inline]
     pub(crate) fn observe_for_lateness(&mut self, id: ClockId, time: i64) -> i64 {
         let stream_time = self.clocks.observe(id, time);
@@ -241,7 +245,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Takes a batch of the current operator through one child or all, and comes back to the current record.
+    /// Takes a batch of the current operator through one child or all, and comes back to the
+    /// current record.
     fn forward_now(&mut self, child: Option<usize>, batch: Box<dyn Batch>) -> Result<(), Failure> {
         let before = (
             self.current.index,

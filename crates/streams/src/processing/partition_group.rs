@@ -1,6 +1,8 @@
-//! Which record a task processes next: the one with the lowest timestamp among the heads of its partitions.
+//! Which record a task processes next: the one with the lowest timestamp among the heads of its
+//! partitions.
 //!
-//! Ties go as in Kafka Streams, where they follow from the layout of Java's `PriorityQueue`; so that is what [`Heap`] is.
+//! Ties go as in Kafka Streams, where they follow from the layout of Java's `PriorityQueue`; so
+//! that is what [`Heap`] is.
 
 use super::topology::Timestamps;
 use crate::model::{
@@ -30,7 +32,8 @@ pub(crate) struct Partition {
     pub(crate) waiting: VecDeque<InputRecord>,
     /// How the source finds the time of a record.
     pub(crate) timestamps: Timestamps,
-    /// One for each of the first waiting records whose time has been extracted. That includes the head.
+    /// One for each of the first waiting records whose time has been extracted. That includes the
+    /// head.
     decoded: VecDeque<Decoded>,
     /// The size of the records that wait.
     pub(crate) waiting_bytes: usize,
@@ -66,8 +69,9 @@ impl Partition {
         }
     }
 
-    /// Extracts the times of the first `count` waiting records, and of all others unless the source keeps them decoded.
-    /// Decoded records take memory, and are processed faster while the processor's cache still has them.
+    /// Extracts the times of the first `count` waiting records, and of all others unless the source
+    /// keeps them decoded. Decoded records take memory, and are processed faster while the
+    /// processor's cache still has them.
     #[inline]
     fn extract_times(&mut self, count: usize) -> Result<(), Error> {
         let Some(extract) = &self.timestamps else {
@@ -148,7 +152,8 @@ impl PartitionGroup {
         self.heap.peek().map(|(time, _)| time)
     }
 
-    /// The time that the next records reach in every partition that has some. It looks at no more than `limit` of each.
+    /// The time that the next records reach in every partition that has some. It looks at no more
+    /// than `limit` of each.
     pub(crate) fn reach(&mut self, limit: usize) -> Result<Option<i64>, Error> {
         self.partitions
             .iter_mut()
@@ -164,7 +169,8 @@ impl PartitionGroup {
         Ok(self.partitions.iter().filter_map(newest).min())
     }
 
-    /// Takes up to `limit` records that come next, all from one partition and none later than `up_to`.
+    /// Takes up to `limit` records that come next, all from one partition and none later than
+    /// `up_to`.
     pub(crate) fn next(&mut self, limit: usize, up_to: i64) -> Result<Option<InputRun>, Error> {
         let Some((_, index)) = self.heap.peek().filter(|(time, _)| *time <= up_to) else {
             return Ok(None);

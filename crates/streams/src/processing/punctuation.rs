@@ -30,7 +30,8 @@ struct Schedule {
 pub(crate) struct Punctuations(Vec<Schedule>);
 
 impl Punctuations {
-    /// A timer on the wall first fires after one interval; one on stream time with the first record.
+    /// A timer on the wall first fires after one interval; one on stream time with the first
+    /// record.
     pub(crate) fn schedule(
         &mut self,
         node: usize,
@@ -56,8 +57,9 @@ impl Punctuations {
         self.0[timer.0].due = None;
     }
 
-    /// The next timer that is due at `now`, with its operator. It fires once, however many intervals were missed. If
-    /// the clock has jumped back, the timers begin anew, and do not wait until it has come as far again.
+    /// The next timer that is due at `now`, with its operator. It fires once, however many
+    /// intervals were missed. If the clock has jumped back, the timers begin anew, and do not wait
+    /// until it has come as far again.
     pub(crate) fn next_due(&mut self, clock: Clock, now: i64) -> Option<(usize, Timer)> {
         self.next_due_of(clock, now, |_| true)
     }

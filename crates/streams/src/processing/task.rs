@@ -1,17 +1,18 @@
 //! A task: the operators and the state for one partition of a sub-topology.
 //!
-//! A task has no clock, socket or thread. Its owner offers it records, lets it take steps, sends what comes out, and
-//! commits:
+//! A task has no clock, socket or thread. Its owner offers it records, lets it take steps, sends
+//! what comes out, and commits:
 //!
 //! ```text
 //! offer ─► step ─► step ─► prepare_commit ─► (send the records, commit the offsets) ─► committed
 //! ```
 //!
-//! An owner that must not block uses [`Task::advance`] for its steps and [`Task::drain`] before a commit. Both end at a
-//! deadline, and tell when the task waits for async calls.
+//! An owner that must not block uses [`Task::advance`] for its steps and [`Task::drain`] before a
+//! commit. Both end at a deadline, and tell when the task waits for async calls.
 //!
-//! Data, offsets and times reach the state with [`Task::committed`], in one write. A crash before it leaves the state of
-//! the commit before, and what the changelog has more than that is read again from the offset that lies beside the data.
+//! Data, offsets and times reach the state with [`Task::committed`], in one write. A crash before
+//! it leaves the state of the commit before, and what the changelog has more than that is read
+//! again from the offset that lies beside the data.
 //!
 //! After an error a task must be dropped. Nothing of what it did since the last commit has left it.
 
@@ -60,8 +61,9 @@ pub struct TaskOptions {
     pub errors: ErrorPolicy,
     /// Whether tables send a key's changes once per commit and not one by one.
     pub caches: bool,
-    /// How long it takes at least until final results are looked for again: those of closed windows, and of joins of
-    /// streams without a partner. A commit sends all that there are by then.
+    /// How long it takes at least until final results are looked for again: those of closed
+    /// windows, and of joins of streams without a partner. A commit sends all that there are by
+    /// then.
     pub emit_interval: Duration,
     /// What the wall clock shows, in milliseconds since 1970. Timers begin with it.
     pub wall_time: i64,
@@ -172,12 +174,14 @@ impl Task {
 
     /// Connects the task with its owner, before the first step.
     ///
-    /// Without this call, async calls run on a thread of the library, and every topic has one partition for a partitioner.
+    /// Without this call, async calls run on a thread of the library, and every topic has one
+    /// partition for a partitioner.
     pub fn attach(&mut self, host: TaskHost) {
         self.engine.host = host;
     }
 
-    /// Ends the task: cancels its async calls and closes its processors. The future ends when the async ones are closed.
+    /// Ends the task: cancels its async calls and closes its processors. The future ends when the
+    /// async ones are closed.
     ///
     /// Dropping a task does the same without waiting.
     pub fn close(mut self) -> impl Future<Output = ()> + Send + 'static {
@@ -191,7 +195,8 @@ impl Task {
         }
     }
 
-    /// Also reads the partitions that the same topology has after [`Topology::matching`]. For a task of the whole topology.
+    /// Also reads the partitions that the same topology has after [`Topology::matching`]. For a
+    /// task of the whole topology.
     pub(crate) fn add_inputs(&mut self, topology: &Topology) {
         let plan = &*topology.0;
         for partition in inputs(
@@ -206,7 +211,8 @@ impl Task {
         }
     }
 
-    /// Also reads another partition of one of its topics. For an owner that runs several partitions in one task.
+    /// Also reads another partition of one of its topics. For an owner that runs several partitions
+    /// in one task.
     pub fn add_input(&mut self, at: &TopicPartition) -> Result<(), Error> {
         if !self.reads(at) {
             let known = self
@@ -224,7 +230,8 @@ impl Task {
         Ok(())
     }
 
-    /// The partitions that the task reads, with the offsets from which it goes on. `None` if it has read nothing yet.
+    /// The partitions that the task reads, with the offsets from which it goes on. `None` if it has
+    /// read nothing yet.
     pub fn positions(&self) -> Vec<(TopicPartition, Option<i64>)> {
         self.inputs
             .partitions
@@ -233,8 +240,8 @@ impl Task {
             .collect()
     }
 
-    /// Goes on from an offset, with the largest timestamp that the partition had before it. Takes the place of what
-    /// the state says, and comes before the first record.
+    /// Goes on from an offset, with the largest timestamp that the partition had before it. Takes
+    /// the place of what the state says, and comes before the first record.
     pub fn seek(
         &mut self,
         at: &TopicPartition,
@@ -273,7 +280,8 @@ impl Task {
         .encode()
     }
 
-    /// As [`seek`](Self::seek), with the metadata of an earlier task. Closed windows stay closed, and are not sent again.
+    /// As [`seek`](Self::seek), with the metadata of an earlier task. Closed windows stay closed,
+    /// and are not sent again.
     pub(crate) fn resume_at(
         &mut self,
         at: &TopicPartition,
@@ -366,7 +374,8 @@ impl Task {
         self.engine.errors.drops.total()
     }
 
-    /// How many records it has dropped since the previous call, by reason. The task logs them itself.
+    /// How many records it has dropped since the previous call, by reason. The task logs them
+    /// itself.
     pub fn take_drops(&mut self) -> Vec<(DropReason, u64)> {
         self.engine.errors.drops.take()
     }

@@ -1,7 +1,8 @@
 //! What a topology is made of: its operators, stores and topics.
 //!
-//! The DSL keeps a graph of its calls ([`graph`]). Building writes it out into the operators of a [`Topology`], with the
-//! names that Java's library gives them, because names are what binds an application to its topics and its state.
+//! The DSL keeps a graph of its calls ([`graph`]). Building writes it out into the operators of a
+//! [`Topology`], with the names that Java's library gives them, because names are what binds an
+//! application to its topics and its state.
 
 mod batching;
 pub(crate) mod describe;
@@ -43,8 +44,8 @@ impl Topology {
         describe::describe(&self.0)
     }
 
-    /// The smallest grace period of any windowed aggregate or join of streams, in milliseconds. That of sessions includes
-    /// their gap.
+    /// The smallest grace period of any windowed aggregate or join of streams, in milliseconds.
+    /// That of sessions includes their gap.
     pub(crate) fn min_grace(&self) -> Option<i64> {
         self.0.min_grace
     }
@@ -54,8 +55,8 @@ impl Topology {
         self.0.has_final_results
     }
 
-    /// The operators that records pass one by one, because two paths behind them lead to the same place.
-    /// All others take a batch at a time.
+    /// The operators that records pass one by one, because two paths behind them lead to the same
+    /// place. All others take a batch at a time.
     pub fn one_by_one(&self) -> Vec<&str> {
         self.0
             .nodes

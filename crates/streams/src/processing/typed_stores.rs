@@ -32,7 +32,8 @@ impl Engine {
         }
     }
 
-    /// Makes the current record the cause of a change in a cached store. Mostly, only its time and its offset are new.
+    /// Makes the current record the cause of a change in a cached store. Mostly, only its time and
+    /// its offset are new.
     #[inline]
     pub(crate) fn update_cause(&mut self, store: StoreId, cause: &mut Cause) {
         match (&mut cause.origin, self.current.position()) {
@@ -213,7 +214,8 @@ impl<K: 'static, V: 'static> Windows<K, V> {
             .put_window(self.id, &key.bytes, Suffix::window(start, 0), value, cause)?)
     }
 
-    /// Keeps a value beside others with the same key and start, which have other numbers. A null is only logged.
+    /// Keeps a value beside others with the same key and start, which have other numbers. A null is
+    /// only logged.
     pub(crate) fn add(
         &self,
         engine: &mut Engine,
@@ -248,7 +250,8 @@ impl<K: 'static, V: 'static> Windows<K, V> {
         entries.into_iter().map(read).collect()
     }
 
-    /// Takes the windows of all keys that start up to a time, by start and key. See [`Stores::index`].
+    /// Takes the windows of all keys that start up to a time, by start and key. See
+    /// [`Stores::index`].
     pub(crate) fn take_until(
         &self,
         stores: &mut Stores,
@@ -319,8 +322,8 @@ impl<K: 'static, V: 'static> Sessions<K, V> {
             .put_window(self.id, &key.bytes, suffix, value, cause)?)
     }
 
-    /// The sessions of a key that end at `earliest_end` or later and start at `latest_start` or before. `None` if none
-    /// ends so late.
+    /// The sessions of a key that end at `earliest_end` or later and start at `latest_start` or
+    /// before. `None` if none ends so late.
     pub(crate) fn overlapping(
         &self,
         stores: &mut Stores,
@@ -342,7 +345,8 @@ impl<K: 'static, V: 'static> Sessions<K, V> {
             .transpose()
     }
 
-    /// Takes the sessions of all keys that end up to a time, by end, start and key. See [`Stores::index`].
+    /// Takes the sessions of all keys that end up to a time, by end, start and key. See
+    /// [`Stores::index`].
     pub(crate) fn take_until(
         &self,
         stores: &mut Stores,

@@ -16,8 +16,9 @@ use std::{fmt, future::Future, ops::Deref};
 ///
 /// Instances can be started and stopped at any time. When one dies, the others take over its tasks.
 ///
-/// It has threads of its own, so a topology that computes for long does not hold up the rest of the program.
-/// It has all methods of a [`Handle`]; [`handle`](Self::handle) returns one for other parts of the program.
+/// It has threads of its own, so a topology that computes for long does not hold up the rest of the
+/// program. It has all methods of a [`Handle`]; [`handle`](Self::handle) returns one for other
+/// parts of the program.
 ///
 /// ```no_run
 /// use mainstem_streams::{Application, Config, prelude::*, serde::Str, shutdown_signal};
@@ -56,7 +57,8 @@ impl Application {
         self.handle.clone()
     }
 
-    /// Works until `end` is there, and stops then. Returns earlier if the application fails, or if a handle stops it.
+    /// Works until `end` is there, and stops then. Returns earlier if the application fails, or if
+    /// a handle stops it.
     pub async fn run_until(mut self, end: impl Future) -> Result<(), Error> {
         tokio::select! {
             outcome = &mut self.ending => return failures::finished(outcome),
@@ -78,13 +80,14 @@ impl Application {
         self.handle.status()
     }
 
-    /// Waits until this instance has all tasks that it is to have, with their state. It does not wait for an application
-    /// that has failed: [`run_until`](Self::run_until) tells why.
+    /// Waits until this instance has all tasks that it is to have, with their state. It does not
+    /// wait for an application that has failed: [`run_until`](Self::run_until) tells why.
     pub async fn running(&self) {
         self.handle.running().await;
     }
 
-    /// A store of this instance, such as that of a table or a count. It must have one value for each key.
+    /// A store of this instance, such as that of a table or a count. It must have one value for
+    /// each key.
     ///
     /// ```no_run
     /// # use mainstem_streams::{Application, Error, serde::{I64, Str}};

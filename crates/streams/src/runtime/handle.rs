@@ -19,11 +19,11 @@ use crate::{
 };
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-/// Observes and controls an [`Application`](crate::Application). Clones are cheap, so each request handler of a web
-/// service can have one.
+/// Observes and controls an [`Application`](crate::Application). Clones are cheap, so each request
+/// handler of a web service can have one.
 ///
-/// The instance runs until it is stopped or fails, or until the application and all its handles are dropped. Its state
-/// folder stays open until then.
+/// The instance runs until it is stopped or fails, or until the application and all its handles are
+/// dropped. Its state folder stays open until then.
 ///
 /// ```no_run
 /// use mainstem_streams::{Application, shutdown_signal};
@@ -72,7 +72,8 @@ impl Handle {
             .await
     }
 
-    /// Waits until this instance has all tasks that it is to have, with their state, or until it has ended.
+    /// Waits until this instance has all tasks that it is to have, with their state, or until it
+    /// has ended.
     pub async fn running(&self) {
         self.shared
             .lifecycle
@@ -92,16 +93,19 @@ impl Handle {
             .expect("an instance that has ended has an outcome")
     }
 
-    /// Commits what was processed, leaves the group, and waits for the end. If this call is dropped, the instance still
-    /// stops. See [`Settings::stop_timeout`](crate::Settings::stop_timeout) for how long it takes at most.
+    /// Commits what was processed, leaves the group, and waits for the end. If this call is
+    /// dropped, the instance still stops. See
+    /// [`Settings::stop_timeout`](crate::Settings::stop_timeout) for how long it takes at most.
     pub async fn stop(&self) -> Result<(), ApplicationFailure> {
         self.shared.lifecycle.request_stop();
         self.wait().await
     }
 
-    /// Holds the tasks of this instance after their present step, and commits their work. Timers do not fire.
+    /// Holds the tasks of this instance after their present step, and commits their work. Timers do
+    /// not fire.
     ///
-    /// The instance keeps its tasks and answers queries. Restores, standbys and global tables go on.
+    /// The instance keeps its tasks and answers queries. Restores, standbys and global tables go
+    /// on.
     pub fn pause(&self) {
         self.shared.set_paused(true);
     }
@@ -116,19 +120,20 @@ impl Handle {
         self.shared.local_tasks.running().into_iter().collect()
     }
 
-    /// Returns the standby and warm-up tasks of this instance, each with the number of changelog records that it lacks.
-    /// That is `None` while it is not known.
+    /// Returns the standby and warm-up tasks of this instance, each with the number of changelog
+    /// records that it lacks. That is `None` while it is not known.
     pub fn standby_tasks(&self) -> Vec<(TaskId, Option<u64>)> {
         self.shared.local_tasks.standby_lags()
     }
 
-    /// Returns the watermark of each task of this instance, and what holds it. They are at most a second old.
+    /// Returns the watermark of each task of this instance, and what holds it. They are at most a
+    /// second old.
     pub fn watermarks(&self) -> Vec<TaskWatermark> {
         self.shared.metrics.watermarks()
     }
 
-    /// Returns the counts of [`ErrorPolicy::count_as`](crate::ErrorPolicy::count_as) for the tasks of this instance, wherever
-    /// these have run before.
+    /// Returns the counts of [`ErrorPolicy::count_as`](crate::ErrorPolicy::count_as) for the tasks
+    /// of this instance, wherever these have run before.
     pub fn skipped_records(&self) -> BTreeMap<String, u64> {
         self.shared.metrics.skipped_records()
     }
@@ -153,7 +158,8 @@ impl Handle {
         self.shared.hosts()
     }
 
-    /// Returns the metrics in Prometheus' text format, under the names of Kafka Streams where it has them.
+    /// Returns the metrics in Prometheus' text format, under the names of Kafka Streams where it
+    /// has them.
     pub fn metrics(&self) -> String {
         self.shared.metrics_page()
     }

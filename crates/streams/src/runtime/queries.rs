@@ -7,8 +7,8 @@
 //!        └─ http     asks another instance for it
 //! ```
 //!
-//! Everything is read in pages of bounded size, and no instance keeps anything between two pages. So a scan goes on when its
-//! partition moves.
+//! Everything is read in pages of bounded size, and no instance keeps anything between two pages.
+//! So a scan goes on when its partition moves.
 
 mod error;
 mod http;
@@ -40,10 +40,12 @@ use std::{
     time::Duration,
 };
 
-/// Reads the stores of all instances of an application. Made by [`Handle::queries`](crate::Handle::queries); clones are cheap.
+/// Reads the stores of all instances of an application. Made by
+/// [`Handle::queries`](crate::Handle::queries); clones are cheap.
 ///
-/// A query sees what was committed, so it is up to a commit interval behind. To be reached by the others, an instance
-/// needs [`Config::host`](crate::Config::host), and must [`serve`](Self::serve) or mount the [`router`](Self::router) there.
+/// A query sees what was committed, so it is up to a commit interval behind. To be reached by the
+/// others, an instance needs [`Config::host`](crate::Config::host), and must [`serve`](Self::serve)
+/// or mount the [`router`](Self::router) there.
 ///
 /// ```no_run
 /// # use mainstem_streams::{Application, serde::{I64, Str}};
@@ -80,8 +82,9 @@ impl Queries {
         }
     }
 
-    /// Sets how long a read waits for a partition that no instance serves, as during a rebalance. It then fails with
-    /// [`QueryError::Unavailable`]. The default is 10 seconds; zero makes one attempt.
+    /// Sets how long a read waits for a partition that no instance serves, as during a rebalance.
+    /// It then fails with [`QueryError::Unavailable`]. The default is 10 seconds; zero makes one
+    /// attempt.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Self {
         Self {
@@ -90,8 +93,9 @@ impl Queries {
         }
     }
 
-    /// Sets a secret that all instances share. It is sent with each request to another instance, and the
-    /// [`router`](Self::router) refuses requests without it. Without [`with_tls`](Self::with_tls), it travels unencrypted.
+    /// Sets a secret that all instances share. It is sent with each request to another instance,
+    /// and the [`router`](Self::router) refuses requests without it. Without
+    /// [`with_tls`](Self::with_tls), it travels unencrypted.
     #[must_use]
     pub fn with_secret(self, secret: &str) -> Self {
         Self {
@@ -100,8 +104,9 @@ impl Queries {
         }
     }
 
-    /// Encrypts the requests between instances. [`serve`](Self::serve) then shows the identity of `tls`, and requests to other
-    /// instances trust its roots and show that identity, too. Changed files take effect without a restart.
+    /// Encrypts the requests between instances. [`serve`](Self::serve) then shows the identity of
+    /// `tls`, and requests to other instances trust its roots and show that identity, too. Changed
+    /// files take effect without a restart.
     pub fn with_tls(
         self,
         tls: client::Tls,

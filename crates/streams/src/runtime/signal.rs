@@ -2,10 +2,11 @@
 
 use std::future::pending;
 
-/// Returns a future that waits for SIGTERM, as Docker, Kubernetes and systemd send it, or for Ctrl+C. Pass it to
-/// [`Application::run_until`](super::Application::run_until).
+/// Returns a future that waits for SIGTERM, as Docker, Kubernetes and systemd send it, or for
+/// Ctrl+C. Pass it to [`Application::run_until`](super::Application::run_until).
 ///
-/// From its first poll on, these signals no longer end the process by themselves. It needs a tokio runtime with I/O.
+/// From its first poll on, these signals no longer end the process by themselves. It needs a tokio
+/// runtime with I/O.
 pub async fn shutdown_signal() {
     let received = tokio::select! {
         Ok(()) = tokio::signal::ctrl_c() => "Ctrl+C",

@@ -1,8 +1,8 @@
 //! Starts the parts of an instance, and ends them together.
 //!
-//! The network, restores and standbys run in a tokio runtime of the instance. Each stream thread is a thread of the
-//! system beside it, because it calls the program's functions, which may compute or block for long. With a `pool`, instances
-//! share the runtime, and borrow these threads.
+//! The network, restores and standbys run in a tokio runtime of the instance. Each stream thread is
+//! a thread of the system beside it, because it calls the program's functions, which may compute or
+//! block for long. With a `pool`, instances share the runtime, and borrow these threads.
 
 use super::thread::{Control, StreamThread};
 use crate::{
@@ -43,7 +43,8 @@ impl Drop for Instance {
     }
 }
 
-/// Starts an instance. The future is boxed, so that the runtime is compiled here and not in each program that polls it.
+/// Starts an instance. The future is boxed, so that the runtime is compiled here and not in each
+/// program that polls it.
 pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Instance, Ending)> {
     Box::pin(async move {
         let workers = match &settings.tuning.pool {
@@ -51,7 +52,8 @@ pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Instance, En
             None => Arc::new(Workers::new(settings.config.threads)?),
         };
 
-        // The client's connections live in the instance's runtime. The set ends the job if this call is dropped.
+        // The client's connections live in the instance's runtime. The set ends the job if this
+        // call is dropped.
         let mut beginning = JoinSet::new();
         beginning.spawn_on::<Job<_>>(Box::pin(begin(topology, settings)), workers.handle());
         let Startup {

@@ -1,15 +1,16 @@
 //! A stream thread: a member of the group, with its consumer, its producer and its tasks.
 //!
-//! It is one loop: take what the brokers have sent (`fetching`), let each task take a step (`stepping`), commit when it is
-//! time (`committing`), and follow what the group says (`assignment`). A step is bounded in time and in bytes.
+//! It is one loop: take what the brokers have sent (`fetching`), let each task take a step
+//! (`stepping`), commit when it is time (`committing`), and follow what the group says
+//! (`assignment`). A step is bounded in time and in bytes.
 //!
-//! Tasks go on while the group begins a rebalance. Only commits wait until it has ended, because the group refuses them
-//! meanwhile; if one falls due before, the tasks rest. They also rest while the session is not alive, because another
-//! instance may have them by then.
+//! Tasks go on while the group begins a rebalance. Only commits wait until it has ended, because
+//! the group refuses them meanwhile; if one falls due before, the tasks rest. They also rest while
+//! the session is not alive, because another instance may have them by then.
 //!
-//! When the cluster refuses something for a time, the stream thread gives its tasks up and opens them again from the
-//! last commit. What a task did since then is in its memory and in transactions that nobody sees, or, without
-//! transactions, comes again.
+//! When the cluster refuses something for a time, the stream thread gives its tasks up and opens
+//! them again from the last commit. What a task did since then is in its memory and in transactions
+//! that nobody sees, or, without transactions, comes again.
 
 mod active;
 mod aligner;
@@ -200,7 +201,8 @@ impl StreamThread {
             sleep(limit / 20).await;
         };
 
-        // If the coordinator is not told, the session times out. An instance that was dropped has nobody who cancels.
+        // If the coordinator is not told, the session times out. An instance that was dropped has
+        // nobody who cancels.
         tokio::select! {
             _ = timeout(limit, cleanup) => {}
             () = overdue => {}
@@ -210,7 +212,8 @@ impl StreamThread {
 
     async fn work(&mut self) -> Result<(), Error> {
         let outcome = self.work_until_stop().await;
-        // The transaction was aborted, so the next owner of the tasks does that work, and only once.
+        // The transaction was aborted, so the next owner of the tasks does that work, and only
+        // once.
         let is_taken_over =
             matches!(&outcome, Err(Error::Client(error)) if is_about_membership(error));
         if is_taken_over && self.shared.config.is_exactly_once() && self.is_stopping() {
@@ -282,8 +285,8 @@ impl StreamThread {
         }
     }
 
-    /// Returns whether the tasks are certainly still those of this stream thread. Fails if that has been in doubt for
-    /// `task.timeout.ms`.
+    /// Returns whether the tasks are certainly still those of this stream thread. Fails if that has
+    /// been in doubt for `task.timeout.ms`.
     fn check_session(&mut self) -> Result<bool, Error> {
         let is_alive = self.group.check_session(&self.name);
         let GroupPhase::SessionLapsed(since) = self.group.phase else {
@@ -354,8 +357,8 @@ impl StreamThread {
         Ok(())
     }
 
-    /// Commits the last work before the stream thread leaves its group. A new rebalance may be going on: the group takes
-    /// the commit only after this member has heard how it ended.
+    /// Commits the last work before the stream thread leaves its group. A new rebalance may be
+    /// going on: the group takes the commit only after this member has heard how it ended.
     async fn finish(&mut self) -> Result<(), Error> {
         while self.commit(Scope::All).await?.is_some() {
             // When the group has given the tasks to others, they do this work again.
@@ -372,8 +375,8 @@ impl StreamThread {
 /// The error of a stop that has run out of time.
 pub(super) fn not_committed(limit: Duration) -> Error {
     let reason = format!(
-        "its last work was not committed within {limit:?} of the stop, and will be processed again; \
-         `Settings::stop_timeout` allows more time"
+        "its last work was not committed within {limit:?} of the stop, and will be processed \
+         again; `Settings::stop_timeout` allows more time"
     );
     Error::Thread(reason.into())
 }

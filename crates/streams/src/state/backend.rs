@@ -1,7 +1,7 @@
 //! Where the state of tasks lies between commits.
 //!
-//! A backend is one ordered map from bytes to bytes. Tasks begin their keys with the number of a store, so that few or many
-//! stores can share one. Each commit is one write, all or nothing.
+//! A backend is one ordered map from bytes to bytes. Tasks begin their keys with the number of a
+//! store, so that few or many stores can share one. Each commit is one write, all or nothing.
 
 #[cfg(feature = "disk")]
 mod fjall;
@@ -42,17 +42,20 @@ pub trait Backend: fmt::Debug + Send + Sync {
     /// Writes everything in the batch, or nothing.
     fn write(&self, batch: WriteBatch) -> Result<(), BoxError>;
 
-    /// As [`write`](Self::write), for large batches that nobody reads soon, as when state is restored.
+    /// As [`write`](Self::write), for large batches that nobody reads soon, as when state is
+    /// restored.
     fn ingest(&self, batch: WriteBatch) -> Result<(), BoxError> {
         self.write(batch)
     }
 
-    /// How many bytes of entries tasks may keep in memory, so that they need not read them again. It is the sum for all tasks.
+    /// How many bytes of entries tasks may keep in memory, so that they need not read them again.
+    /// It is the sum for all tasks.
     fn memory_for_reads(&self) -> u64 {
         16 << 20
     }
 
-    /// How many bytes of changes all tasks together may hold before they commit early. Restores may hold half as much.
+    /// How many bytes of changes all tasks together may hold before they commit early. Restores may
+    /// hold half as much.
     fn memory_for_changes(&self) -> u64 {
         128 << 20
     }
@@ -62,7 +65,8 @@ pub trait Backend: fmt::Debug + Send + Sync {
         None
     }
 
-    /// The map as it is now. Later writes do not change it. It is to be dropped soon, as it keeps what they replace.
+    /// The map as it is now. Later writes do not change it. It is to be dropped soon, as it keeps
+    /// what they replace.
     fn snapshot(&self) -> Box<dyn Snapshot>;
 }
 

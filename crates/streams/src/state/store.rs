@@ -1,11 +1,12 @@
 //! State of a task: what its operators have written since the last commit, over what lies in the
 //! [`Backend`](crate::backend::Backend).
 //!
-//! Nothing reaches the backend before the commit, which writes data, offsets and stream time at once. So a crash leaves
-//! the state of some commit, and never a mixture.
+//! Nothing reaches the backend before the commit, which writes data, offsets and stream time at
+//! once. So a crash leaves the state of some commit, and never a mixture.
 //!
-//! An uncached store sends each change to its changelog at once. A cached one remembers which keys have changed; the
-//! commit sends their last values, to the changelog and to the operators behind it.
+//! An uncached store sends each change to its changelog at once. A cached one remembers which keys
+//! have changed; the commit sends their last values, to the changelog and to the operators behind
+//! it.
 
 mod changelog;
 mod commit;
@@ -172,7 +173,8 @@ pub(crate) struct Stores {
     pub(crate) has_caches: bool,
 }
 
-/// Returns bytes that own their memory. A part of a fetched batch would keep the broker's whole response.
+/// Returns bytes that own their memory. A part of a fetched batch would keep the broker's whole
+/// response.
 fn detached(bytes: Bytes) -> Bytes {
     if bytes.is_unique() {
         bytes
@@ -328,8 +330,8 @@ impl Stores {
         self.stores[id.0].spec.kind
     }
 
-    /// Takes over a record of a store's changelog. The store must have been opened without one, so that it does not
-    /// write the record again.
+    /// Takes over a record of a store's changelog. The store must have been opened without one, so
+    /// that it does not write the record again.
     pub(crate) fn replay(&mut self, id: StoreId, record: InputRecord) -> Result<(), Error> {
         let Some(key) = record.key else { return Ok(()) };
         let kind = self.kind(id);
@@ -355,7 +357,8 @@ impl Stores {
                 };
 
                 if matches!(kind, StoreKind::Window { .. }) && suffix.1 > 0 {
-                    // A join must not use this sequence number again, or it would replace a record with the same key and time.
+                    // A join must not use this sequence number again, or it would replace a record
+                    // with the same key and time.
                     self.set_operator_state(
                         id,
                         suffix

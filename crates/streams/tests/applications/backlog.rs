@@ -1,4 +1,5 @@
-//! A backlog gives the same results as records that come one by one, however far time jumps between two commits.
+//! A backlog gives the same results as records that come one by one, however far time jumps between
+//! two commits.
 
 use bytes::Bytes;
 use mainstem_streams::{
@@ -110,8 +111,8 @@ impl Dice {
 
 type Inputs = BTreeMap<&'static str, Vec<InputRecord>>;
 
-/// Records of a few keys. Most follow each other closely, some are late, and now and then nothing comes for a long time. The
-/// last ones close all windows before them.
+/// Records of a few keys. Most follow each other closely, some are late, and now and then nothing
+/// comes for a long time. The last ones close all windows before them.
 fn inputs(dice: &mut Dice, count: usize) -> Inputs {
     let mut inputs = Inputs::new();
     let mut add = |topic, time: u64, key: String| {
@@ -266,7 +267,8 @@ fn compare(
             });
         assert!(
             found == expected,
-            "{case}, caches {caches}: {missing} of {} results are missing, {surplus} of {} are wrong",
+            "{case}, caches {caches}: {missing} of {} results are missing, {surplus} of {} are \
+             wrong",
             expected.len(),
             found.len()
         );

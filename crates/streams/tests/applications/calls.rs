@@ -207,7 +207,8 @@ fn a_task_takes_no_input_beyond_the_limits_of_its_calls() {
         (Concurrency::of(4), 20, 4),
         (many.max_records(5), 20, 5),
         (many.max_bytes(25), 20, 3),
-        // Until a call has ended, nobody knows how long a commit would wait for a queue behind one key.
+        // Until a call has ended, nobody knows how long a commit would wait for a queue behind one
+        // key.
         (many, 1, 2),
         (Concurrency::of(6).overlapping_keys(), 1, 6),
     ];

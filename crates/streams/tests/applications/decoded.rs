@@ -1,4 +1,5 @@
-//! Values that stay decoded give the results of those that do not, with fewer calls of their serdes.
+//! Values that stay decoded give the results of those that do not, with fewer calls of their
+//! serdes.
 use mainstem_streams::{
     BoxError, Bytes, Decision, ErrorPolicy, Hopping, InputRecord, OutputRecord, Part,
     SessionWindows, Task, TaskOptions, TopicPartition, Windowed,
@@ -246,7 +247,8 @@ fn sessions_that_grow_and_merge() {
         flat(&sessions.aggregate(String::new, add, |_, left, right| left + &right, store))
     };
 
-    // The tombstones of a commit come before its other records. Those in a changelog have the time of their cause.
+    // The tombstones of a commit come before its other records. Those in a changelog have the time
+    // of their cause.
     check(build, |records| {
         records
             .iter_mut()

@@ -23,7 +23,8 @@ fn skipping(build: impl FnOnce(&StreamsBuilder)) -> TestDriver {
     .unwrap()
 }
 
-/// Text that cannot be read or written if it is `read` or `write`, nor if it is one of these with `away` behind it.
+/// Text that cannot be read or written if it is `read` or `write`, nor if it is one of these with
+/// `away` behind it.
 struct Fussy;
 
 impl Fussy {

@@ -222,7 +222,8 @@ async fn a_full_disk_stops_the_instance_and_another_one_goes_on() {
     place
         .send("lines", [(String::new(), "word".to_owned())])
         .await;
-    // The disk can also fill up while a task opens. Another task then repeats what it has not committed.
+    // The disk can also fill up while a task opens. Another task then repeats what it has not
+    // committed.
     let count = |counts: &[(String, String)]| {
         last(counts, "word").map(|count| count.parse::<u32>().unwrap())
     };

@@ -30,7 +30,8 @@ pub(crate) enum Ending {
     Wakes,
 }
 
-/// Holds the thread of a proxy, and so all its connections, at one request of a transaction with records.
+/// Holds the thread of a proxy, and so all its connections, at one request of a transaction with
+/// records.
 struct Stall {
     /// The fate of that request and all later ones.
     fate: mpsc::Sender<Fate>,
@@ -47,7 +48,8 @@ impl Stall {
         proxy.set_rule(move |exchange| {
             let (decision, has_records, fate) = &mut *state.lock().unwrap();
             *has_records |= exchange.key == ApiKey::Produce;
-            // A transaction's offsets can overtake its records. They would open it, and the successor would wait for its timeout.
+            // A transaction's offsets can overtake its records. They would open it, and the
+            // successor would wait for its timeout.
             let overtakes = key == ApiKey::Produce && exchange.key == ApiKey::TxnOffsetCommit;
             let is_due = overtakes || (*has_records && exchange.key == key);
             if is_due && !begun.swap(true, Ordering::Relaxed) {
@@ -74,7 +76,8 @@ pub(crate) async fn stall(place: &Place, protocol: GroupProtocol, key: ApiKey, e
         guarantee: Guarantee::ExactlyOnce,
         ..config
     };
-    // The successor waits for the timeout of an open transaction. Without one, only the group can fence the zombie.
+    // The successor waits for the timeout of an open transaction. Without one, only the group can
+    // fence the zombie.
     let timeout = if key == ApiKey::Produce {
         "240000"
     } else {
@@ -182,7 +185,8 @@ pub(crate) async fn global_table_has_no_aborted_records(place: &Place) {
         .unwrap();
     }
 
-    // A commit returns before its marker is written, and the instance fills the table only up to the last stable offset.
+    // A commit returns before its marker is written, and the instance fills the table only up to
+    // the last stable offset.
     place
         .read_until("prices", |prices| !prices.is_empty())
         .await;

@@ -25,7 +25,8 @@ pub(crate) struct Flow {
 }
 
 impl Flow {
-    /// Waits for the results of so many rounds, and fails as soon as one is there that does not belong to them.
+    /// Waits for the results of so many rounds, and fails as soon as one is there that does not
+    /// belong to them.
     pub(crate) async fn has_results(&self, place: &Place, topic: &str, rounds: usize) {
         let mut expected = (self.results)(rounds);
         expected.sort();

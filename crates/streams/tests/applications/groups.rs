@@ -23,8 +23,8 @@ impl Group {
         }
     }
 
-    /// Takes settings of the assignor as the key of an instance, the key of a streams group, and the value. Sets those of
-    /// a streams group, and returns what the instances must be given.
+    /// Takes settings of the assignor as the key of an instance, the key of a streams group, and
+    /// the value. Sets those of a streams group, and returns what the instances must be given.
     pub(crate) async fn configure<'a>(
         &self,
         settings: &[(&'a str, &str, &'a str)],

@@ -9,7 +9,8 @@ const HOURS: i64 = 200;
 /// How many records an hour has in each partition. So the partitions are not read at the same pace.
 const RECORDS: [i64; 3] = [40, 15, 5];
 
-/// Counts visits of each hour. Their keys change before, so the records of all partitions meet in others.
+/// Counts visits of each hour. Their keys change before, so the records of all partitions meet in
+/// others.
 fn per_hour(place: &Place) -> Topology {
     let builder = StreamsBuilder::new();
     builder

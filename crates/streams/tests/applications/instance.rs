@@ -1,7 +1,7 @@
 //! Instances of applications in processes of their own, which can be killed.
 //!
-//! The process is this test program again, told by its environment to be an instance. It stops in order when its standard input
-//! ends, which also happens when the test dies.
+//! The process is this test program again, told by its environment to be an instance. It stops in
+//! order when its standard input ends, which also happens when the test dies.
 
 use crate::{Place, SHORT_SESSION, flows::FLOWS, start};
 use mainstem_streams::{Config, Guarantee, State, backend::Disk};

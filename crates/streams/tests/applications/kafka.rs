@@ -1,5 +1,5 @@
-//! Transactions, streams groups and instances in Java, on a broker in another process. That is Apache Kafka in the suite
-//! `streams`, and Mainstem in the suite `streams-crashes`.
+//! Transactions, streams groups and instances in Java, on a broker in another process. That is
+//! Apache Kafka in the suite `streams`, and Mainstem in the suite `streams-crashes`.
 
 mod exactly_once;
 mod java;

@@ -1,7 +1,8 @@
 //! Applications on a cluster: results, errors, and instances that come, go and die.
 //!
-//! Most tests have a broker in this process. Those in `kafka` are ignored, because they need Apache Kafka;
-//! `cargo xtask interop streams` starts it and runs them. `backlog`, `examples`, `guide`, `oracle` and `tasks` need no broker.
+//! Most tests have a broker in this process. Those in `kafka` are ignored, because they need Apache
+//! Kafka; `cargo xtask interop streams` starts it and runs them. `backlog`, `examples`, `guide`,
+//! `oracle` and `tasks` need no broker.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -59,15 +60,18 @@ use testkit::{Proxy, TestBroker, wait_for};
 
 /// How long anything may take here.
 const LIMIT: Duration = Duration::from_secs(120);
-/// The session timeout of an instance whose session a test lets end. It may also end earlier, on a machine under load.
+/// The session timeout of an instance whose session a test lets end. It may also end earlier, on a
+/// machine under load.
 const SHORT_SESSION: Duration = Duration::from_secs(2);
-/// A full minute, twenty hours ago. Changelogs of windows keep later records for at least as long as a test runs.
+/// A full minute, twenty hours ago. Changelogs of windows keep later records for at least as long
+/// as a test runs.
 static RECENTLY: LazyLock<i64> =
     LazyLock::new(|| testkit::now_ms() / 60_000 * 60_000 - 20 * 3_600_000);
 /// Names an Apache Kafka cluster.
 const BOOTSTRAP: &str = "MAINSTEM_TEST_BOOTSTRAP";
 
-/// Rebalances are quick, no session of a streams group ends by itself, and expired transactions are noticed soon.
+/// Rebalances are quick, no session of a streams group ends by itself, and expired transactions are
+/// noticed soon.
 const BROKER_SETTINGS: &[(&str, &str)] = &[
     ("group.min.session.timeout.ms", "100"),
     ("group.streams.assignment.interval.ms", "0"),
@@ -83,7 +87,8 @@ const BROKER_SETTINGS: &[(&str, &str)] = &[
     ("transaction.state.log.num.partitions", "2"),
 ];
 
-/// A cluster with what tests do to it. Topics and applications have names of their own in each place.
+/// A cluster with what tests do to it. Topics and applications have names of their own in each
+/// place.
 struct Place {
     address: String,
     /// Lives as long as the test.
@@ -220,7 +225,8 @@ impl Place {
         }
     }
 
-    /// Returns a proxy, and the config of an instance of `app` that reaches the cluster only through it.
+    /// Returns a proxy, and the config of an instance of `app` that reaches the cluster only
+    /// through it.
     fn behind_proxy(&self) -> (Proxy, Config) {
         let proxy = Proxy::start(
             self.address

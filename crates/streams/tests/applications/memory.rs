@@ -1,5 +1,5 @@
-//! With state ten times its budget, a process stays within the budget plus 64 MiB: while it processes records, while it
-//! restores and scans the state, and while it is a standby.
+//! With state ten times its budget, a process stays within the budget plus 64 MiB: while it
+//! processes records, while it restores and scans the state, and while it is a standby.
 //!
 //! `MAINSTEM_TEST_MEMORY="BUDGET_MIB VALUE_BYTES table|windows"` runs it with other sizes.
 
@@ -164,7 +164,8 @@ async fn an_instance() {
     }
 
     application.stop().await.unwrap();
-    // The program's code is not counted: in a test build it has tens of MiB, and the kernel can drop it at any time.
+    // The program's code is not counted: in a test build it has tens of MiB, and the kernel can
+    // drop it at any time.
     let peak = status_bytes("VmHWM:") - status_bytes("RssFile:");
     eprintln!("{role}: at most {} MiB with {case:?}", peak >> 20);
     assert!(peak <= case.budget + ALLOWANCE);

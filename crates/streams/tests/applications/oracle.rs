@@ -1,8 +1,9 @@
 //! Compares the library with Kafka Streams, record for record.
 //!
-//! `tests/oracle/answers.jsonl` has topologies, inputs, and what Java's `TopologyTestDriver` wrote to every topic, changelogs and
-//! repartition topics included. `interop/streams/oracle/StreamsOracle.java` has made it, and says how.
-//! To compare other answers of that program, name their file in `MAINSTEM_STREAMS_ANSWERS`.
+//! `tests/oracle/answers.jsonl` has topologies, inputs, and what Java's `TopologyTestDriver` wrote
+//! to every topic, changelogs and repartition topics included.
+//! `interop/streams/oracle/StreamsOracle.java` has made it, and says how. To compare other answers
+//! of that program, name their file in `MAINSTEM_STREAMS_ANSWERS`.
 
 mod forgotten;
 mod merged;
@@ -123,7 +124,8 @@ fn feed(driver: &mut TestDriver, input: &Value) -> Result<(), mainstem_streams::
     driver.send(topic, &record)
 }
 
-/// Java gives the changelogs of `suppress` no timestamps, and writes them in the order of a hash set.
+/// Java gives the changelogs of `suppress` no timestamps, and writes them in the order of a hash
+/// set.
 fn without_times_of_buffers(mut found: Value, expected: &Value) -> Value {
     for (topic, records) in expected.as_object().into_iter().flatten() {
         let expected = records.as_array().map_or(&[][..], Vec::as_slice);
@@ -172,8 +174,8 @@ fn text(bytes: Option<&Bytes>) -> Option<String> {
     ))
 }
 
-/// A task that takes `limit` records a step, with everything offered at once. What it writes to its own topics is offered
-/// when nothing else waits.
+/// A task that takes `limit` records a step, with everything offered at once. What it writes to its
+/// own topics is offered when nothing else waits.
 fn run_at_once(case: &Value, limit: usize) -> BTreeMap<Arc<str>, Vec<OutputRecord>> {
     let topology = topology::build(&strings(&case["topology"])).expect("a topology");
     let options = TaskOptions {

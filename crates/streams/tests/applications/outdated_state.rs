@@ -1,4 +1,5 @@
-//! State on disk that belongs to another past, has missed deletions, or was written by an earlier version.
+//! State on disk that belongs to another past, has missed deletions, or was written by an earlier
+//! version.
 use crate::{Place, last, wait_for};
 use bytes::Bytes;
 use client::{
@@ -187,7 +188,8 @@ async fn windows_are_found_after_their_retention_has_changed() {
     }
 }
 
-/// Writes the rows that version a18ffc9 leaves for a count of the key `a`, with one record of its changelog.
+/// Writes the rows that version a18ffc9 leaves for a count of the key `a`, with one record of its
+/// changelog.
 fn write_earlier_folder(folder: &Path, count: i64, now: i64) {
     let row = |key: &[u8], parts: &[&[u8]]| {
         (

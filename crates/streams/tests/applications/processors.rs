@@ -1,4 +1,5 @@
-//! Processors and their stores, the limits of a step, partitioners, patterns and windows of cogrouped streams.
+//! Processors and their stores, the limits of a step, partitioners, patterns and windows of
+//! cogrouped streams.
 
 use crate::{Place, rig::Rig};
 use mainstem_streams::{

@@ -129,7 +129,8 @@ async fn start_two(standbys: &str) -> (Place, Instance, Instance) {
     (place, one, two)
 }
 
-/// Sends a record with the value `KEY@MILLISECONDS` for each key and time. Returns the time that is counted from.
+/// Sends a record with the value `KEY@MILLISECONDS` for each key and time. Returns the time that is
+/// counted from.
 async fn send(place: &Place, times: &[i64]) -> i64 {
     let zero = testkit::now_ms() / MINUTE * MINUTE - 10 * MINUTE;
     for (key, time) in KEYS

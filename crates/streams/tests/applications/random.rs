@@ -1,8 +1,8 @@
 //! Random topologies on a real broker must end with the results of a plain batch computation.
 //!
-//! A seed chooses the operators, the records, the partitions, caches, commits and threads, the guarantee and the group
-//! protocol, and when instances start and stop. `MAINSTEM_TEST_SEED` is the first seed.
-//! `MAINSTEM_TEST_MINUTES` runs further seeds for that long.
+//! A seed chooses the operators, the records, the partitions, caches, commits and threads, the
+//! guarantee and the group protocol, and when instances start and stop. `MAINSTEM_TEST_SEED` is the
+//! first seed. `MAINSTEM_TEST_MINUTES` runs further seeds for that long.
 
 mod inputs;
 mod program;
@@ -77,8 +77,8 @@ impl Mode {
         }
     }
 
-    /// Whether several threads can read a history. Brokers spread the writers of a repartition topic at once, and the
-    /// records of the slower thread become late.
+    /// Whether several threads can read a history. Brokers spread the writers of a repartition
+    /// topic at once, and the records of the slower thread become late.
     fn keeps_histories_in_order(self) -> bool {
         self.protocol == GroupProtocol::Classic
     }
@@ -198,8 +198,8 @@ async fn send(place: &Place, inputs: &[Input]) {
     place.producer.flush().await.unwrap();
 }
 
-/// Results are written before offsets are committed. So nothing more comes once the committed offsets are the ends that
-/// the topics have afterwards.
+/// Results are written before offsets are committed. So nothing more comes once the committed
+/// offsets are the ends that the topics have afterwards.
 async fn wait_until_idle(place: &Place, program: &Program, instances: &[Application]) {
     let admin = Admin::new(&place.cluster);
     let began = Instant::now();

@@ -1,4 +1,5 @@
-//! One task with caches, where the test decides when it commits and when the records of its own topics arrive.
+//! One task with caches, where the test decides when it commits and when the records of its own
+//! topics arrive.
 
 use bytes::Bytes;
 use mainstem_streams::{
@@ -108,7 +109,8 @@ impl Rig {
         }
     }
 
-    /// Lets one record arrive, of the topic that `choice` selects. Returns whether one was on its way.
+    /// Lets one record arrive, of the topic that `choice` selects. Returns whether one was on its
+    /// way.
     pub(crate) fn deliver(&mut self, choice: usize) -> bool {
         self.on_the_way.retain(|_, records| !records.is_empty());
         let Some(choice) = choice.checked_rem(self.on_the_way.len()) else {

@@ -1,4 +1,5 @@
-//! Joins of tables give the rows of a batch join, whenever caches are flushed and however messages cross.
+//! Joins of tables give the rows of a batch join, whenever caches are flushed and however messages
+//! cross.
 
 use crate::{
     Place, last,

@@ -1,4 +1,5 @@
-//! Tasks as an application drives them: bad records, state that outlives a task, and types that are known at run time only.
+//! Tasks as an application drives them: bad records, state that outlives a task, and types that are
+//! known at run time only.
 
 use bytes::Bytes;
 use mainstem_streams::{
@@ -266,7 +267,8 @@ fn words(offsets: std::ops::Range<i64>) -> Vec<InputRecord> {
     offsets.map(word).collect()
 }
 
-/// Runs a task over some words and gives the last count that it wrote. Only `commit` keeps its state.
+/// Runs a task over some words and gives the last count that it wrote. Only `commit` keeps its
+/// state.
 fn count_words(
     topology: &Topology,
     state: &State,
@@ -316,7 +318,8 @@ fn state_is_that_of_the_last_commit_and_is_found_by_its_name() {
     let state = State::default();
     assert_eq!(count_words(&counts(false), &state, 0..3, true), 3);
     assert_eq!(count_words(&counts(false), &state, 3..5, false), 5);
-    // The task before has not committed, so nothing of it is left. The store has another place in this topology.
+    // The task before has not committed, so nothing of it is left. The store has another place in
+    // this topology.
     assert_eq!(count_words(&counts(true), &state, 3..6, true), 6);
 }
 

@@ -85,8 +85,8 @@ impl Service {
         }
     }
 
-    /// Waits until all accounts have this balance, or more as payments count at least once. `from_standbys` judges how many
-    /// came from a standby.
+    /// Waits until all accounts have this balance, or more as payments count at least once.
+    /// `from_standbys` judges how many came from a standby.
     async fn expect(&self, query: &str, cents: i64, from_standbys: impl Fn(usize) -> bool) {
         let is_wanted = |body: &str| {
             let accounts: Vec<Value> = serde_json::from_str(body).unwrap();

@@ -29,7 +29,8 @@ pub struct Config {
     pub providers: Vec<Provider>,
     /// A role that is assumed with those credentials.
     pub role: Option<Role>,
-    /// The URL of the Security Token Service. Default: `AWS_ENDPOINT_URL_STS`, then the one of the region.
+    /// The URL of the Security Token Service. Default: `AWS_ENDPOINT_URL_STS`, then the one of the
+    /// region.
     pub sts_endpoint: Option<String>,
     /// Options for encryption, by the names that the crate `object_store` gives them.
     pub encryption: Vec<(&'static str, String)>,

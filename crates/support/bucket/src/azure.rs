@@ -23,7 +23,8 @@ const APPLICATION: [(Key, &str); 3] = [
     (Key::AuthorityHost, "AZURE_AUTHORITY_HOST"),
 ];
 
-/// How to reach a container. Without a key or a token, the login is that of the environment, and then the machine's managed identity.
+/// How to reach a container. Without a key or a token, the login is that of the environment, and
+/// then the machine's managed identity.
 #[derive(Clone, Debug, Default)]
 pub struct Config {
     /// The server. The URL of an emulator ends with the account.
@@ -99,7 +100,8 @@ impl Config {
         ))
     }
 
-    /// Returns the first login that is configured. Without one, the library asks the metadata service.
+    /// Returns the first login that is configured. Without one, the library asks the metadata
+    /// service.
     fn login(&self, variable: Environment<'_>) -> Result<Option<(Key, String)>> {
         let given = [(Key::AccessKey, &self.key), (Key::SasKey, &self.sas_token)];
         let given = given
@@ -126,7 +128,8 @@ impl Config {
             ]) =>
             {
                 Err(Error::refused(
-                    "there are no credentials; give the key of the account or a shared access signature",
+                    "there are no credentials; give the key of the account or a shared access \
+                     signature",
                 ))
             }
             login => Ok(login),

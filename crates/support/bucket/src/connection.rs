@@ -18,7 +18,8 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Whether the server is in one of these domains. Only then may it see the credentials of the machine.
+    /// Whether the server is in one of these domains. Only then may it see the credentials of the
+    /// machine.
     pub(crate) fn is_in(&self, domains: &[&str]) -> bool {
         self.endpoint.as_ref().is_none_or(|endpoint| {
             let authority = Url::parse(endpoint)
@@ -53,7 +54,8 @@ impl Connection {
             ));
         }
 
-        // The library's HTTP client takes the provider of the process. An error means that there is one.
+        // The library's HTTP client takes the provider of the process. An error means that there is
+        // one.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let options = ClientOptions::new()
             .with_timeout(REQUEST_TIMEOUT)

@@ -56,7 +56,8 @@ impl Credentials {
         Self::new(&json(&read_file(path)?)).map_err(|error| error.within(path))
     }
 
-    /// Parses the content of such a file. It must not be one that sends other files of this machine to a server.
+    /// Parses the content of such a file. It must not be one that sends other files of this machine
+    /// to a server.
     pub fn parse(text: &str) -> Result<Self> {
         let credentials = Self::new(&json(text))?;
         if credentials.source.is_federated() {
@@ -74,7 +75,8 @@ impl Credentials {
         })
     }
 
-    /// Finds the application default credentials: a named file, the file of `gcloud`, then the metadata service.
+    /// Finds the application default credentials: a named file, the file of `gcloud`, then the
+    /// metadata service.
     fn find(connection: &Connection, variable: Environment<'_>) -> Result<Option<Self>> {
         let folder = variable("CLOUDSDK_CONFIG")
             .or_else(|| Some(variable("APPDATA")? + "/gcloud"))
@@ -112,7 +114,9 @@ impl Config {
         };
         if credentials.is_none() && !self.connection.is_plain() {
             return Err(Error::refused(
-                "there are no default credentials; give the key of a service account, set GOOGLE_APPLICATION_CREDENTIALS, or unset NO_GCE_CHECK for the account of the machine",
+                "there are no default credentials; give the key of a service account, set \
+                 GOOGLE_APPLICATION_CREDENTIALS, or unset NO_GCE_CHECK for the account of the \
+                 machine",
             ));
         }
 

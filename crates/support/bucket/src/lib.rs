@@ -1,13 +1,16 @@
-//! The object stores of Amazon, Google and Azure behind one asynchronous [`Bucket`], and the logins to these clouds.
+//! The object stores of Amazon, Google and Azure behind one asynchronous [`Bucket`], and the logins
+//! to these clouds.
 //!
-//! [`aws::Config`], [`google::Config`] and [`azure::Config`] open a bucket. Paths begin with `/`. A [`Store`] is a part of a
-//! bucket, or a folder that behaves like one.
+//! [`aws::Config`], [`google::Config`] and [`azure::Config`] open a bucket. Paths begin with `/`. A
+//! [`Store`] is a part of a bucket, or a folder that behaves like one.
 //!
 //! Invariants:
 //! - An object appears only when it is whole.
 //! - An outage, also one of a login, is [`ErrorKind::Unavailable`], and never a missing object.
-//! - Credentials that are configured and broken are an error. No later source of a default chain replaces them.
-//! - A default chain asks the machine's metadata service last, and only for the cloud's own endpoints, unless a variable names that service.
+//! - Credentials that are configured and broken are an error. No later source of a default chain
+//!   replaces them.
+//! - A default chain asks the machine's metadata service last, and only for the cloud's own
+//!   endpoints, unless a variable names that service.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

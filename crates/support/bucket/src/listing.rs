@@ -1,7 +1,7 @@
 //! Lets a listing have any key.
 //!
-//! S3 allows keys such as `a//b`, or with a control character. The library fails a whole page of a listing for one of them. So each
-//! key is percent-encoded before the library parses the response.
+//! S3 allows keys such as `a//b`, or with a control character. The library fails a whole page of a
+//! listing for one of them. So each key is percent-encoded before the library parses the response.
 
 use crate::Pending;
 use object_store::{
@@ -102,7 +102,8 @@ mod tests {
 
     #[test]
     fn any_key_becomes_one_plain_segment() {
-        let xml = "<a><Key>/a//é &amp;%2F&#13;&#x1;&#34;</Key><Prefix>../</Prefix><KeyCount>1.</KeyCount></a>";
+        let xml = "<a><Key>/a//é \
+             &amp;%2F&#13;&#x1;&#34;</Key><Prefix>../</Prefix><KeyCount>1.</KeyCount></a>";
         let expected = "<a><Key>%2Fa%2F%2Fé%20&amp;%252F%0D%01&#34;</Key><Prefix>%2E%2E%2F</Prefix><KeyCount>1.</KeyCount></a>";
         assert_eq!(encode_keys(xml), expected);
         assert_eq!(decode("%2Fa%2F%2Fé%20&%252F%0D"), "/a//é &%2F\r");

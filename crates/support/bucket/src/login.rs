@@ -10,7 +10,8 @@ use transport::http::{self, Client, Method, Request, Url};
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// Returns a client for a service on this machine. It uses no proxy, and gives up soon where there is no such service.
+/// Returns a client for a service on this machine. It uses no proxy, and gives up soon where there
+/// is no such service.
 pub(crate) fn local_client() -> Client {
     let mut client = Client::new();
     (client.connect_timeout, client.timeout) =
@@ -75,7 +76,8 @@ pub(crate) fn read_file(path: &str) -> Result<String> {
     Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
 }
 
-/// Returns a part of a login that goes into a header. The library panics at one with other characters.
+/// Returns a part of a login that goes into a header. The library panics at one with other
+/// characters.
 pub(crate) fn header_text(name: &str, value: Option<&str>) -> Result<String> {
     let value = value
         .map(str::trim)

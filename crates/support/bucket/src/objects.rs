@@ -196,7 +196,8 @@ impl Bucket {
         })
     }
 
-    /// Copies an object, and returns when the copy is whole. [`ErrorKind::NotFound`] means that `from` is missing.
+    /// Copies an object, and returns when the copy is whole. [`ErrorKind::NotFound`] means that
+    /// `from` is missing.
     pub fn copy<'a>(&'a self, from: &'a str, to: &'a str) -> Pending<'a, Result<()>> {
         Box::pin(async move {
             if let Err(mut error) = self
@@ -295,7 +296,8 @@ impl Upload<'_> {
 
 fn key(path: &str) -> Result<Path> {
     Path::parse(path).ok().filter(|key| path.strip_prefix('/') == Some(key.as_ref())).ok_or_else(|| {
-        let reason = "it has a control character, or a part that is empty, `.` or `..`; copy the object to another key";
+        let reason = "it has a control character, or a part that is empty, `.` or `..`; copy the object \
+             to another key";
         Error::refused(format!("cannot use the key {:?}: {reason}", path.get(1..).unwrap_or_default()))
     })
 }

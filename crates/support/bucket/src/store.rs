@@ -13,7 +13,8 @@ use std::{
     },
 };
 
-/// A part of a bucket, or a folder. Keys are relative to it, and have no `/` at their ends. Clones share their counts.
+/// A part of a bucket, or a folder. Keys are relative to it, and have no `/` at their ends. Clones
+/// share their counts.
 #[derive(Clone, Debug)]
 pub struct Store {
     backend: Backend,
@@ -109,19 +110,22 @@ impl Store {
                 Err(error) if error.kind == ErrorKind::Exists => Ok(()),
                 Err(error) => Err(error),
                 Ok(()) => Err(Error::refused(format!(
-                    "{self} ignores conditional writes, so two writers could overwrite each other; use a server that obeys `If-None-Match`"
+                    "{self} ignores conditional writes, so two writers could overwrite each \
+                     other; use a server that obeys `If-None-Match`"
                 ))),
             }
         })
     }
 
-    /// Writes an object, or fails with [`ErrorKind::Exists`]. After any error, the object may be there with this content.
+    /// Writes an object, or fails with [`ErrorKind::Exists`]. After any error, the object may be
+    /// there with this content.
     pub fn create<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, Result<()>> {
         self.write(key, content, false)
     }
 
-    /// As [`create`](Self::create), but succeeds if the object has this content. A store may respond with an error to a write
-    /// that it has finished. The inner error says that the object has another content.
+    /// As [`create`](Self::create), but succeeds if the object has this content. A store may
+    /// respond with an error to a write that it has finished. The inner error says that the object
+    /// has another content.
     pub fn create_or_confirm<'a>(
         &'a self,
         key: &'a str,
@@ -202,7 +206,8 @@ impl Store {
         })
     }
 
-    /// Lists a part of the objects in a folder and below it, sorted by key. The path of an object is its key.
+    /// Lists a part of the objects in a folder and below it, sorted by key. The path of an object
+    /// is its key.
     pub fn list_page<'a>(
         &'a self,
         folder: &'a str,

@@ -8,6 +8,7 @@ pub struct Usage {
     pub urls: Vec<String>,
     /// The files that its credentials name.
     pub files: Vec<String>,
-    /// `aws`, `gcp` or `azure` if it logs in as the machine, and the ARN of a role that it assumes as the machine.
+    /// `aws`, `gcp` or `azure` if it logs in as the machine, and the ARN of a role that it assumes
+    /// as the machine.
     pub roles: Vec<String>,
 }

@@ -1,7 +1,9 @@
-//! Checks changes of settings while the cluster runs: IncrementalAlterConfigs, AlterConfigs and CreateTopics.
+//! Checks changes of settings while the cluster runs: IncrementalAlterConfigs, AlterConfigs and
+//! CreateTopics.
 //!
-//! A change of one resource takes effect completely or not at all. So the caller passes all settings that the resource
-//! will have afterwards. The metadata controller works them out from the request.
+//! A change of one resource takes effect completely or not at all. So the caller passes all
+//! settings that the resource will have afterwards. The metadata controller works them out from the
+//! request.
 //!
 //! Sources: KIP-226 (what a broker may change while it runs), KIP-339 (incremental).
 
@@ -39,8 +41,9 @@ pub fn check_all(target: Target, properties: &Properties) -> Result<(), Error> {
     check_changes(target, properties, &Properties::new())
 }
 
-/// Checks all settings that a resource will have, except those that are `stored` already. An older release may have
-/// stored values or keys that are no longer allowed. They must not prevent a change of the others.
+/// Checks all settings that a resource will have, except those that are `stored` already. An older
+/// release may have stored values or keys that are no longer allowed. They must not prevent a
+/// change of the others.
 pub fn check_changes(
     target: Target,
     properties: &Properties,

@@ -1,7 +1,7 @@
 //! The settings of brokers and controllers, in one file for each area.
 //!
-//! Settings that the code acts on are typed fields. [`ServerConfig`] has all of them, and the listeners. The other settings
-//! are only checked and shown.
+//! Settings that the code acts on are typed fields. [`ServerConfig`] has all of them, and the
+//! listeners. The other settings are only checked and shown.
 
 mod access;
 mod backup;
@@ -51,7 +51,8 @@ use crate::Setting;
 use base::ColdSort;
 use std::sync::LazyLock;
 
-/// The settings by area, in the order of the reference page: first the areas whose settings have an effect.
+/// The settings by area, in the order of the reference page: first the areas whose settings have an
+/// effect.
 pub(crate) static SECTIONS: LazyLock<Vec<(&'static str, Vec<Setting>)>> = LazyLock::new(|| {
     let both = |typed: &[Setting], known: Vec<Setting>| [typed.to_vec(), known].concat();
     vec![

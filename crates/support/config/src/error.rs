@@ -29,7 +29,8 @@ pub enum Error {
     },
     /// The setting cannot change at run time.
     #[error(
-        "`{key}` cannot be changed while the broker runs; change it in the broker's file and restart the broker"
+        "`{key}` cannot be changed while the broker runs; change it in the broker's file and \
+         restart the broker"
     )]
     ReadOnly {
         /// The key of the setting.

@@ -1,4 +1,5 @@
-//! The settings of groups (KIP-848, KIP-932, KIP-1071) and of subscriptions to client metrics (KIP-714).
+//! The settings of groups (KIP-848, KIP-932, KIP-1071) and of subscriptions to client metrics
+//! (KIP-714).
 
 pub(crate) mod bounds;
 mod offset_reset;

@@ -8,7 +8,8 @@
 //! 4. the same, from this broker's file
 //! 5. Kafka's default
 //!
-//! Groups work in the same way. Sources: KIP-226; the list of synonyms is as Kafka's brokers send it.
+//! Groups work in the same way. Sources: KIP-226; the list of synonyms is as Kafka's brokers send
+//! it.
 
 use crate::{
     Error, GroupSettings, Properties, RecordLimits, Scope, Setting, TopicConfig, Update, Value,
@@ -111,8 +112,9 @@ impl Layers<'_> {
 
     /// Returns the settings of a topic, and an error for each value that cannot be read.
     ///
-    /// Every value was checked when it was set, so an unreadable one comes from another release. The default replaces it.
-    /// But unreadable settings of retention keep all records, because they may have said so.
+    /// Every value was checked when it was set, so an unreadable one comes from another release.
+    /// The default replaces it. But unreadable settings of retention keep all records, because they
+    /// may have said so.
     pub fn topic_config_and_errors(&self, own: &Properties) -> (TopicConfig, Vec<Error>) {
         let mut config = TopicConfig::default();
         let mut errors = Vec::new();
@@ -128,8 +130,8 @@ impl Layers<'_> {
         (config, errors)
     }
 
-    /// Returns the record limits of a topic that has `own` values, and an error for each value that cannot be read. The
-    /// default replaces such a value.
+    /// Returns the record limits of a topic that has `own` values, and an error for each value that
+    /// cannot be read. The default replaces such a value.
     pub fn record_limits(&self, own: &Properties) -> (RecordLimits, Vec<Error>) {
         let mut limits = RecordLimits::default();
         let mut errors = Vec::new();
@@ -142,8 +144,10 @@ impl Layers<'_> {
         (limits, errors)
     }
 
-    /// Returns the settings of a group that has `own` values, and an error for each value that cannot be read. The default
-    /// replaces such a value. [`ServerConfig::limit_group_settings`](crate::ServerConfig::limit_group_settings) applies the bounds.
+    /// Returns the settings of a group that has `own` values, and an error for each value that
+    /// cannot be read. The default replaces such a value.
+    /// [`ServerConfig::limit_group_settings`](crate::ServerConfig::limit_group_settings) applies
+    /// the bounds.
     pub fn group_settings(&self, own: &Properties) -> (GroupSettings, Vec<Error>) {
         let mut settings = GroupSettings::default();
         let mut errors = Vec::new();
@@ -268,8 +272,8 @@ impl Layers<'_> {
 
     /// Returns all values of the broker setting `name` and of its other units.
     ///
-    /// Values before the first one of `name` itself are left out, as Kafka's brokers do. So `log.retention.hours` in the
-    /// file does not appear as a synonym of `retention.ms`.
+    /// Values before the first one of `name` itself are left out, as Kafka's brokers do. So
+    /// `log.retention.hours` in the file does not appear as a synonym of `retention.ms`.
     fn broker_synonyms(&self, name: &str) -> Vec<Synonym> {
         let names = equivalent_names(name);
         let is_sensitive = crate::lookup(Scope::Broker, name).is_ok_and(Setting::is_sensitive);
@@ -348,8 +352,8 @@ fn default_of(setting: &Setting) -> Option<Synonym> {
     })
 }
 
-/// Returns the broker settings with the same meaning as `name`, strongest first: those in other units, or, for a setting
-/// of one listener, the general one.
+/// Returns the broker settings with the same meaning as `name`, strongest first: those in other
+/// units, or, for a setting of one listener, the general one.
 fn equivalent_names(name: &str) -> Vec<&str> {
     // The scheduler's interval is a fallback for the flush interval, but a setting of its own.
     if name != "log.flush.scheduler.interval.ms"
@@ -365,7 +369,8 @@ fn equivalent_names(name: &str) -> Vec<&str> {
     }
 }
 
-/// Converts hours and minutes to milliseconds, the unit of the topic's setting. Of a list of assignors, a group takes the first.
+/// Converts hours and minutes to milliseconds, the unit of the topic's setting. Of a list of
+/// assignors, a group takes the first.
 fn in_unit_of_topic(name: &str, value: &str) -> String {
     let unit = match name.rsplit_once('.') {
         Some((_, "hours")) => 3_600_000,

@@ -1,22 +1,24 @@
 //! All settings of the broker, its topics, groups and client metrics.
 //!
-//! Each setting is declared once, with its key, type, default, bounds and description. From that come the typed field,
-//! the check of new values, the response to DescribeConfigs and the page `docs/reference/configuration.md`, so they
-//! cannot differ.
+//! Each setting is declared once, with its key, type, default, bounds and description. From that
+//! come the typed field, the check of new values, the response to DescribeConfigs and the page
+//! `docs/reference/configuration.md`, so they cannot differ.
 //!
-//! - [`config!`] declares settings that the code acts on. Each one is a field of a struct. The field is called like its
-//!   key, with `_` in place of `.`: `segment.ms` is `segment_ms`.
-//! - [`known!`] declares settings that are only checked and shown. They are marked "not acted on yet", or "without effect
-//!   here" if Mainstem has nothing that they could change. Those that protect data or change results are refused; see
-//!   [`ServerConfig::missing_feature`] and [`ServerConfig::review_changes`].
+//! - [`config!`] declares settings that the code acts on. Each one is a field of a struct. The
+//!   field is called like its key, with `_` in place of `.`: `segment.ms` is `segment_ms`.
+//! - [`known!`] declares settings that are only checked and shown. They are marked "not acted on
+//!   yet", or "without effect here" if Mainstem has nothing that they could change. Those that
+//!   protect data or change results are refused; see [`ServerConfig::missing_feature`] and
+//!   [`ServerConfig::review_changes`].
 //!
 //! The other parts of the platform describe their settings in a [`policy::Policy`].
 //!
-//! Values are text in Kafka's form until they are read: times in milliseconds, sizes in bytes, lists with commas. Where
-//! `-1` means "no limit", the field is `None`.
+//! Values are text in Kafka's form until they are read: times in milliseconds, sizes in bytes,
+//! lists with commas. Where `-1` means "no limit", the field is `None`.
 //!
-//! This crate reads no files, no environment variables and no clock. Callers pass the text. Sources: KIP-226 (settings that
-//! change at run time), KIP-339 (incremental changes), KIP-524 (documentation and type in DescribeConfigs).
+//! This crate reads no files, no environment variables and no clock. Callers pass the text.
+//! Sources: KIP-226 (settings that change at run time), KIP-339 (incremental changes), KIP-524
+//! (documentation and type in DescribeConfigs).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -87,8 +89,8 @@ pub fn settings(scope: Scope) -> &'static [Setting] {
     }
 }
 
-/// Returns the setting with this key. A broker's setting can also be set for one listener, or for a SASL mechanism of a
-/// listener: `listener.name.NAME.KEY`, `listener.name.NAME.MECHANISM.KEY`.
+/// Returns the setting with this key. A broker's setting can also be set for one listener, or for a
+/// SASL mechanism of a listener: `listener.name.NAME.KEY`, `listener.name.NAME.MECHANISM.KEY`.
 pub fn lookup(scope: Scope, key: &str) -> Result<&'static Setting, Error> {
     let settings = settings(scope);
     let exact = |key: &str| {
@@ -109,7 +111,8 @@ pub fn lookup(scope: Scope, key: &str) -> Result<&'static Setting, Error> {
         .ok_or_else(|| unknown_key(settings, key))
 }
 
-/// Checks a broker setting that was given after `--override`. An unknown key is an error there, not only a warning.
+/// Checks a broker setting that was given after `--override`. An unknown key is an error there, not
+/// only a warning.
 pub fn check_override(key: &str, value: &str) -> Result<(), Error> {
     lookup(Scope::Broker, key)?.check(value)
 }

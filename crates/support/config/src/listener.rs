@@ -19,7 +19,8 @@ choice! {
     }
 }
 
-/// `listener.security.protocol.map`: the security protocol of each listener. The case of names does not matter.
+/// `listener.security.protocol.map`: the security protocol of each listener. The case of names does
+/// not matter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProtocolMap(Vec<(String, SecurityProtocol)>);
 
@@ -85,7 +86,8 @@ impl Value for ProtocolMap {
 pub struct Listener {
     /// In upper case.
     pub name: String,
-    /// Empty means all interfaces, or for an advertised listener the name of this host. IPv6 has no brackets.
+    /// Empty means all interfaces, or for an advertised listener the name of this host. IPv6 has no
+    /// brackets.
     pub host: String,
     /// 0 lets the operating system choose.
     pub port: u16,

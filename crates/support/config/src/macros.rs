@@ -104,9 +104,11 @@ macro_rules! config {
     };
 }
 
-/// Declares settings that are checked and shown, but have no effect unless they are marked `ACTED_ON`.
+/// Declares settings that are checked and shown, but have no effect unless they are marked
+/// `ACTED_ON`.
 ///
-/// Each one has a doc comment and `"key": TYPE = "default", remarks;`. Without a default it is `"key": TYPE, remarks;`.
+/// Each one has a doc comment and `"key": TYPE = "default", remarks;`. Without a default it is
+/// `"key": TYPE, remarks;`.
 #[macro_export]
 macro_rules! known {
     (

@@ -1,15 +1,18 @@
-//! Pure: decides what happens to each setting that a part is given. It is obeyed, named as having no effect, or refused.
+//! Pure: decides what happens to each setting that a part is given. It is obeyed, named as having
+//! no effect, or refused.
 //!
-//! Every part that takes settings as text (Connect, converters, connectors, JDBC URLs, SQL, Streams)
-//! describes them in one [`Policy`], and calls [`Policy::review`] at its start and at every change. No setting is then
-//! dropped without a trace:
+//! Every part that takes settings as text (Connect, converters, connectors, JDBC URLs, SQL,
+//! Streams) describes them in one [`Policy`], and calls [`Policy::review`] at its start and at
+//! every change. No setting is then dropped without a trace:
 //!
-//! - An *obeyed* setting is read by the part. `testkit::check_settings_are_read` compares these with the code.
+//! - An *obeyed* setting is read by the part. `testkit::check_settings_are_read` compares these
+//!   with the code.
 //! - A setting *without effect* is reported in a [`Notice`], with the reason.
-//! - A setting that protects data or changes results, and that the part cannot obey, is a [`Refusal`]. Values that ask
-//!   for what happens anyway are allowed.
-//! - An *unknown* setting is reported with the most similar known one. It is refused if the policy is
-//!   [strict](Policy::strict), or if its name says that it protects something (see [`asks_for_protection`]).
+//! - A setting that protects data or changes results, and that the part cannot obey, is a
+//!   [`Refusal`]. Values that ask for what happens anyway are allowed.
+//! - An *unknown* setting is reported with the most similar known one. It is refused if the policy
+//!   is [strict](Policy::strict), or if its name says that it protects something (see
+//!   [`asks_for_protection`]).
 //!
 //! ```
 //! use mainstem_config::policy::Policy;
@@ -25,7 +28,8 @@
 //! # Ok::<(), mainstem_config::policy::Refusals>(())
 //! ```
 //!
-//! Not here: types, defaults and bounds of values. Those are declared beside the code that reads them.
+//! Not here: types, defaults and bounds of values. Those are declared beside the code that reads
+//! them.
 
 #[cfg(test)]
 mod tests;
@@ -101,8 +105,8 @@ const MAX_SHOWN_LENGTH: usize = 200;
 
 /// What a part does with each of its settings.
 ///
-/// A pattern is a key, or a prefix that ends in `*`. An exact key wins over a prefix, and a longer prefix over a
-/// shorter one. Of two equal patterns, the later one wins.
+/// A pattern is a key, or a prefix that ends in `*`. An exact key wins over a prefix, and a longer
+/// prefix over a shorter one. Of two equal patterns, the later one wins.
 #[derive(Clone, Debug, Default)]
 pub struct Policy {
     rules: Vec<Rule>,
@@ -153,7 +157,8 @@ pub struct Refusal {
     pub reason: String,
 }
 
-/// All refused settings of one review, so that one attempt shows everything to correct. Never empty.
+/// All refused settings of one review, so that one attempt shows everything to correct. Never
+/// empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusals(pub Vec<Refusal>);
 
@@ -174,20 +179,23 @@ impl Policy {
         Self::default()
     }
 
-    /// Refuses every unknown setting. This is for places where a person types one setting and reads the response.
+    /// Refuses every unknown setting. This is for places where a person types one setting and reads
+    /// the response.
     #[must_use]
     pub fn strict(mut self) -> Self {
         self.strict = true;
         self
     }
 
-    /// Declares settings that the part reads. Whoever gets the settings under a prefix must review them in turn.
+    /// Declares settings that the part reads. Whoever gets the settings under a prefix must review
+    /// them in turn.
     #[must_use]
     pub fn obey(self, patterns: impl IntoIterator<Item = impl Into<Cow<'static, str>>>) -> Self {
         self.with(patterns, Treatment::Obey)
     }
 
-    /// Declares settings that change neither results nor who may see data, and that do nothing here.
+    /// Declares settings that change neither results nor who may see data, and that do nothing
+    /// here.
     #[must_use]
     pub fn without_effect(
         self,
@@ -197,8 +205,8 @@ impl Policy {
         self.with(patterns, Treatment::NoEffect { reason })
     }
 
-    /// Declares settings that the part cannot obey, and that protect data or change results. An empty value is allowed.
-    /// `reason` ends with the next step.
+    /// Declares settings that the part cannot obey, and that protect data or change results. An
+    /// empty value is allowed. `reason` ends with the next step.
     #[must_use]
     pub fn refuse(
         self,
@@ -214,7 +222,8 @@ impl Policy {
         )
     }
 
-    /// Like [`Policy::refuse`], but allows the values that ask for what the part does anyway, in upper or lower case.
+    /// Like [`Policy::refuse`], but allows the values that ask for what the part does anyway, in
+    /// upper or lower case.
     #[must_use]
     pub fn refuse_unless(
         self,
@@ -225,7 +234,8 @@ impl Policy {
         self.with([pattern], Treatment::Refuse { allowed, reason })
     }
 
-    /// Declares values of a setting that are harmless and do nothing. Other values follow the other rules.
+    /// Declares values of a setting that are harmless and do nothing. Other values follow the other
+    /// rules.
     #[must_use]
     pub fn without_effect_if(
         self,
@@ -278,7 +288,8 @@ impl Policy {
         self.rule_for(key, "").is_some()
     }
 
-    /// Judges all settings. Returns those without effect, which the caller must show, or all that are refused.
+    /// Judges all settings. Returns those without effect, which the caller must show, or all that
+    /// are refused.
     pub fn review(
         &self,
         settings: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
@@ -348,7 +359,8 @@ impl Policy {
         }
     }
 
-    /// Whether a key is surely a typo of one that would be refused, or that decides what is allowed or guaranteed.
+    /// Whether a key is surely a typo of one that would be refused, or that decides what is allowed
+    /// or guaranteed.
     fn is_dangerous_typo(&self, key: &str, value: &str, meant: &str) -> bool {
         is_typo(key, meant)
             && match self.judge(meant, value) {
@@ -465,7 +477,8 @@ fn shown(text: &str) -> String {
     line
 }
 
-/// Whether the name of a setting says that it protects data: `ssl.keystore.location`, `requireSSL`, `topics_denylist`.
+/// Whether the name of a setting says that it protects data: `ssl.keystore.location`, `requireSSL`,
+/// `topics_denylist`.
 pub fn is_protective(key: &str) -> bool {
     let mut words = String::new();
     let mut previous = ' ';
@@ -481,8 +494,9 @@ pub fn is_protective(key: &str) -> bool {
         .any(|word| PROTECTIVE_WORDS.contains(&word))
 }
 
-/// Whether an unknown setting would protect data if it were obeyed: its name says so, or it is a typo of one whose name does,
-/// and its value does not turn it off. `nearest` is the most similar known key.
+/// Whether an unknown setting would protect data if it were obeyed: its name says so, or it is a
+/// typo of one whose name does, and its value does not turn it off. `nearest` is the most similar
+/// known key.
 pub fn asks_for_protection(key: &str, value: &str, nearest: Option<&str>) -> bool {
     let is_typo_of = |meant: &str| is_protective(meant) && is_typo(key, meant);
     let is_off = OFF_VALUES

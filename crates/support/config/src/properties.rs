@@ -5,17 +5,19 @@ mod windows_path;
 use crate::{Error, Properties};
 use std::borrow::Cow;
 
-/// Reads the bytes of a `.properties` file. They can be UTF-8, with or without a byte-order mark, or Latin-1, as Java
-/// expects. UTF-16 is an error, which says how to save the file instead.
+/// Reads the bytes of a `.properties` file. They can be UTF-8, with or without a byte-order mark,
+/// or Latin-1, as Java expects. UTF-16 is an error, which says how to save the file instead.
 pub fn read_properties(bytes: &[u8]) -> Result<Properties, Error> {
     parse_properties(&decode(bytes)?)
 }
 
 fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-    // UTF-16 has a byte-order mark, or a zero byte beside the first letter: all keys begin with an ASCII letter.
+    // UTF-16 has a byte-order mark, or a zero byte beside the first letter: all keys begin with an
+    // ASCII letter.
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] = bytes {
-        let reason = "the file is in UTF-16; save it as UTF-8 (in PowerShell with `Out-File -Encoding utf8`)";
+        let reason = "the file is in UTF-16; save it as UTF-8 (in PowerShell with `Out-File -Encoding \
+             utf8`)";
         return Err(Error::Syntax {
             line: 1,
             reason: reason.to_owned(),
@@ -33,9 +35,11 @@ fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
 
 /// Parses the text of a `.properties` file.
 ///
-/// - A line is `key=value`, `key: value` or `key value`. Lines that begin with `#` or `!` are comments.
+/// - A line is `key=value`, `key: value` or `key value`. Lines that begin with `#` or `!` are
+///   comments.
 /// - A backslash at the end continues the line in the next one.
-/// - The escapes are `\t`, `\n`, `\r`, `\f` and `\uXXXX`. A backslash before any other character is removed.
+/// - The escapes are `\t`, `\n`, `\r`, `\f` and `\uXXXX`. A backslash before any other character is
+///   removed.
 /// - On Windows, a value such as `C:\kafka\temp` has no escapes.
 /// - If a key appears more than once, its last value counts.
 pub fn parse_properties(text: &str) -> Result<Properties, Error> {
@@ -154,9 +158,10 @@ const FOR_THE_LAUNCHER: [&str; 16] = [
     "KAFKA_VERSION",
 ];
 
-/// Returns the settings in environment variables, named as in Kafka's container images: `KAFKA_NUM_PARTITIONS` is
-/// `num.partitions`. `__` stands for `_`, and `___` for `-`. Variables for Kafka's start script are left out, and so
-/// are those that Kubernetes sets for each Service whose name begins with `kafka`.
+/// Returns the settings in environment variables, named as in Kafka's container images:
+/// `KAFKA_NUM_PARTITIONS` is `num.partitions`. `__` stands for `_`, and `___` for `-`. Variables
+/// for Kafka's start script are left out, and so are those that Kubernetes sets for each Service
+/// whose name begins with `kafka`.
 pub fn from_environment<K: AsRef<str>, V: Into<String>>(
     variables: impl IntoIterator<Item = (K, V)>,
 ) -> Properties {
@@ -169,7 +174,8 @@ pub fn from_environment<K: AsRef<str>, V: Into<String>>(
         .collect()
 }
 
-/// Whether Kubernetes has set this variable: `NAME_SERVICE_HOST`, `NAME_SERVICE_PORT*`, `NAME_PORT=tcp://...` or `NAME_PORT_9092_TCP*`.
+/// Whether Kubernetes has set this variable: `NAME_SERVICE_HOST`, `NAME_SERVICE_PORT*`,
+/// `NAME_PORT=tcp://...` or `NAME_PORT_9092_TCP*`.
 fn is_service_link(name: &str, value: &str) -> bool {
     let has_port_number = |(_, rest): (&str, &str)| rest.starts_with(|c: char| c.is_ascii_digit());
     name.ends_with("_SERVICE_HOST")

@@ -3,7 +3,8 @@
 const LISTENERS: &str = "Kafka 3 replaced it with `listeners`";
 const ADVERTISED: &str = "Kafka 3 replaced it with `advertised.listeners`";
 const ONE_FORMAT: &str = "since Kafka 4, records have only one format";
-const TWO_BOUNDS: &str = "Kafka 4 replaced it with `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms`";
+const TWO_BOUNDS: &str = "Kafka 4 replaced it with `message.timestamp.before.max.ms` and \
+     `message.timestamp.after.max.ms`";
 const NODE_ID: &str = "since Kafka 4, every node needs a `node.id`";
 const ZOOKEEPER: &str =
     "ZooKeeper is no longer used, because the server keeps the cluster's metadata itself";

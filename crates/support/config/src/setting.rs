@@ -117,8 +117,8 @@ pub struct Setting {
     pub importance: Importance,
     /// Whether it can change at run time.
     pub update: Update,
-    /// For a topic or group that does not set this: the broker settings to use, strongest first. Those that end in
-    /// `.hours` or `.minutes` are converted to milliseconds.
+    /// For a topic or group that does not set this: the broker settings to use, strongest first.
+    /// Those that end in `.hours` or `.minutes` are converted to milliseconds.
     pub falls_back_to: &'static [&'static str],
     /// Whether the setting is listed only if it is set. Most of these are for tests.
     pub internal: bool,
@@ -126,7 +126,8 @@ pub struct Setting {
     pub effect: Effect,
     /// What the setting does.
     pub documentation: String,
-    /// Whether the field's Rust type can be parsed from a text. It can be stricter than `kind` and `bound`.
+    /// Whether the field's Rust type can be parsed from a text. It can be stricter than `kind` and
+    /// `bound`.
     parses: fn(&str) -> bool,
 }
 

@@ -278,7 +278,8 @@ pub(crate) static ALL: LazyLock<Vec<Setting>> = LazyLock::new(|| {
 });
 
 impl TopicConfig {
-    /// Sets a setting of retention or compaction to the value that keeps all records. Does nothing for others.
+    /// Sets a setting of retention or compaction to the value that keeps all records. Does nothing
+    /// for others.
     pub(crate) fn keep_records(&mut self, key: &str) {
         match key {
             "cleanup.policy" => {
@@ -300,8 +301,8 @@ impl TopicConfig {
         self.internal_segment_bytes.unwrap_or(self.segment_bytes)
     }
 
-    /// Returns the age at which a new segment begins. Compaction never reaches the newest segment, so
-    /// `max.compaction.lag.ms` is also a limit.
+    /// Returns the age at which a new segment begins. Compaction never reaches the newest segment,
+    /// so `max.compaction.lag.ms` is also a limit.
     pub fn segment_age(&self) -> Duration {
         if self.cleanup_policy.compact {
             self.segment_ms.min(self.max_compaction_lag_ms)

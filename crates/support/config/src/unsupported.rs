@@ -1,9 +1,11 @@
 //! Decides what happens to a setting of a broker, topic or group that Mainstem does not act on.
 //!
-//! If ignoring it would leave data unprotected or change results, it is refused, unless its value asks for what happens anyway.
-//! Every other one is named. This holds at the start and for changes at run time.
+//! If ignoring it would leave data unprotected or change results, it is refused, unless its value
+//! asks for what happens anyway. Every other one is named. This holds at the start and for changes
+//! at run time.
 //!
-//! Values that are stored already are never refused. So old data opens, and such a value can always be deleted.
+//! Values that are stored already are never refused. So old data opens, and such a value can always
+//! be deleted.
 
 use crate::{
     Effect, Error, Properties, Scope, SecurityProtocol, ServerConfig, Setting, Target, Value,
@@ -18,11 +20,13 @@ use crate::{
 const REFUSED: [(&[&str], &str); 3] = [
     (
         &["client.quota.callback.class"],
-        "Mainstem loads no Java classes, so other quotas would apply; remove the setting, and set quotas for users and clients",
+        "Mainstem loads no Java classes, so other quotas would apply; remove the setting, and \
+         set quotas for users and clients",
     ),
     (
         &["cordoned.log.dirs"],
-        "log directories cannot be cordoned yet, so new replicas would be placed there; remove the setting",
+        "log directories cannot be cordoned yet, so new replicas would be placed there; remove \
+         the setting",
     ),
     (
         &[
@@ -43,7 +47,8 @@ const THROTTLED_RATES: [&str; 3] = [
 /// Settings that Kafka can change at run time, and that are read only at the start here.
 pub(crate) const READ_AT_START: [&str; 2] = ["listener.security.protocol.map", "listeners"];
 
-/// Settings beside those of TLS and SASL that can be set for one listener, as `listener.name.NAME.KEY`.
+/// Settings beside those of TLS and SASL that can be set for one listener, as
+/// `listener.name.NAME.KEY`.
 const PER_LISTENER: [&str; 2] = ["max.connection.creation.rate", "max.connections"];
 
 /// Why a setting is refused, if it is.
@@ -64,8 +69,9 @@ pub(crate) fn effect(setting: &Setting, key: &str) -> Effect {
 }
 
 impl ServerConfig {
-    /// Judges the settings that a resource will have after a change at run time, except those that are `stored` already. Call
-    /// [`check_changes`](crate::check_changes) first: unknown keys and bad values are not judged here.
+    /// Judges the settings that a resource will have after a change at run time, except those that
+    /// are `stored` already. Call [`check_changes`](crate::check_changes) first: unknown keys and
+    /// bad values are not judged here.
     ///
     /// Returns the settings without effect, which the caller must show, or all that are refused.
     pub fn review_changes(
@@ -106,7 +112,8 @@ impl ServerConfig {
             ) {
                 return Verdict::Obeyed;
             }
-            let reason = "listeners cannot change while the broker runs; change the broker's file and restart it";
+            let reason = "listeners cannot change while the broker runs; change the broker's file and \
+                 restart it";
             return Verdict::Refused(Refusal::new(key, value, reason));
         }
 
@@ -143,8 +150,9 @@ impl ServerConfig {
         self.properties.iter().filter_map(judge).collect()
     }
 
-    /// Whether an unknown key is the `security.protocol` of a client, such as a metrics reporter, and a listener has that protocol.
-    /// Kafka ignores it. Without such a listener, its author may believe that it protects the broker.
+    /// Whether an unknown key is the `security.protocol` of a client, such as a metrics reporter,
+    /// and a listener has that protocol. Kafka ignores it. Without such a listener, its author may
+    /// believe that it protects the broker.
     fn is_setting_of_clients(&self, key: &str, value: &str) -> bool {
         let protocol = SecurityProtocol::parse(&value.trim().to_ascii_uppercase());
         key.ends_with("security.protocol")
@@ -167,16 +175,19 @@ impl ServerConfig {
         let reason = match why_refused(setting) {
             Some(reason) => reason,
             None if THROTTLED_RATES.contains(&setting.key) && value.trim().parse() == Ok(0_i64) => {
-                "no replica would ever be copied; give the bytes per second, or delete the setting for no limit"
+                "no replica would ever be copied; give the bytes per second, or delete the \
+                 setting for no limit"
             }
             None if names_unknown_assignor(setting, value) => {
-                "Mainstem loads no Java classes, so partitions would be assigned in another way; name only assignors of the default"
+                "Mainstem loads no Java classes, so partitions would be assigned in another way; \
+                 name only assignors of the default"
             }
             None if setting.is_acted_on()
                 && !takes_placeholders(setting)
                 && placeholders.any(|placeholder| value.contains(&placeholder)) =>
             {
-                "config providers fill in only the settings `ssl.*` and `sasl.*`, so this text would be taken as it is; write the value itself"
+                "config providers fill in only the settings `ssl.*` and `sasl.*`, so this text \
+                 would be taken as it is; write the value itself"
             }
             None => return None,
         };

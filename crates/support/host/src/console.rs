@@ -25,8 +25,8 @@ pub fn wait_until_readable(file: &File) -> io::Result<()> {
     system::wait_until_readable(file)
 }
 
-/// Runs `action` in a thread when the reader of a pipe or socket behind standard output is gone. Only Linux is sure to notice that
-/// without a write.
+/// Runs `action` in a thread when the reader of a pipe or socket behind standard output is gone.
+/// Only Linux is sure to notice that without a write.
 pub fn on_stdout_closed(action: Box<dyn FnOnce() + Send>) {
     system::on_stdout_closed(action);
 }

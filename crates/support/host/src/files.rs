@@ -1,7 +1,7 @@
 //! The little of a file system that logs need, as a trait that tests can break.
 //!
-//! [`OsFileSystem`] is the real one. [`MemoryFileSystem`] keeps files in memory, fails when told to, and can lose what
-//! was not synced, as a machine does that loses power.
+//! [`OsFileSystem`] is the real one. [`MemoryFileSystem`] keeps files in memory, fails when told
+//! to, and can lose what was not synced, as a machine does that loses power.
 //!
 //! Nothing is memory-mapped: a page that cannot be read would be a signal instead of an error.
 #[cfg(target_os = "linux")]
@@ -32,13 +32,14 @@ use std::{
 pub trait FileSystem: Send + Sync + Debug {
     /// Opens a file.
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn LogFile>>;
-    /// Opens a file to read what the disk has, past the page cache. So reading displaces nothing from the cache. A file system that
-    /// cannot do this opens the file in the ordinary way.
+    /// Opens a file to read what the disk has, past the page cache. So reading displaces nothing
+    /// from the cache. A file system that cannot do this opens the file in the ordinary way.
     fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn LogFile>> {
         self.open(path, Access::ReadOnly)
     }
-    /// Creates or empties a file whose writes go past the page cache, as long as they cover whole [sectors](SECTOR_BYTES). They still
-    /// need a sync. A file system that cannot do this opens the file in the ordinary way.
+    /// Creates or empties a file whose writes go past the page cache, as long as they cover whole
+    /// [sectors](SECTOR_BYTES). They still need a sync. A file system that cannot do this opens the
+    /// file in the ordinary way.
     fn create_uncached(&self, path: &Path) -> io::Result<Arc<dyn LogFile>> {
         self.open(path, Access::Fresh)
     }
@@ -57,12 +58,13 @@ pub trait FileSystem: Send + Sync + Debug {
             Err(error) => Err(error),
         }
     }
-    /// Whether the path leads to something whose name differs in case, as it can on macOS and Windows.
+    /// Whether the path leads to something whose name differs in case, as it can on macOS and
+    /// Windows.
     fn exists_in_other_case(&self, _path: &Path) -> io::Result<bool> {
         Ok(false)
     }
-    /// Whether another program keeps the file from being renamed or removed, as it can on Windows. An attempt would fail with
-    /// [`io::ErrorKind::ResourceBusy`].
+    /// Whether another program keeps the file from being renamed or removed, as it can on Windows.
+    /// An attempt would fail with [`io::ErrorKind::ResourceBusy`].
     fn is_pinned(&self, _path: &Path) -> bool {
         false
     }
@@ -71,7 +73,8 @@ pub trait FileSystem: Send + Sync + Debug {
     /// Replaces a file that is in the way.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
-    /// Renames a file, or fails with [`io::ErrorKind::AlreadyExists`]. On real files, only one of several processes gets the name.
+    /// Renames a file, or fails with [`io::ErrorKind::AlreadyExists`]. On real files, only one of
+    /// several processes gets the name.
     fn rename_if_absent(&self, from: &Path, to: &Path) -> io::Result<()> {
         match self.find(to)? {
             Some(_) => Err(io::ErrorKind::AlreadyExists.into()),
@@ -84,12 +87,14 @@ pub trait FileSystem: Send + Sync + Debug {
     fn remove_folder(&self, folder: &Path) -> io::Result<()>;
     /// Makes names created, renamed and removed in the folder durable.
     fn sync_folder(&self, folder: &Path) -> io::Result<()>;
-    /// Makes all files and names durable on the file system that has this folder, also those of other programs. Where that cannot be
-    /// relied on, it fails with [`io::ErrorKind::Unsupported`].
+    /// Makes all files and names durable on the file system that has this folder, also those of
+    /// other programs. Where that cannot be relied on, it fails with
+    /// [`io::ErrorKind::Unsupported`].
     fn sync_all(&self, _folder: &Path) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
-    /// `None` if another process or another owner in this one has the lock, which lasts as long as what is returned.
+    /// `None` if another process or another owner in this one has the lock, which lasts as long as
+    /// what is returned.
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>>;
     /// Returns the size and the free space of the file system that has this folder.
     fn space(&self, folder: &Path) -> io::Result<Space>;
@@ -97,18 +102,20 @@ pub trait FileSystem: Send + Sync + Debug {
 
 /// An open file. Positions are explicit, so that threads can share it.
 pub trait LogFile: Send + Sync + Debug {
-    /// Appends at most `length` bytes to `buffer`, from `position` on. Fewer only at the end of the file.
+    /// Appends at most `length` bytes to `buffer`, from `position` on. Fewer only at the end of the
+    /// file.
     fn read_at(&self, buffer: &mut Vec<u8>, length: usize, position: u64) -> io::Result<()>;
-    /// Fills the front of `buffer` from `position` on and returns how many bytes that is. Fewer than fit only at the end of
-    /// the file, or under [`cached_only`] where more is not cached.
+    /// Fills the front of `buffer` from `position` on and returns how many bytes that is. Fewer
+    /// than fit only at the end of the file, or under [`cached_only`] where more is not cached.
     fn read_into(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut bytes = Vec::with_capacity(buffer.len());
         self.read_at(&mut bytes, buffer.len(), position)?;
         buffer[..bytes.len()].copy_from_slice(&bytes);
         Ok(bytes.len())
     }
-    /// Hands at most `length` bytes from the page cache to a socket, without a copy, and returns how many that is. Fails with
-    /// [`io::ErrorKind::WouldBlock`] if the socket is full, and with [`io::ErrorKind::Unsupported`] unless all bytes are known to be cached.
+    /// Hands at most `length` bytes from the page cache to a socket, without a copy, and returns
+    /// how many that is. Fails with [`io::ErrorKind::WouldBlock`] if the socket is full, and with
+    /// [`io::ErrorKind::Unsupported`] unless all bytes are known to be cached.
     fn send_cached(
         &self,
         _socket: BorrowedSocket<'_>,
@@ -121,36 +128,41 @@ pub trait LogFile: Send + Sync + Debug {
     fn read_ahead(&self, _position: u64, _length: u64) {}
     /// Writes all buffers or a front part of them; returns how much.
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<usize>;
-    /// Whether direct I/O was tried for this file and refused, so that its writes go through the page cache.
+    /// Whether direct I/O was tried for this file and refused, so that its writes go through the
+    /// page cache.
     fn is_direct_io_refused(&self) -> bool {
         false
     }
     /// Also gives back what is reserved beyond.
     fn set_len(&self, length: u64) -> io::Result<()>;
-    /// Sets room aside on the disk for writes to come, without changing the length. Only a hint: whether there is room is
-    /// for the write to find out.
+    /// Sets room aside on the disk for writes to come, without changing the length. Only a hint:
+    /// whether there is room is for the write to find out.
     fn reserve(&self, position: u64, length: u64);
-    /// Like [`reserve`](Self::reserve), but fails where there is no room. A file system that can set nothing aside leaves it to the
-    /// write all the same.
+    /// Like [`reserve`](Self::reserve), but fails where there is no room. A file system that can
+    /// set nothing aside leaves it to the write all the same.
     fn allocate(&self, position: u64, length: u64) -> io::Result<()> {
         self.reserve(position, length);
         Ok(())
     }
     /// Makes the content and the length durable.
     fn sync(&self) -> io::Result<()>;
-    /// Fails as [`sync`](Self::sync) would if a write in the background has failed, but need not make anything durable. It saves the
-    /// flush of the disk's cache for a file that [`FileSystem::sync_all`] has covered.
+    /// Fails as [`sync`](Self::sync) would if a write in the background has failed, but need not
+    /// make anything durable. It saves the flush of the disk's cache for a file that
+    /// [`FileSystem::sync_all`] has covered.
     fn check_written(&self) -> io::Result<()> {
         self.sync()
     }
-    /// Marks the file in the memory of the system and nowhere else, or takes the mark back. This never waits for a disk.
+    /// Marks the file in the memory of the system and nowhere else, or takes the mark back. This
+    /// never waits for a disk.
     ///
-    /// While the mark [is there](Self::is_marked), the system has had the file in memory all the time. So the machine has not lost its
-    /// power since, and the file system was not unmounted. Systems that cannot do this return an error.
+    /// While the mark [is there](Self::is_marked), the system has had the file in memory all the
+    /// time. So the machine has not lost its power since, and the file system was not unmounted.
+    /// Systems that cannot do this return an error.
     fn mark(&self, _is_marked: bool) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
-    /// Whether the file has the [mark](Self::mark). A system may forget files that nobody has open, and their marks with them.
+    /// Whether the file has the [mark](Self::mark). A system may forget files that nobody has open,
+    /// and their marks with them.
     fn is_marked(&self) -> bool {
         false
     }
@@ -166,7 +178,8 @@ pub enum Access {
     ReadOnly,
     /// For reading and writing; it must exist.
     Existing,
-    /// For reading and writing, with what it has if it exists. Of two that open it so at once, both have the same file.
+    /// For reading and writing, with what it has if it exists. Of two that open it so at once, both
+    /// have the same file.
     Kept,
     /// For reading and writing, empty, whether or not it existed.
     Fresh,
@@ -228,7 +241,8 @@ pub fn write_unsynced(fs: &dyn FileSystem, path: &Path, content: &[u8]) -> io::R
     write_all_at(&*file, &mut [IoSlice::new(content)], 0)
 }
 
-/// Creates or empties `path` and fills it durably. The name itself is durable after the folder is synced.
+/// Creates or empties `path` and fills it durably. The name itself is durable after the folder is
+/// synced.
 pub fn write_file(fs: &dyn FileSystem, path: &Path, content: &[u8]) -> io::Result<()> {
     let file = fs.open(path, Access::Fresh)?;
     write_all_at(&*file, &mut [IoSlice::new(content)], 0)?;
@@ -240,7 +254,8 @@ pub fn sync_file(fs: &dyn FileSystem, path: &Path) -> io::Result<()> {
     fs.open(path, Access::Existing)?.sync()
 }
 
-/// Replaces `path` by `content` so that after a crash it has its old or its new content and no mixture.
+/// Replaces `path` by `content` so that after a crash it has its old or its new content and no
+/// mixture.
 pub fn replace_file(fs: &dyn FileSystem, path: &Path, content: &[u8]) -> io::Result<()> {
     let temporary = temporary_path(path);
     write_file(fs, &temporary, content)?;
@@ -290,7 +305,8 @@ pub fn is_no_space(error: &io::Error) -> bool {
     )
 }
 
-/// Whether the error says that access stayed refused for seconds, as it does on Windows while another program has a file open.
+/// Whether the error says that access stayed refused for seconds, as it does on Windows while
+/// another program has a file open.
 pub fn is_blocked(error: &io::Error) -> bool {
     cfg!(windows) && error.kind() == io::ErrorKind::ResourceBusy
 }

@@ -1,4 +1,5 @@
-//! What `std::fs` has only for single systems. Logs use [`files`](crate::files), which a simulation can replace.
+//! What `std::fs` has only for single systems. Logs use [`files`](crate::files), which a simulation
+//! can replace.
 //!
 //! A mode has Unix's permissions. On Windows a file inherits those of its folder instead.
 use crate::system::files as system;
@@ -43,7 +44,8 @@ pub fn lock_owner(path: &Path) -> Option<u32> {
     system::lock_owner(path)
 }
 
-/// Fills `buffer` from a position, and returns the number of bytes: fewer only at the end of the file. It may move the file's cursor.
+/// Fills `buffer` from a position, and returns the number of bytes: fewer only at the end of the
+/// file. It may move the file's cursor.
 pub fn read_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<usize> {
     let mut filled = 0;
     while filled < buffer.len() {
@@ -65,7 +67,8 @@ pub fn read_exact_at(file: &File, buffer: &mut [u8], position: u64) -> io::Resul
     Ok(())
 }
 
-/// Returns the absolute path without links, as people write it: without Windows' `\\?\` before a drive.
+/// Returns the absolute path without links, as people write it: without Windows' `\\?\` before a
+/// drive.
 pub fn canonical(path: &Path) -> io::Result<PathBuf> {
     let path = fs::canonicalize(path)?;
     if let Some(Component::Prefix(prefix)) = path.components().next()
@@ -78,7 +81,8 @@ pub fn canonical(path: &Path) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// Converts an absolute path to that of a `file:` URI: on Windows, `C:\data` to `/C:/data`. A server keeps its two backslashes.
+/// Converts an absolute path to that of a `file:` URI: on Windows, `C:\data` to `/C:/data`. A
+/// server keeps its two backslashes.
 pub fn to_uri_path(path: String) -> String {
     if cfg!(unix) {
         return path;

@@ -1,13 +1,16 @@
-//! The machine that a node runs on: all that differs between Linux, macOS and Windows, and a value that tests can replace.
+//! The machine that a node runs on: all that differs between Linux, macOS and Windows, and a value
+//! that tests can replace.
 //!
-//! Other crates name no system, which `cargo xtask tidy` checks. [`console`], [`fs`], [`machine`], [`process`] and [`signals`] have
-//! the functions that they need beyond the standard library.
+//! Other crates name no system, which `cargo xtask tidy` checks. [`console`], [`fs`], [`machine`],
+//! [`process`] and [`signals`] have the functions that they need beyond the standard library.
 //!
-//! A [`Host`] has the files, the network and the threads of a node. The default is the machine itself and adds nothing to it. In a
-//! simulation, several nodes run on one thread: their files are in memory and forget what was not synced, their connections are
-//! queues that a scheduler delays and cuts, and work that would have a thread of its own is a task that takes a while.
+//! A [`Host`] has the files, the network and the threads of a node. The default is the machine
+//! itself and adds nothing to it. In a simulation, several nodes run on one thread: their files are
+//! in memory and forget what was not synced, their connections are queues that a scheduler delays
+//! and cuts, and work that would have a thread of its own is a task that takes a while.
 //!
-//! Clocks and randomness are not here. A simulation replaces them below the process, because libraries read them too.
+//! Clocks and randomness are not here. A simulation replaces them below the process, because
+//! libraries read them too.
 #![deny(unsafe_code)]
 #![warn(missing_docs)]
 

@@ -22,7 +22,8 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-/// Whether new data is signalled after a short read. Windows signals it only after a read has found none.
+/// Whether new data is signalled after a short read. Windows signals it only after a read has found
+/// none.
 pub const SIGNALS_AFTER_SHORT_READ: bool = cfg!(unix);
 
 /// What a machine is connected to.
@@ -77,7 +78,8 @@ impl Network {
         match self {
             Self::Real => {
                 let mut addresses: Vec<_> = tokio::net::lookup_host((host, port)).await?.collect();
-                // Windows takes seconds to refuse a connection, and most local servers listen only for IPv4.
+                // Windows takes seconds to refuse a connection, and most local servers listen only
+                // for IPv4.
                 if cfg!(windows) {
                     addresses
                         .sort_by_key(|address| address.is_ipv6() && address.ip().is_loopback());

@@ -15,7 +15,8 @@ pub const OUT_OF_FILES: [i32; 2] = system::OUT_OF_FILES;
 /// The system's error codes for a full disk and for an exceeded quota.
 pub const OUT_OF_SPACE: [i32; 2] = system::OUT_OF_SPACE;
 
-/// What a person types before the id of a process to stop it, in order if the system has a command for that.
+/// What a person types before the id of a process to stop it, in order if the system has a command
+/// for that.
 pub const STOP_COMMAND: &str = if cfg!(windows) { KILL_COMMAND } else { "kill" };
 /// The same to [`kill`] it.
 pub const KILL_COMMAND: &str = if cfg!(windows) {
@@ -46,7 +47,8 @@ pub fn raise_open_file_limit() -> io::Result<()> {
     system::raise_open_file_limit()
 }
 
-/// Runs a program with a stack of 8 MiB and a terminal that understands UTF-8 and escape sequences, also on Windows.
+/// Runs a program with a stack of 8 MiB and a terminal that understands UTF-8 and escape sequences,
+/// also on Windows.
 pub fn run_main<T: Send + 'static>(main: fn() -> T) -> T {
     system::run_main(main)
 }
@@ -56,7 +58,8 @@ pub fn in_own_group(command: &mut Command) -> &mut Command {
     system::in_own_group(command)
 }
 
-/// Whether this process leads its group, as the commands of an interactive shell do. Windows cannot tell, and says yes.
+/// Whether this process leads its group, as the commands of an interactive shell do. Windows cannot
+/// tell, and says yes.
 pub fn leads_group() -> bool {
     system::leads_group()
 }
@@ -76,8 +79,9 @@ pub fn suspend() -> io::Result<()> {
     system::suspend()
 }
 
-/// Makes a program callable by another name, and returns the new files: the links `NAME` and `NAME.sh`, or on Windows `NAME.bat`,
-/// which passes the name as the first argument. It replaces earlier aliases, and fails at any other file.
+/// Makes a program callable by another name, and returns the new files: the links `NAME` and
+/// `NAME.sh`, or on Windows `NAME.bat`, which passes the name as the first argument. It replaces
+/// earlier aliases, and fails at any other file.
 pub fn create_aliases(program: &Path, folder: &Path, name: &str) -> io::Result<Vec<PathBuf>> {
     let mut aliases = Vec::new();
     for suffix in system::ALIAS_SUFFIXES {

@@ -19,7 +19,8 @@ pub enum Signal {
 }
 
 impl Signal {
-    /// Starts to listen. From now on the signal does not have its usual effect. Needs a runtime with I/O.
+    /// Starts to listen. From now on the signal does not have its usual effect. Needs a runtime
+    /// with I/O.
     pub fn listen(self) -> io::Result<Listener> {
         SignalStream::open(self).map(Listener)
     }

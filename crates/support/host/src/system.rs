@@ -1,4 +1,5 @@
-//! The calls of each system. `unix` and `windows` have the same items, which the public modules document and build on.
+//! The calls of each system. `unix` and `windows` have the same items, which the public modules
+//! document and build on.
 //!
 //! Only these modules have `unsafe`: single calls for which no dependency has a safe function.
 #![allow(unsafe_code)]

@@ -1,4 +1,5 @@
-//! Where work runs: on threads of its own, or, in a simulation, as tasks of the one thread that there is.
+//! Where work runs: on threads of its own, or, in a simulation, as tasks of the one thread that
+//! there is.
 use parking_lot::Mutex;
 use std::{
     fmt,
@@ -99,8 +100,8 @@ impl Threads {
         })
     }
 
-    /// Like [`worker`](Self::worker), for commands that may have to wait. One that `work` gives back is tried again after the pause, and
-    /// those behind it wait for it.
+    /// Like [`worker`](Self::worker), for commands that may have to wait. One that `work` gives
+    /// back is tried again after the pause, and those behind it wait for it.
     pub fn retrying_worker<C: Send + 'static>(
         &self,
         name: String,
@@ -170,7 +171,8 @@ impl TaskThread {
         let handle = runtime.handle().clone();
         let (stop, mut stopped) = watch::channel(false);
         let thread = thread::Builder::new().name(name).spawn(move || {
-            // The sender lives as long as the thread is wanted, so an error means the same as a stop.
+            // The sender lives as long as the thread is wanted, so an error means the same as a
+            // stop.
             runtime.block_on(async { drop(stopped.wait_for(|stopped| *stopped).await) });
         })?;
         Ok(Self {

@@ -1,9 +1,10 @@
 //! Converts between days since 1970-01-01 and dates.
 //!
-//! The public functions use the proleptic Gregorian calendar, as `java.time` does. The year before 1 is 0.
+//! The public functions use the proleptic Gregorian calendar, as `java.time` does. The year before
+//! 1 is 0.
 //!
-//! Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms". Years are counted from March, so that a leap
-//! day is the last day of its year.
+//! Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms". Years are counted from
+//! March, so that a leap day is the last day of its year.
 
 pub(crate) const DAY_MS: i64 = 86_400_000;
 
@@ -47,8 +48,8 @@ pub fn date_from_days(days: i64) -> (i64, i64, i64) {
     from_march(era * 400 + year, day - (365 * year + year / 4 - year / 100))
 }
 
-/// Returns the days since 1970-01-01, as `LocalDate.toEpochDay` does. A month or day beyond its range counts on: month
-/// 13 is January of the next year.
+/// Returns the days since 1970-01-01, as `LocalDate.toEpochDay` does. A month or day beyond its
+/// range counts on: month 13 is January of the next year.
 pub fn days_from_date(year: i64, month: i64, day: i64) -> i64 {
     let (year, day_of_year) = to_march(year, month, day);
     let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);

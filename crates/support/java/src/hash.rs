@@ -7,8 +7,8 @@ pub fn hash_code(text: &str) -> i32 {
     })
 }
 
-/// Sorts items into the iteration order of a `HashMap` or `HashSet` of default capacity, to which they were added one
-/// by one. The keys must be distinct.
+/// Sorts items into the iteration order of a `HashMap` or `HashSet` of default capacity, to which
+/// they were added one by one. The keys must be distinct.
 ///
 /// Java reorders a bucket of more than eight keys. This function does not.
 pub fn sort_in_hash_order<T>(items: &mut [T], key: impl Fn(&T) -> &str) {

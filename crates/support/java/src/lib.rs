@@ -1,7 +1,8 @@
 //! What Java does with dates, regular expressions, numbers and hash codes.
 //!
-//! Kafka, Connect and ksqlDB expose these details of Java: a group's partition is its `hashCode`, a setting holds a
-//! `SimpleDateFormat` pattern, and a double in JSON is written by `Double.toString`. Mainstem must give the same results.
+//! Kafka, Connect and ksqlDB expose these details of Java: a group's partition is its `hashCode`, a
+//! setting holds a `SimpleDateFormat` pattern, and a double in JSON is written by
+//! `Double.toString`. Mainstem must give the same results.
 //!
 //! | Java | here | feature |
 //! |---|---|---|
@@ -12,8 +13,8 @@
 //! | `DateTimeFormatter`, `ZoneId` | `time` | `time` |
 //! | `java.util.regex` | `regex` | `regex` |
 //!
-//! Without features the crate has no dependencies, so pure cores can use it. The tests compare all of it with answers
-//! recorded from a JDK.
+//! Without features the crate has no dependencies, so pure cores can use it. The tests compare all
+//! of it with answers recorded from a JDK.
 //!
 //! Not here: `BigDecimal`, which is `Decimal` in `mainstem-schema`.
 #![forbid(unsafe_code)]

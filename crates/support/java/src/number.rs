@@ -29,7 +29,8 @@ fn to_string<T: Copy + Debug + UpperExp + Into<f64>>(value: T) -> String {
     }
     let text = format!("{value:E}");
 
-    // Java writes at least two digits, and picks the nearest: the smallest double is 4.9E-324, not 5.0E-324.
+    // Java writes at least two digits, and picks the nearest: the smallest double is 4.9E-324, not
+    // 5.0E-324.
     if text.contains('.') {
         text
     } else {

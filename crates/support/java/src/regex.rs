@@ -1,8 +1,9 @@
-//! Regular expressions with what `java.util.regex` offers beyond a finite automaton: look-around, back references and
-//! possessive quantifiers. Replacements have Java's form: `$1`, `${name}`, and `\` before a literal character.
+//! Regular expressions with what `java.util.regex` offers beyond a finite automaton: look-around,
+//! back references and possessive quantifiers. Replacements have Java's form: `$1`, `${name}`, and
+//! `\` before a literal character.
 //!
-//! Matching takes time in proportion to the text, unless the pattern needs backtracking. Backtracking is limited. At the
-//! limit the match fails with an error, where Java would continue.
+//! Matching takes time in proportion to the text, unless the pattern needs backtracking.
+//! Backtracking is limited. At the limit the match fails with an error, where Java would continue.
 //!
 //! The engine is `fancy-regex`. It differs from Java in these points:
 //!
@@ -14,8 +15,8 @@
 use crate::Error;
 use fancy_regex::{Captures, Regex, RegexBuilder};
 
-/// Maximum number of backtracking steps for a name. A topic name has at most 249 characters, and ordinary patterns need
-/// some hundred steps.
+/// Maximum number of backtracking steps for a name. A topic name has at most 249 characters, and
+/// ordinary patterns need some hundred steps.
 const MAX_BACKTRACKING_STEPS: usize = 100_000;
 
 /// A pattern that must match a whole name, as in `Matcher.matches`.
@@ -48,7 +49,8 @@ impl AnchoredPattern {
     }
 }
 
-/// A pattern that is searched in a text, as in `Matcher.find`. A search fails after a million backtracking steps.
+/// A pattern that is searched in a text, as in `Matcher.find`. A search fails after a million
+/// backtracking steps.
 #[derive(Clone, Debug)]
 pub struct Pattern(Regex);
 
@@ -83,7 +85,8 @@ impl Pattern {
             .map(|found| found.map(Match).map_err(|error| convert(&error)))
     }
 
-    /// Returns the parts between the matches. Unlike `String.split`, it keeps empty parts at both ends.
+    /// Returns the parts between the matches. Unlike `String.split`, it keeps empty parts at both
+    /// ends.
     pub fn split<'t>(&self, text: &'t str) -> Result<Vec<&'t str>, Error> {
         let mut parts = Vec::new();
         let mut start = 0;
@@ -96,7 +99,8 @@ impl Pattern {
         Ok(parts)
     }
 
-    /// Replaces the first match. As in Java, an invalid replacement is an error only if there is a match.
+    /// Replaces the first match. As in Java, an invalid replacement is an error only if there is a
+    /// match.
     pub fn replace_first(&self, text: &str, replacement: &str) -> Result<String, Error> {
         self.replace(
             text,
@@ -106,7 +110,8 @@ impl Pattern {
         )
     }
 
-    /// Replaces all matches. As in Java, an invalid replacement is an error only if there is a match.
+    /// Replaces all matches. As in Java, an invalid replacement is an error only if there is a
+    /// match.
     pub fn replace_all(&self, text: &str, replacement: &str) -> Result<String, Error> {
         self.replace(text, replacement, self.find_all(text), usize::MAX)
     }
@@ -214,7 +219,8 @@ impl Pattern {
 }
 
 impl<'t> Match<'t> {
-    /// Returns the text of a group, or `None` if the group took no part in the match. Group 0 is the whole match.
+    /// Returns the text of a group, or `None` if the group took no part in the match. Group 0 is
+    /// the whole match.
     pub fn group(&self, index: usize) -> Option<&'t str> {
         self.0.get(index).map(|group| group.as_str())
     }

@@ -11,8 +11,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// Maximum number of repetitions of a pattern letter, which is also the width of its field.
 const MAX_LETTER_COUNT: usize = 100;
 
-/// A pattern of `java.text.SimpleDateFormat`, in the locale of the United States: names are English, and weeks begin on
-/// Sunday. Dates before 15 October 1582 are in the Julian calendar.
+/// A pattern of `java.text.SimpleDateFormat`, in the locale of the United States: names are
+/// English, and weeks begin on Sunday. Dates before 15 October 1582 are in the Julian calendar.
 ///
 /// ```
 /// let format = mainstem_java::SimpleDateFormat::new("yyyy-MM-dd HH:mm")?;
@@ -36,7 +36,8 @@ enum Token {
 }
 
 impl SimpleDateFormat {
-    /// Compiles a pattern. Reads the clock, because two-digit years mean the century that began 80 years ago.
+    /// Compiles a pattern. Reads the clock, because two-digit years mean the century that began 80
+    /// years ago.
     pub fn new(pattern: &str) -> Result<Self, Error> {
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
@@ -61,7 +62,8 @@ impl SimpleDateFormat {
         self.format_local(&LocalTime::new(millis, 0, "UTC"))
     }
 
-    /// Formats milliseconds since 1970 in a time zone. Unlike in Java, `zzzz` is the abbreviation, except for UTC.
+    /// Formats milliseconds since 1970 in a time zone. Unlike in Java, `zzzz` is the abbreviation,
+    /// except for UTC.
     #[cfg(feature = "time")]
     pub fn format_in_zone(&self, millis: i64, zone: &jiff::tz::TimeZone) -> String {
         let nearest = if millis < 0 {
@@ -89,11 +91,13 @@ impl SimpleDateFormat {
         text
     }
 
-    /// Parses a text to milliseconds since 1970. A text without a zone is in UTC. Returns `None` if it does not match.
+    /// Parses a text to milliseconds since 1970. A text without a zone is in UTC. Returns `None` if
+    /// it does not match.
     ///
-    /// Parsing is lenient, as in Java: month 13 is January of the next year, a field takes all digits unless another field
-    /// follows at once, and text after the end of the pattern is ignored. `SSSSSS` counts milliseconds and is no fraction,
-    /// so six digits mean up to 999 seconds. Unlike in Java, weeks of a month (`W`, `F`) are ignored, and only common
+    /// Parsing is lenient, as in Java: month 13 is January of the next year, a field takes all
+    /// digits unless another field follows at once, and text after the end of the pattern is
+    /// ignored. `SSSSSS` counts milliseconds and is no fraction, so six digits mean up to 999
+    /// seconds. Unlike in Java, weeks of a month (`W`, `F`) are ignored, and only common
     /// abbreviations of zones are known.
     pub fn parse(&self, text: &str) -> Option<i64> {
         let mut fields = Fields::default();

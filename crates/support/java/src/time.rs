@@ -1,10 +1,11 @@
-//! Patterns of `java.time.format.DateTimeFormatter`, such as `yyyy-MM-dd'T'HH:mm:ss.SSSX`, and time zones.
+//! Patterns of `java.time.format.DateTimeFormatter`, such as `yyyy-MM-dd'T'HH:mm:ss.SSSX`, and time
+//! zones.
 //!
-//! Names are English. Parsing is configured as in ksqlDB: letters match in either case, and missing fields default to
-//! 1970-01-01T00:00. Years are limited to -9999 to 9999.
+//! Names are English. Parsing is configured as in ksqlDB: letters match in either case, and missing
+//! fields default to 1970-01-01T00:00. Years are limited to -9999 to 9999.
 //!
-//! Not here: the pattern letters for eras, weeks, periods of the day and padding (`G Y w W F c q g v B p`), which are
-//! an error.
+//! Not here: the pattern letters for eras, weeks, periods of the day and padding
+//! (`G Y w W F c q g v B p`), which are an error.
 
 mod format;
 mod parse;

@@ -1,10 +1,12 @@
 //! Faults that are built into test builds on purpose, to see whether the tests find them.
 //!
-//! The crates that have them ask with [`planted!`], which is `false` without the feature `planted-bugs`. No product is built with it.
-//! One fault is on at a time: for the [thread](plant) that asks, or for [all threads](plant_everywhere).
+//! The crates that have them ask with [`planted!`], which is `false` without the feature
+//! `planted-bugs`. No product is built with it. One fault is on at a time: for the [thread](plant)
+//! that asks, or for [all threads](plant_everywhere).
 //!
-//! A [`TransactionBug`] or a [`StorageBug`] shows only in a whole cluster, and compiling the broker a second time would take minutes. So it needs no feature:
-//! every build with debug assertions has it, and only the simulation turns it on.
+//! A [`TransactionBug`] or a [`StorageBug`] shows only in a whole cluster, and compiling the broker
+//! a second time would take minutes. So it needs no feature: every build with debug assertions has
+//! it, and only the simulation turns it on.
 #![forbid(unsafe_code)]
 
 #[cfg(all(feature = "planted-bugs", not(debug_assertions)))]
@@ -123,7 +125,8 @@ impl TransactionBug {
     }
 }
 
-/// A fault in how lost files and records are handled. Code asks for it with [`StorageBug::is_planted`].
+/// A fault in how lost files and records are handled. Code asks for it with
+/// [`StorageBug::is_planted`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StorageBug {
@@ -135,7 +138,8 @@ pub enum StorageBug {
     IncompleteStateServed,
     /// The marker of a producer's next transaction also ends one whose marker is lost.
     LostMarkerIgnored,
-    /// Brokers report their high watermarks for a restore point at different times, and do not hold them.
+    /// Brokers report their high watermarks for a restore point at different times, and do not hold
+    /// them.
     BackupWithoutHold,
     /// The copy of a compacted log is continued, although the cleaner has passed its end.
     BackupMissesTombstones,

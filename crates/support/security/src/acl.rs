@@ -1,9 +1,11 @@
 //! Access control lists, with the semantics of Kafka's `StandardAuthorizer`.
 //!
-//! An [`Acl`] allows or denies an operation on the resources that its pattern matches, for a principal on some hosts. [`Acls`] is an
-//! index of them, and an [`Authorizer`] decides with it. Its [`Verdict`] names the ACL that has decided.
+//! An [`Acl`] allows or denies an operation on the resources that its pattern matches, for a
+//! principal on some hosts. [`Acls`] is an index of them, and an [`Authorizer`] decides with it.
+//! Its [`Verdict`] names the ACL that has decided.
 //!
-//! Sources: KIP-11, KIP-290 (prefixes), KIP-801 (`StandardAuthorizer`), KIP-679 (by resource type), KIP-1276 (address ranges).
+//! Sources: KIP-11, KIP-290 (prefixes), KIP-801 (`StandardAuthorizer`), KIP-679 (by resource type),
+//! KIP-1276 (address ranges).
 mod authorizer;
 mod filter;
 mod groups;
@@ -196,7 +198,8 @@ impl Acl {
         }
     }
 
-    /// Whether it decides on the operation. Who may use or change a resource may also describe it; a denial implies nothing.
+    /// Whether it decides on the operation. Who may use or change a resource may also describe it;
+    /// a denial implies nothing.
     pub fn covers(&self, operation: Operation) -> bool {
         use Operation::{All, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
         let is_implied = matches!(
@@ -222,7 +225,8 @@ impl fmt::Display for Acl {
         } = self;
         write!(
             f,
-            "{permission} {principal} from {host} to {operation} {resource_type}:{pattern_type}:{resource_name}"
+            "{permission} {principal} from {host} to {operation} \
+             {resource_type}:{pattern_type}:{resource_name}"
         )
     }
 }

@@ -6,7 +6,8 @@ use crate::{
     scram::{self, AwaitsChallenge, AwaitsSignature},
 };
 
-/// An authentication that is in progress. It begins with the first message. [`Client::answer`] returns the others.
+/// An authentication that is in progress. It begins with the first message. [`Client::answer`]
+/// returns the others.
 #[derive(Debug)]
 pub struct Client(State);
 
@@ -50,7 +51,8 @@ impl Client {
         ))
     }
 
-    /// Takes a message of the server and returns the response. `None` if the authentication has succeeded.
+    /// Takes a message of the server and returns the response. `None` if the authentication has
+    /// succeeded.
     pub fn respond(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let unexpected = |mechanism: Mechanism| Error::Malformed {
             mechanism: mechanism.name(),

@@ -1,4 +1,5 @@
-//! The secret of a delegation token (KIP-48). It is never stored: every node derives it from `delegation.token.secret.key`.
+//! The secret of a delegation token (KIP-48). It is never stored: every node derives it from
+//! `delegation.token.secret.key`.
 use base64::{Engine, engine::general_purpose::STANDARD};
 use ring::hmac::{HMAC_SHA512, Key, sign, verify};
 
@@ -17,7 +18,8 @@ pub fn password(secret: &str, token_id: &str) -> String {
     STANDARD.encode(hmac(secret, token_id))
 }
 
-/// Returns a function that tells whether `hmac` is that of a token id. It compares in constant time.
+/// Returns a function that tells whether `hmac` is that of a token id. It compares in constant
+/// time.
 pub fn is_hmac_of<'a>(secret: &str, hmac: &'a [u8]) -> impl Fn(&str) -> bool + use<'a> {
     let key = Key::new(HMAC_SHA512, secret.as_bytes());
     move |token_id| verify(&key, token_id.as_bytes(), hmac).is_ok()

@@ -1,19 +1,22 @@
 //! SASL mechanisms for clients and servers: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.
 //!
-//! - The input and output are bytes. The caller has the sockets and Kafka's requests, provides random nonces, looks
-//!   up users and checks tokens.
-//! - Each step of an authentication is a type of its own, so that steps cannot be taken in the wrong order. [`Client`] covers
-//!   all mechanisms of a client.
+//! - The input and output are bytes. The caller has the sockets and Kafka's requests, provides
+//!   random nonces, looks up users and checks tokens.
+//! - Each step of an authentication is a type of its own, so that steps cannot be taken in the
+//!   wrong order. [`Client`] covers all mechanisms of a client.
 //! - Secrets are compared in constant time, and `Debug` never shows them.
 //! - A client trusts a SCRAM server only after its signature.
-//! - Messages are at most [`MAX_MESSAGE`] bytes long. An iteration count that would keep a processor busy is refused.
+//! - Messages are at most [`MAX_MESSAGE`] bytes long. An iteration count that would keep a
+//!   processor busy is refused.
 //!
 //! [`acl`] decides what an authenticated principal may do.
 //!
-//! SASLprep is left out on purpose. Kafka's brokers, its tools and librdkafka hash the UTF-8 of a password as it was
-//! typed, so SASLprep would lock out every password that it changes. Kafka has no channel binding.
+//! SASLprep is left out on purpose. Kafka's brokers, its tools and librdkafka hash the UTF-8 of a
+//! password as it was typed, so SASLprep would lock out every password that it changes. Kafka has
+//! no channel binding.
 //!
-//! Sources: RFC 4616 (PLAIN), RFC 5802 and RFC 7677 (SCRAM), RFC 7628 (OAUTHBEARER), KIP-84, KIP-342 (extensions).
+//! Sources: RFC 4616 (PLAIN), RFC 5802 and RFC 7677 (SCRAM), RFC 7628 (OAUTHBEARER), KIP-84,
+//! KIP-342 (extensions).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -70,7 +73,8 @@ impl fmt::Display for Mechanism {
 /// A name that is not a supported mechanism.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is not a supported mechanism; use one of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER"
+    "`{0}` is not a supported mechanism; use one of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, \
+     OAUTHBEARER"
 )]
 pub struct UnknownMechanism(pub String);
 
@@ -117,8 +121,8 @@ pub enum Error {
     /// The server refused the authentication. The text is that of the server.
     #[error("the server refused the authentication: {0}")]
     Refused(String),
-    /// The server does not have the password. It may be an impostor, or have stored another password than it has
-    /// accepted.
+    /// The server does not have the password. It may be an impostor, or have stored another
+    /// password than it has accepted.
     #[error("the server did not prove that it knows the password")]
     ServerSignature,
     /// The user name or the password is wrong. A server does not say which.

@@ -1,4 +1,5 @@
-//! OAUTHBEARER (RFC 7628): the client sends a token of an identity provider, with Kafka's extensions (KIP-342).
+//! OAUTHBEARER (RFC 7628): the client sends a token of an identity provider, with Kafka's
+//! extensions (KIP-342).
 use crate::{Error, text};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use std::{collections::BTreeMap, fmt, time::Duration};
@@ -48,8 +49,8 @@ pub enum Claim {
     List(Vec<String>),
 }
 
-/// Creates an unsigned token, for tests and closed networks. It proves nothing. `now` is the time since 1970. The
-/// claims for issue and expiry are added if they are missing.
+/// Creates an unsigned token, for tests and closed networks. It proves nothing. `now` is the time
+/// since 1970. The claims for issue and expiry are added if they are missing.
 pub fn unsecured_token(
     claims: &BTreeMap<String, Claim>,
     now: Duration,
@@ -85,8 +86,8 @@ pub fn unsecured_token(
     )
 }
 
-/// The content of a client's message. The server checks the token, and then compares its principal with
-/// [`Request::check_identity`].
+/// The content of a client's message. The server checks the token, and then compares its principal
+/// with [`Request::check_identity`].
 #[derive(Clone, PartialEq, Eq)]
 pub struct Request {
     /// The bearer token.
@@ -175,8 +176,8 @@ impl fmt::Debug for Request {
     }
 }
 
-/// Returns a server's message about a refused token: a status such as `invalid_token`, and the scope that is needed.
-/// The client answers with [`ACKNOWLEDGED`].
+/// Returns a server's message about a refused token: a status such as `invalid_token`, and the
+/// scope that is needed. The client answers with [`ACKNOWLEDGED`].
 pub fn refusal(status: &str, scope: Option<&str>) -> Vec<u8> {
     let scope = scope
         .map(|scope| format!(",\"scope\":\"{}\"", quoted(scope)))
@@ -230,7 +231,8 @@ mod tests {
     #[test]
     fn the_examples_of_rfc_7628() {
         let sent = format!(
-            "n,a=user@example.com,\x01host=server.example.com\x01port=143\x01auth=Bearer {TOKEN}\x01\x01"
+            "n,a=user@example.com,\x01host=server.example.com\x01port=143\x01auth=Bearer \
+             {TOKEN}\x01\x01"
         );
         let read = Request::read(sent.as_bytes()).unwrap();
         assert_eq!(read.token, TOKEN);

@@ -1,5 +1,5 @@
-//! PLAIN (RFC 4616): the client sends the user name and the password as they are. Use it only on encrypted
-//! connections.
+//! PLAIN (RFC 4616): the client sends the user name and the password as they are. Use it only on
+//! encrypted connections.
 use crate::{Error, text};
 use ring::digest::{SHA256, digest};
 use std::fmt;
@@ -7,7 +7,8 @@ use subtle::ConstantTimeEq;
 
 const NAME: &str = "PLAIN";
 
-/// Returns the only message of a client. The user name and the password must not be empty or contain a NUL.
+/// Returns the only message of a client. The user name and the password must not be empty or
+/// contain a NUL.
 pub fn message(username: &str, password: &str) -> Result<Vec<u8>, Error> {
     for (what, part) in [("the user name", username), ("the password", password)] {
         let reason = match part {
@@ -29,7 +30,8 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Reads a client's message. Nobody can act for another user, so a different authorization id is an error.
+    /// Reads a client's message. Nobody can act for another user, so a different authorization id
+    /// is an error.
     pub fn read(message: &[u8]) -> Result<Self, Error> {
         let malformed = |reason| Error::Malformed {
             mechanism: NAME,
@@ -60,7 +62,8 @@ impl Credentials {
         })
     }
 
-    /// Checks the password. `expected` is `None` for an unknown user. That takes as long and gives the same error.
+    /// Checks the password. `expected` is `None` for an unknown user. That takes as long and gives
+    /// the same error.
     pub fn check(&self, expected: Option<&str>) -> Result<(), Error> {
         // Texts of different lengths would be told apart at once.
         let [sent, known] = [&self.password, expected.unwrap_or_default()]

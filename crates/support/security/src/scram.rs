@@ -1,7 +1,9 @@
-//! SCRAM-SHA-256 and SCRAM-SHA-512: both sides prove that they know the password, and neither sends it.
+//! SCRAM-SHA-256 and SCRAM-SHA-512: both sides prove that they know the password, and neither sends
+//! it.
 //!
-//! There are four messages: the client's [`ClientFirst`], the server's challenge, the client's proof and the server's
-//! signature. A server stores a [`Credential`], which does not reveal the password.
+//! There are four messages: the client's [`ClientFirst`], the server's challenge, the client's
+//! proof and the server's signature. A server stores a [`Credential`], which does not reveal the
+//! password.
 mod client;
 mod messages;
 mod server;
@@ -13,7 +15,8 @@ use std::{fmt, num::NonZeroU32};
 
 /// The lowest number of iterations that either side accepts (RFC 7677).
 pub const MIN_ITERATIONS: u32 = 4096;
-/// The highest number of iterations that a client accepts. It takes a modern processor about a second.
+/// The highest number of iterations that a client accepts. It takes a modern processor about a
+/// second.
 pub const MAX_ITERATIONS: u32 = 1_000_000;
 
 /// The hash function of SCRAM.
@@ -120,8 +123,8 @@ impl Credential {
         }
     }
 
-    /// Makes a credential for an unknown user. It leads to a normal challenge, always the same for a name, but no
-    /// proof is accepted. `secret` is known only to the server.
+    /// Makes a credential for an unknown user. It leads to a normal challenge, always the same for
+    /// a name, but no proof is accepted. `secret` is known only to the server.
     pub fn decoy(hash: Hash, secret: &[u8], username: &str) -> Self {
         let mut salt = hash.sign(secret, username.as_bytes());
         salt.truncate(16);

@@ -1,8 +1,9 @@
 //! The audit log: who has logged in, was denied something or has changed something, and from where.
 //!
-//! Each entry gets the next number of this process, and goes to the log with the target [`TARGET`], which no level filters, and to
-//! each [`Outbox`]. Values are quoted, escaped and cut, so that no client can forge a line or a field. The number of entries is
-//! bounded (`budget`), and what is left out is counted.
+//! Each entry gets the next number of this process, and goes to the log with the target [`TARGET`],
+//! which no level filters, and to each [`Outbox`]. Values are quoted, escaped and cut, so that no
+//! client can forge a line or a field. The number of entries is bounded (`budget`), and what is
+//! left out is counted.
 //!
 //! A caller must never pass a secret: no password, no token, no value of a sensitive setting.
 mod budget;
@@ -32,7 +33,8 @@ const MAX_VALUE_LENGTH: usize = 1000;
 /// Who acts, and from where.
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct Actor<'a> {
-    /// Such as `User:alice`. For a failed login it is the name that the client has claimed, which may be empty.
+    /// Such as `User:alice`. For a failed login it is the name that the client has claimed, which
+    /// may be empty.
     pub principal: &'a str,
     /// The address of the client.
     pub address: IpAddr,
@@ -63,7 +65,8 @@ impl Event {
     }
 }
 
-/// One for each [`Event`], so that a flood of one kind hides no other. Only permitted clients can cause changes.
+/// One for each [`Event`], so that a flood of one kind hides no other. Only permitted clients can
+/// cause changes.
 static BUDGETS: [Mutex<Budget>; 5] = [
     Mutex::new(Budget::without_repeats(1_000, 10_000)),
     Mutex::new(Budget::without_repeats(100, 1_000)),
@@ -77,7 +80,8 @@ pub fn login(actor: Actor<'_>, mechanism: &str) {
     record(Event::Login, actor, &[("mechanism", mechanism)]);
 }
 
-/// Like [`login`], with the groups that the token or the certificate names. No other entry tells who was in them.
+/// Like [`login`], with the groups that the token or the certificate names. No other entry tells
+/// who was in them.
 pub fn login_in_groups(actor: Actor<'_>, mechanism: &str, groups: &[&str]) {
     match groups {
         [] => login(actor, mechanism),
@@ -134,7 +138,8 @@ pub fn change(actor: Actor<'_>, action: &str, resource: &str) {
     detailed_change(actor, action, resource, "", true);
 }
 
-/// Like [`change`], with what the change was. It is not certain if the request has timed out, or the client has left before the response.
+/// Like [`change`], with what the change was. It is not certain if the request has timed out, or
+/// the client has left before the response.
 pub fn detailed_change(
     actor: Actor<'_>,
     action: &str,
@@ -155,7 +160,8 @@ pub fn detailed_change(
     );
 }
 
-/// Reports what was left out in a minute that has ended. Without a call, that waits for the next event of the same kind.
+/// Reports what was left out in a minute that has ended. Without a call, that waits for the next
+/// event of the same kind.
 pub fn flush() {
     for event in Event::ALL {
         let left_out = BUDGETS[event as usize].lock().advance(Instant::now());

@@ -2,8 +2,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// A number that only grows. One thread writes it, and others can read it.
 ///
-/// Adding is a load and a store, which is cheaper than an atomic addition. If two threads add at the same time, one
-/// addition can be lost. So each thread needs its own counter, or a lock.
+/// Adding is a load and a store, which is cheaper than an atomic addition. If two threads add at
+/// the same time, one addition can be lost. So each thread needs its own counter, or a lock.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 

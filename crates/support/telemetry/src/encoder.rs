@@ -81,8 +81,8 @@ pub struct Encoder {
 }
 
 impl Encoder {
-    /// Begins a family of samples. A second one with the same name is left out, because a scraper would refuse the
-    /// whole response.
+    /// Begins a family of samples. A second one with the same name is left out, because a scraper
+    /// would refuse the whole response.
     pub fn family(&mut self, name: &str, kind: Kind, help: &str) -> Family<'_> {
         debug_assert!(is_name(name), "`{name}` is not a metric name");
         let is_new = self.families.insert(name.to_owned());
@@ -129,8 +129,8 @@ impl Family<'_> {
         self.suffixed("", labels, None, value)
     }
 
-    /// Writes a summary: quantiles of the recent values, and the sum and number of all values. Recorded values are
-    /// divided by `scale`.
+    /// Writes a summary: quantiles of the recent values, and the sum and number of all values.
+    /// Recorded values are divided by `scale`.
     pub fn summary(
         &mut self,
         labels: Labels<'_>,

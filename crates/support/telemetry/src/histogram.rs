@@ -1,7 +1,7 @@
 //! Counts values by their size.
 //!
-//! Each power of two has four buckets, so quantiles are wrong by at most an eighth. Recording a value adds to two
-//! [`Counter`]s and needs no memory.
+//! Each power of two has four buckets, so quantiles are wrong by at most an eighth. Recording a
+//! value adds to two [`Counter`]s and needs no memory.
 
 use crate::Counter;
 use std::time::Duration;

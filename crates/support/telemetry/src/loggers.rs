@@ -1,12 +1,13 @@
 //! Log levels, which can change while the process runs.
 //!
-//! A logger is a target of `tracing`: a crate or one of its modules. Without a level of its own, it has that of the
-//! longest name with which its name begins, and finally that of `root`. Levels have Kafka's names. At `FATAL`,
-//! nothing is written, because there are no log lines of that level.
+//! A logger is a target of `tracing`: a crate or one of its modules. Without a level of its own, it
+//! has that of the longest name with which its name begins, and finally that of `root`. Levels have
+//! Kafka's names. At `FATAL`, nothing is written, because there are no log lines of that level.
 //!
 //! The audit log is no logger: its lines pass at every level.
 //!
-//! A restart resets the levels to the filter. Sources: KIP-412 (log levels through the admin client).
+//! A restart resets the levels to the filter. Sources: KIP-412 (log levels through the admin
+//! client).
 use crate::audit;
 use parking_lot::Mutex;
 use std::{
@@ -211,7 +212,8 @@ pub(crate) struct Running {
 /// Set when logging has started.
 pub(crate) static RUNNING: OnceLock<Running> = OnceLock::new();
 
-/// Returns the level of each logger. Empty if this process has not called [`start_logging`](crate::start_logging).
+/// Returns the level of each logger. Empty if this process has not called
+/// [`start_logging`](crate::start_logging).
 pub fn log_levels() -> BTreeMap<String, LogLevel> {
     RUNNING
         .get()
@@ -219,8 +221,8 @@ pub fn log_levels() -> BTreeMap<String, LogLevel> {
         .unwrap_or_default()
 }
 
-/// Changes levels, either all of them or none. `None` removes the logger's own level. With `try_only`, nothing is
-/// changed.
+/// Changes levels, either all of them or none. `None` removes the logger's own level. With
+/// `try_only`, nothing is changed.
 pub fn alter_log_levels(
     changes: &[(String, Option<LogLevel>)],
     try_only: bool,
@@ -246,7 +248,8 @@ mod tests {
     use LogLevel::{Debug, Fatal, Info, Off, Trace, Warn};
     use std::path::Path;
 
-    /// Plays changes on a filter; the levels of `root`, `mainstem_broker` and `openraft`, or the error.
+    /// Plays changes on a filter; the levels of `root`, `mainstem_broker` and `openraft`, or the
+    /// error.
     #[track_caller]
     fn check(
         filter: &str,

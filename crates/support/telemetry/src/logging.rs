@@ -19,9 +19,10 @@ use tracing_subscriber::{
 /// Where log lines go, and which ones are written.
 #[derive(Clone, Debug, Default)]
 pub struct LogOptions {
-    /// The level for everything, and other levels for some crates: `info`, or `info,mainstem_broker=debug`. Without
-    /// it, the environment variable `MAINSTEM_LOG` or `RUST_LOG` counts. The default is `info`. The Raft library writes
-    /// only errors, unless the filter names `openraft`.
+    /// The level for everything, and other levels for some crates: `info`, or
+    /// `info,mainstem_broker=debug`. Without it, the environment variable `MAINSTEM_LOG` or
+    /// `RUST_LOG` counts. The default is `info`. The Raft library writes only errors, unless the
+    /// filter names `openraft`.
     pub filter: Option<String>,
     /// The file for log lines. Without it, they go to standard error.
     pub file: Option<PathBuf>,
@@ -59,7 +60,8 @@ const RAFT_LIBRARY: &str = "openraft";
 
 /// Starts logging. It can be called once in each process.
 ///
-/// The lines of the audit log go to a file of their own if the environment variable `MAINSTEM_AUDIT_FILE` names one.
+/// The lines of the audit log go to a file of their own if the environment variable
+/// `MAINSTEM_AUDIT_FILE` names one.
 pub fn start_logging(options: &LogOptions) -> Result<(), LoggingError> {
     let filter = options
         .filter
@@ -79,7 +81,8 @@ pub fn start_logging(options: &LogOptions) -> Result<(), LoggingError> {
 
     if would_hide_audit_lines {
         tracing::warn!(
-            "the log filter has no effect on the audit log; MAINSTEM_AUDIT_FILE sends its lines to another file"
+            "the log filter has no effect on the audit log; MAINSTEM_AUDIT_FILE sends its lines \
+             to another file"
         );
     }
     Ok(())
@@ -100,7 +103,8 @@ fn open(path: Option<PathBuf>) -> Result<Option<Mutex<File>>, LoggingError> {
     )))
 }
 
-/// Without a level of its own, the Raft library is limited to errors: a lost controller is one line of `quorum`, and many of this library.
+/// Without a level of its own, the Raft library is limited to errors: a lost controller is one line
+/// of `quorum`, and many of this library.
 fn levels(filter: &str) -> Result<Levels, ParseError> {
     let mut targets: Targets = filter.parse()?;
     let has_own_level = targets

@@ -1,5 +1,5 @@
-//! Metrics of the process, as the kernel reports them, with the usual names of Prometheus' clients. They exist only
-//! on Linux.
+//! Metrics of the process, as the kernel reports them, with the usual names of Prometheus' clients.
+//! They exist only on Linux.
 
 use crate::Encoder;
 use host::process::{Usage, open_file_limit};

@@ -6,8 +6,8 @@ use std::{
 /// Kafka's dashboards expect that quantiles and rates are about the last minute.
 const WINDOW: Duration = Duration::from_secs(60);
 
-/// Earlier values of a number that grows, so that a scrape can report the recent change: that of the last one to two
-/// minutes, or at first since the start.
+/// Earlier values of a number that grows, so that a scrape can report the recent change: that of
+/// the last one to two minutes, or at first since the start.
 #[derive(Debug)]
 pub struct Recent<T> {
     older: (T, Instant),
@@ -23,7 +23,8 @@ impl<T: Clone + Default> Recent<T> {
         }
     }
 
-    /// Returns the earlier value to subtract from `value`, which is the value at `now`, and how long ago it was.
+    /// Returns the earlier value to subtract from `value`, which is the value at `now`, and how
+    /// long ago it was.
     pub fn base(&mut self, now: Instant, value: &T) -> (&T, Duration) {
         if now.saturating_duration_since(self.newer.1) >= WINDOW {
             self.older = mem::replace(&mut self.newer, (value.clone(), now));

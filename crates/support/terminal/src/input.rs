@@ -16,8 +16,8 @@ pub fn stdin_file() -> io::Result<File> {
     console::stdin()
 }
 
-/// Runs blocking work in a thread of its own. Opening a FIFO, for example, waits for its writer, and records that were
-/// sent before must not wait for that.
+/// Runs blocking work in a thread of its own. Opening a FIFO, for example, waits for its writer,
+/// and records that were sent before must not wait for that.
 pub async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
@@ -65,8 +65,8 @@ impl<R: Read> Input<R> {
         }
     }
 
-    /// Removes the first `used` bytes of the buffer, and reads once. Returns records as soon as one is complete, so
-    /// that a typed line is sent at once.
+    /// Removes the first `used` bytes of the buffer, and reads once. Returns records as soon as one
+    /// is complete, so that a typed line is sent at once.
     pub fn records(&mut self, used: usize, delimiter: &[u8]) -> io::Result<Step<'_>> {
         self.consume(used);
         let known = self.filled;
@@ -85,15 +85,16 @@ impl<R: Read> Input<R> {
         )
     }
 
-    /// Removes the first `used` bytes of the buffer, and reads once. Returns the buffer, and `false` at the end of the
-    /// source.
+    /// Removes the first `used` bytes of the buffer, and reads once. Returns the buffer, and
+    /// `false` at the end of the source.
     pub fn more(&mut self, used: usize) -> io::Result<(&[u8], bool)> {
         self.consume(used);
         let grew = self.fill()?;
         Ok((&self.buffer[..self.filled], grew))
     }
 
-    /// Returns the number of bytes in the buffer. This includes bytes that are used but not removed yet.
+    /// Returns the number of bytes in the buffer. This includes bytes that are used but not removed
+    /// yet.
     pub fn buffered_len(&self) -> usize {
         self.filled
     }
@@ -132,7 +133,8 @@ fn last_end(buffer: &[u8], filled: usize, delimiter: &[u8]) -> Option<usize> {
     if let [single] = delimiter {
         return memchr::memrchr(*single, &buffer[filled..]).map(|at| filled + at + 1);
     }
-    // None was complete before, so the first one ends in what is new; `aaa` has one `aa`, from the front.
+    // None was complete before, so the first one ends in what is new; `aaa` has one `aa`, from the
+    // front.
     let from = filled.saturating_sub(delimiter.len() - 1);
     memmem::find_iter(&buffer[from..], delimiter)
         .last()
@@ -157,8 +159,8 @@ impl Splitter {
         }
     }
 
-    /// Returns the records of a chunk, without their delimiters. With a newline as delimiter, a carriage return is part of
-    /// the record.
+    /// Returns the records of a chunk, without their delimiters. With a newline as delimiter, a
+    /// carriage return is part of the record.
     pub fn split<'a>(&'a self, chunk: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
         let mut rest = chunk;
         std::iter::from_fn(move || {

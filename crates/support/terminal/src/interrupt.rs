@@ -1,7 +1,8 @@
-//! Lets a command shut down gracefully after SIGINT, SIGTERM or SIGHUP: it can still deliver or write what it has read.
+//! Lets a command shut down gracefully after SIGINT, SIGTERM or SIGHUP: it can still deliver or
+//! write what it has read.
 //!
-//! A second signal ends the process at once. A thread of its own listens for signals, so that this always works. A
-//! signal right after the first one belongs to it: see [`REPEAT_WINDOW`].
+//! A second signal ends the process at once. A thread of its own listens for signals, so that this
+//! always works. A signal right after the first one belongs to it: see [`REPEAT_WINDOW`].
 use crate::{EndSignals, Exit, REPEAT_WINDOW};
 use std::{io, process, sync::mpsc, thread, time::Instant};
 use tokio::sync::watch;

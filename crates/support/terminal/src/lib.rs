@@ -1,7 +1,8 @@
-//! Functions for commands on a terminal: safe text, notes, exit codes, signals, and records from standard input.
+//! Functions for commands on a terminal: safe text, notes, exit codes, signals, and records from
+//! standard input.
 //!
-//! The commands in `cli` and Kafka's tools in `kafka_tools` use this crate, and `inspect` uses its text functions.
-//! It does not depend on the client.
+//! The commands in `cli` and Kafka's tools in `kafka_tools` use this crate, and `inspect` uses its
+//! text functions. It does not depend on the client.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

@@ -20,7 +20,8 @@ macro_rules! tell {
     ($($words:tt)*) => { $crate::write_result(&format!($($words)*)) };
 }
 
-/// Writes a line to standard error. A full or closed standard error changes nothing about how a command ends.
+/// Writes a line to standard error. A full or closed standard error changes nothing about how a
+/// command ends.
 pub fn write_note(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }

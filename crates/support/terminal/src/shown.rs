@@ -1,8 +1,9 @@
 //! Makes text from clusters safe to show on a terminal, and safe to paste into a shell.
 //!
-//! Names of groups, client ids, headers and messages of brokers can contain anything: escape sequences that clear a
-//! terminal, marks that change the direction of text, or quotes. [`visible`] is for text on a terminal. [`word`] is for
-//! a name in a command that people may copy. Values of records in a pipe stay as they are.
+//! Names of groups, client ids, headers and messages of brokers can contain anything: escape
+//! sequences that clear a terminal, marks that change the direction of text, or quotes. [`visible`]
+//! is for text on a terminal. [`word`] is for a name in a command that people may copy. Values of
+//! records in a pipe stay as they are.
 use std::{
     borrow::Cow,
     io::{self, IsTerminal, Write},
@@ -41,8 +42,8 @@ fn escaped(text: &str, is_escaped: impl Fn(char) -> bool) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
-/// Escapes hidden characters in strings of JSON as `\uXXXX`. The JSON keeps its meaning, and cannot control a terminal.
-/// Characters below U+0020 are escaped in every JSON.
+/// Escapes hidden characters in strings of JSON as `\uXXXX`. The JSON keeps its meaning, and cannot
+/// control a terminal. Characters below U+0020 are escaped in every JSON.
 pub fn json(text: &str) -> Cow<'_, str> {
     let is_escaped = |c: char| !c.is_ascii() && is_hidden(c);
     if text.is_ascii() || !text.chars().any(is_escaped) {
@@ -77,7 +78,8 @@ pub fn is_secret(key: &str) -> bool {
         .any(|part| key.contains(part))
 }
 
-/// An output that escapes hidden characters if it is a terminal. Pipes and files get every byte unchanged.
+/// An output that escapes hidden characters if it is a terminal. Pipes and files get every byte
+/// unchanged.
 #[derive(Debug)]
 pub struct ForPeople<W> {
     out: W,
@@ -116,13 +118,14 @@ impl<W: Write> Write for ForPeople<W> {
     }
 }
 
-/// Returns the name as one argument for the system's shell, with quotes if necessary. If it begins with `-`, it gets `--`
-/// before it, so that it is not read as an option.
+/// Returns the name as one argument for the system's shell, with quotes if necessary. If it begins
+/// with `-`, it gets `--` before it, so that it is not read as an option.
 pub fn word(name: &str) -> String {
     let quoted = if !name.is_empty() && name.chars().all(is_plain) {
         name.to_owned()
     } else if cfg!(windows) {
-        // Only these quotes work in both `cmd` and PowerShell. Neither may expand what is between them.
+        // Only these quotes work in both `cmd` and PowerShell. Neither may expand what is between
+        // them.
         format!(
             "\"{}\"",
             visible(name).replace(['"', '“', '”', '„', '%', '!', '$', '`'], "?")
@@ -163,14 +166,14 @@ fn is_plain(c: char) -> bool {
 pub mod completed {
     use super::{is_hidden, is_plain};
 
-    /// Whether a shell can complete this name. Hidden characters cannot be typed, and a leading `-` would make it an
-    /// option.
+    /// Whether a shell can complete this name. Hidden characters cannot be typed, and a leading `-`
+    /// would make it an option.
     pub fn is_offered(name: &str) -> bool {
         !name.starts_with('-') && !name.chars().any(is_hidden)
     }
 
-    /// Quotes for bash, which puts a completion on the command line unchanged. A backslash before each special
-    /// character is right outside of quotes, and safe inside of them.
+    /// Quotes for bash, which puts a completion on the command line unchanged. A backslash before
+    /// each special character is right outside of quotes, and safe inside of them.
     pub fn for_bash(text: &str) -> String {
         let mut quoted = String::with_capacity(text.len());
         for c in text.chars() {

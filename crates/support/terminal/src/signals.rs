@@ -3,8 +3,8 @@ use crate::Exit;
 use host::signals::{Listener, Signal};
 use std::{io, time::Duration};
 
-/// A signal within this time after the first one counts as the same request. `timeout` and service managers send a
-/// signal to a process and then to its group.
+/// A signal within this time after the first one counts as the same request. `timeout` and service
+/// managers send a signal to a process and then to its group.
 pub const REPEAT_WINDOW: Duration = Duration::from_secs(1);
 
 /// Listens for the signals that ask a process to end.
@@ -16,7 +16,8 @@ pub struct EndSignals {
 }
 
 impl EndSignals {
-    /// Starts to listen. From now on these signals do not end the process by themselves. Needs a runtime.
+    /// Starts to listen. From now on these signals do not end the process by themselves. Needs a
+    /// runtime.
     pub fn listen() -> io::Result<Self> {
         Ok(Self {
             interrupt: Signal::Interrupt.listen()?,

@@ -48,7 +48,8 @@ impl FromStr for Address {
 
     fn from_str(text: &str) -> Result<Self, InvalidAddress> {
         let invalid = || InvalidAddress(text.to_owned());
-        // Addresses in Kafka's own settings can begin with a protocol, as in `PLAINTEXT://host:9092`.
+        // Addresses in Kafka's own settings can begin with a protocol, as in
+        // `PLAINTEXT://host:9092`.
         let rest = text.split_once("://").map_or(text, |(_, rest)| rest);
         let (host, port) = match rest.strip_prefix('[') {
             Some(bracketed) => {

@@ -1,8 +1,8 @@
 //! Pure: decides how long to wait before the next attempt.
 //!
-//! The wait doubles with each failure, from `initial` up to `max`. It varies at random by a fifth, so that clients
-//! that failed together do not all come back at the same time. The random number is an argument, so equal arguments
-//! give equal waits.
+//! The wait doubles with each failure, from `initial` up to `max`. It varies at random by a fifth,
+//! so that clients that failed together do not all come back at the same time. The random number is
+//! an argument, so equal arguments give equal waits.
 //! Source: KIP-580.
 use crate::Address;
 use std::time::{Duration, Instant};
@@ -19,7 +19,8 @@ pub struct Backoff {
 const JITTER: f64 = 0.2;
 
 impl Backoff {
-    /// Returns the wait after this many failures (at least one). `random_fraction` is a random number in `0.0..1.0`.
+    /// Returns the wait after this many failures (at least one). `random_fraction` is a random
+    /// number in `0.0..1.0`.
     #[must_use]
     pub fn wait(&self, failures: u32, random_fraction: f64) -> Duration {
         let doublings = failures.saturating_sub(1).min(30);
@@ -29,8 +30,8 @@ impl Backoff {
     }
 }
 
-/// The failed attempts to connect to a node. After each, the node is left alone for a while, and who asks for it gets the
-/// last error.
+/// The failed attempts to connect to a node. After each, the node is left alone for a while, and
+/// who asks for it gets the last error.
 #[derive(Debug)]
 pub struct Failures<E> {
     count: u32,
@@ -54,7 +55,8 @@ impl<E> Default for Failures<E> {
 }
 
 impl<E: Clone> Failures<E> {
-    /// Records that nobody answered at these addresses. `random_fraction` is a random number in `0.0..1.0`.
+    /// Records that nobody answered at these addresses. `random_fraction` is a random number in
+    /// `0.0..1.0`.
     pub fn add(
         &mut self,
         tried: &[Address],
@@ -72,8 +74,8 @@ impl<E: Clone> Failures<E> {
         });
     }
 
-    /// Returns the last error if these addresses are not to be tried yet. If the node has moved, they are new and can be
-    /// tried.
+    /// Returns the last error if these addresses are not to be tried yet. If the node has moved,
+    /// they are new and can be tried.
     pub fn resting(&self, addresses: &[Address], now: Instant) -> Option<E> {
         let last = self.last.as_ref()?;
         (last.tried == addresses && now < last.rests_until).then(|| last.error.clone())

@@ -13,7 +13,8 @@ pub struct Config {
     pub request_timeout: Duration,
     /// Largest response, in bytes (`receive.message.max.bytes`).
     pub max_response_size: usize,
-    /// How long an unused connection stays open (`connections.max.idle.ms`). With `None`, only the other side closes it.
+    /// How long an unused connection stays open (`connections.max.idle.ms`). With `None`, only the
+    /// other side closes it.
     pub max_idle: Option<Duration>,
     /// Encryption. `None` sends everything in plain text.
     pub tls: Option<Tls>,

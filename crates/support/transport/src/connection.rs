@@ -1,15 +1,18 @@
 //! A connection to a broker.
 //!
 //! - Requests can be sent before earlier ones are answered. The broker answers them in order.
-//! - If a request is not answered in time, the connection is closed, because all later responses would come after it.
-//!   The connection measures that time itself. A caller that waits for less, or is dropped, does not close it.
-//! - After a failure, all users of the connection get the same error, and a [`crate::Dialer`] can open another one.
-//! - While the client authenticates again, other requests wait, because the broker accepts nothing else.
+//! - If a request is not answered in time, the connection is closed, because all later responses
+//!   would come after it. The connection measures that time itself. A caller that waits for less,
+//!   or is dropped, does not close it.
+//! - After a failure, all users of the connection get the same error, and a [`crate::Dialer`] can
+//!   open another one.
+//! - While the client authenticates again, other requests wait, because the broker accepts nothing
+//!   else.
 //!
 //! [`crate::dialer`] opens connections, and [`crate::login`] authenticates.
 //!
-//! One task reads, writes and watches for late responses. It ends with the last handle, or when the connection was
-//! unused for long.
+//! One task reads, writes and watches for late responses. It ends with the last handle, or when the
+//! connection was unused for long.
 mod socket;
 mod task;
 
@@ -158,7 +161,8 @@ pub(crate) enum RequestClass {
 const FIRST_RESPONSE_LIMIT: usize = 1 << 20;
 
 impl Connection {
-    /// Sends and receives through the two halves of a stream. `address` and `host` are those of the broker.
+    /// Sends and receives through the two halves of a stream. `address` and `host` are those of the
+    /// broker.
     pub(crate) fn over<R, W>(
         halves: (R, W),
         into_tcp: fn(R, W) -> Option<TcpStream>,
@@ -211,8 +215,8 @@ impl Connection {
         }))
     }
 
-    /// Asks for the versions of the broker. Other requests need them. Any other node than the `recipient` refuses with
-    /// REBOOTSTRAP_REQUIRED.
+    /// Asks for the versions of the broker. Other requests need them. Any other node than the
+    /// `recipient` refuses with REBOOTSTRAP_REQUIRED.
     pub(crate) async fn negotiate_versions(
         &self,
         recipient: Option<&Identity>,
@@ -225,7 +229,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Records that the other side is a broker. From now on, it may send responses of this size, in bytes.
+    /// Records that the other side is a broker. From now on, it may send responses of this size, in
+    /// bytes.
     pub(crate) fn trust(&self, max_response_size: usize) {
         let shared = &self.0.shared;
         shared.limit.store(max_response_size, Ordering::Relaxed);
@@ -245,8 +250,8 @@ impl Connection {
             .expect("a connection is opened once");
     }
 
-    /// Asks for the versions of the broker. A broker that does not know our version of ApiVersions answers in version
-    /// 0 and names those that it supports (KIP-511).
+    /// Asks for the versions of the broker. A broker that does not know our version of ApiVersions
+    /// answers in version 0 and names those that it supports (KIP-511).
     async fn request_versions(&self, recipient: Option<&Identity>) -> Result<Versions, Error> {
         const WITHOUT_RECIPIENT: i16 = 4;
         let mut version = if recipient.is_some() {
@@ -332,8 +337,8 @@ impl Connection {
             .map_or_else(Vec::new, Versions::offered)
     }
 
-    /// Returns the level of a feature of the cluster, such as `transaction.version`. 0 if the cluster does not have
-    /// it (KIP-584).
+    /// Returns the level of a feature of the cluster, such as `transaction.version`. 0 if the
+    /// cluster does not have it (KIP-584).
     pub fn feature(&self, name: &str) -> i16 {
         self.0
             .versions
@@ -374,7 +379,8 @@ impl Connection {
 
     /// Sends a request in the highest version that both sides support, and waits for the response.
     ///
-    /// If this call is dropped, the broker may still carry out the request. The connection stays open.
+    /// If this call is dropped, the broker may still carry out the request. The connection stays
+    /// open.
     pub async fn request<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
         self.request_in(request, self.version_of::<R>(i16::MAX)?)
             .await
@@ -543,8 +549,8 @@ impl Connection {
         Ok(())
     }
 
-    /// From now on, sends only requests on [`RequestClass::Session`]. Returns when all earlier requests are answered, because
-    /// the broker answers in order.
+    /// From now on, sends only requests on [`RequestClass::Session`]. Returns when all earlier
+    /// requests are answered, because the broker answers in order.
     pub(crate) async fn hold(&self) {
         self.0.shared.waiting().held.get_or_insert_default();
         while !self.0.shared.waiting().queue.is_empty() {
@@ -568,8 +574,8 @@ impl Connection {
         });
     }
 
-    /// As [`Connection::hang_up`], and discards what the kernel has not delivered yet. Otherwise a request could arrive when the
-    /// network works again, after the one that was sent in its place.
+    /// As [`Connection::hang_up`], and discards what the kernel has not delivered yet. Otherwise a
+    /// request could arrive when the network works again, after the one that was sent in its place.
     pub fn abort(&self) {
         self.0.shared.is_aborted.store(true, Ordering::Release);
         self.hang_up();
@@ -605,8 +611,8 @@ impl fmt::Debug for Connection {
     }
 }
 
-/// Encodes a request with a correlation id and a client id. Everything behind it is compiled once, and not for each
-/// type of request.
+/// Encodes a request with a correlation id and a client id. Everything behind it is compiled once,
+/// and not for each type of request.
 type Encoder<'a> = dyn Fn(i32, Text) -> Result<Vec<Bytes>, EncodeError> + 'a;
 
 fn encoder<R: Request>(
@@ -638,8 +644,8 @@ impl<R: Request> PendingResponse<R> {
         self
     }
 
-    /// Waits for the response. If this call is dropped, the broker may still carry out the request. The connection
-    /// stays open.
+    /// Waits for the response. If this call is dropped, the broker may still carry out the request.
+    /// The connection stays open.
     pub async fn response(self) -> Result<R::Response, Error> {
         self.frame.frame().await?.decode::<R>()
     }
@@ -713,7 +719,8 @@ pub struct PendingWrite<R> {
 }
 
 impl<R: Request> PendingWrite<R> {
-    /// Waits until the request is written to the socket. If this call is dropped, the request is still written.
+    /// Waits until the request is written to the socket. If this call is dropped, the request is
+    /// still written.
     pub async fn written(self) -> Result<(), Error> {
         self.connection.wait(self.written).await
     }

@@ -3,7 +3,8 @@ use crate::{Sasl, tls::Connector};
 use parking_lot::RwLock;
 use std::sync::Arc;
 
-/// How a node encrypts and authenticates its connections to others. The default does neither. Clones are the same.
+/// How a node encrypts and authenticates its connections to others. The default does neither.
+/// Clones are the same.
 #[derive(Clone, Debug, Default)]
 pub struct Credentials(Arc<RwLock<(Option<Connector>, Option<Sasl>)>>);
 

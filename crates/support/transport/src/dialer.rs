@@ -1,4 +1,5 @@
-//! Opens connections: looks the host up, connects, encrypts, asks for the broker's versions, and authenticates.
+//! Opens connections: looks the host up, connects, encrypts, asks for the broker's versions, and
+//! authenticates.
 use crate::{
     Address, Config, Connection, Credentials, Error, FOREVER,
     identity::{self, Identity},
@@ -44,13 +45,14 @@ impl Dialer {
         }
     }
 
-    /// Connects to a broker, asks for its versions, and authenticates. Tries all addresses of the host (KIP-302) and
-    /// divides the remaining time between them.
+    /// Connects to a broker, asks for its versions, and authenticates. Tries all addresses of the
+    /// host (KIP-302) and divides the remaining time between them.
     pub async fn open(&self, address: &Address) -> Result<Connection, Error> {
         self.open_to(address, None).await
     }
 
-    /// As [`Dialer::open`]. An address at which another node than the `recipient` responds counts as one that cannot be reached.
+    /// As [`Dialer::open`]. An address at which another node than the `recipient` responds counts
+    /// as one that cannot be reached.
     ///
     /// The future is boxed, so that it is compiled here and not in each crate that polls it.
     pub(crate) fn open_to<'a>(
@@ -171,10 +173,12 @@ fn socket_below_tls(
     }
 }
 
-/// Has the kernel end the connection if what was written does not arrive within the time for a response.
+/// Has the kernel end the connection if what was written does not arrive within the time for a
+/// response.
 ///
-/// Otherwise it goes on to send a request whose caller has given up. When the network works again, the request would
-/// arrive after those that were sent in its place, and an old commit would undo a new one.
+/// Otherwise it goes on to send a request whose caller has given up. When the network works again,
+/// the request would arrive after those that were sent in its place, and an old commit would undo a
+/// new one.
 fn forget_late_requests(stream: &Stream, request_timeout: Duration) -> std::io::Result<()> {
     stream.set_delivery_timeout(request_timeout)
 }

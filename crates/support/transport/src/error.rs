@@ -72,7 +72,8 @@ pub enum Error {
     },
     /// A response is too large, or the address does not belong to a Kafka node.
     #[error(
-        "{address} sent a response of {length} bytes, but the limit is {limit}; is this the port of a Kafka broker?"
+        "{address} sent a response of {length} bytes, but the limit is {limit}; is this the port \
+         of a Kafka broker?"
     )]
     FrameLength {
         /// The address of the other side, as `HOST:PORT`.
@@ -82,7 +83,8 @@ pub enum Error {
         /// The maximum size of a response, in bytes.
         limit: usize,
     },
-    /// Requests were answered in the wrong order. `expected` is the request that is next, if there is one.
+    /// Requests were answered in the wrong order. `expected` is the request that is next, if there
+    /// is one.
     #[error("{address} sent a response to request {received} out of order")]
     OutOfStep {
         /// The address of the other side, as `HOST:PORT`.
@@ -110,7 +112,8 @@ pub enum Error {
         /// The cause.
         source: Arc<EncodeError>,
     },
-    /// A request that belongs to opening a connection was refused. `subject` says where, and which request.
+    /// A request that belongs to opening a connection was refused. `subject` says where, and which
+    /// request.
     #[error("{subject}: {} ({code})", message.as_deref().unwrap_or(code.message()))]
     Refused {
         /// What the error is about, such as a topic or a group.

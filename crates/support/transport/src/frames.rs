@@ -1,7 +1,8 @@
 //! Splits the bytes of a connection into frames, and writes requests to the socket.
 //!
-//! A frame is a 32-bit length and as many bytes. The buffer grows with the bytes that have arrived and not with the
-//! length that a peer claims: by at most [`MAX_STEP`] bytes, or by its present size.
+//! A frame is a 32-bit length and as many bytes. The buffer grows with the bytes that have arrived
+//! and not with the length that a peer claims: by at most [`MAX_STEP`] bytes, or by its present
+//! size.
 use bytes::{Buf, Bytes, BytesMut};
 use std::{collections::VecDeque, io::IoSlice};
 
@@ -14,7 +15,8 @@ const LENGTH_PREFIX: usize = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BadLength(pub(crate) i64);
 
-/// Returns the next frame, without its length. `None` if more bytes are needed. It then makes space for them.
+/// Returns the next frame, without its length. `None` if more bytes are needed. It then makes space
+/// for them.
 pub(crate) fn next_frame(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, BadLength> {
     let Some(prefix) = buffer.first_chunk::<LENGTH_PREFIX>() else {
         if buffer.capacity() - buffer.len() < ENOUGH {

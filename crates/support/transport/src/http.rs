@@ -2,12 +2,15 @@
 //!
 //! Its users send few requests, to servers that an operator has named. So it makes these choices:
 //!
-//! - Each request has its own HTTP/1.1 connection. A client therefore belongs to no runtime, and a request never fails
-//!   because a pooled connection was closed. [`Client::with_pool`] is for those who send many.
-//! - Certificates are read for each `https` request, so renewed files take effect. Plain HTTP reads none.
-//! - Only a client [with a proxy](Client::with_proxy) reads `HTTPS_PROXY`. Requests between the nodes of a cluster must not go to
-//!   a proxy that is meant for the internet.
-//! - A redirect is an error that names the new URL. Credentials and bodies go only to the configured server.
+//! - Each request has its own HTTP/1.1 connection. A client therefore belongs to no runtime, and a
+//!   request never fails because a pooled connection was closed. [`Client::with_pool`] is for those
+//!   who send many.
+//! - Certificates are read for each `https` request, so renewed files take effect. Plain HTTP reads
+//!   none.
+//! - Only a client [with a proxy](Client::with_proxy) reads `HTTPS_PROXY`. Requests between the
+//!   nodes of a cluster must not go to a proxy that is meant for the internet.
+//! - A redirect is an error that names the new URL. Credentials and bodies go only to the
+//!   configured server.
 //! - Nothing is retried. [`ErrorKind`] tells the caller whether a retry is safe.
 
 mod error;
@@ -40,9 +43,11 @@ use url::{form_encode, percent_decode, without_credentials};
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Client {
-    /// Maximum time to resolve the host, connect, and complete the TLS handshake. Default: 10 seconds.
+    /// Maximum time to resolve the host, connect, and complete the TLS handshake. Default: 10
+    /// seconds.
     pub connect_timeout: Duration,
-    /// Maximum time until the end of the response, or until its headers for [`Request::stream`]. Default: 30 seconds.
+    /// Maximum time until the end of the response, or until its headers for [`Request::stream`].
+    /// Default: 30 seconds.
     pub timeout: Option<Duration>,
     /// Maximum size of a response body, or of one line of a streaming response. Default: 64 MiB.
     pub max_response_bytes: usize,
@@ -62,7 +67,8 @@ struct Pool {
     created: Instant,
 }
 
-/// After this time, a pool is replaced, so that renewed certificates and changed addresses take effect.
+/// After this time, a pool is replaced, so that renewed certificates and changed addresses take
+/// effect.
 const POOL_LIFETIME: Duration = Duration::from_secs(60);
 /// Shorter than the time after which common servers close an idle connection.
 const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -87,9 +93,11 @@ impl Client {
         Self::default()
     }
 
-    /// Keeps connections open between requests. The client must then stay on one runtime, and keep its settings.
+    /// Keeps connections open between requests. The client must then stay on one runtime, and keep
+    /// its settings.
     ///
-    /// A request can fail with [`ErrorKind::NoResponse`] because the server has just closed its connection.
+    /// A request can fail with [`ErrorKind::NoResponse`] because the server has just closed its
+    /// connection.
     #[must_use]
     pub fn with_pool(self) -> Self {
         Self {
@@ -98,10 +106,11 @@ impl Client {
         }
     }
 
-    /// Sends `https` requests through the proxy in `HTTPS_PROXY`, except those to loopback and to the hosts in `NO_PROXY`. This is
-    /// for services outside the cluster.
+    /// Sends `https` requests through the proxy in `HTTPS_PROXY`, except those to loopback and to
+    /// the hosts in `NO_PROXY`. This is for services outside the cluster.
     ///
-    /// If the proxy gives no connection to a server, the server is tried directly, and a warning is logged.
+    /// If the proxy gives no connection to a server, the server is tried directly, and a warning is
+    /// logged.
     #[must_use]
     pub fn with_proxy(self) -> Self {
         Self {
@@ -110,7 +119,8 @@ impl Client {
         }
     }
 
-    /// Sends requests through the proxy that a setting names, and never around it. Without one, this is [`Client::with_proxy`].
+    /// Sends requests through the proxy that a setting names, and never around it. Without one,
+    /// this is [`Client::with_proxy`].
     #[must_use]
     pub fn through(self, proxy: Option<Proxy>) -> Self {
         Self {
@@ -119,9 +129,11 @@ impl Client {
         }
     }
 
-    /// Begins a request. `path_and_query` is percent-encoded, begins with a slash, and follows the path of `url`.
+    /// Begins a request. `path_and_query` is percent-encoded, begins with a slash, and follows the
+    /// path of `url`.
     ///
-    /// Credentials in `url` are sent with Basic authentication, unless the header `Authorization` is set.
+    /// Credentials in `url` are sent with Basic authentication, unless the header `Authorization`
+    /// is set.
     pub fn request(&self, method: Method, url: &Url, path_and_query: &str) -> Request {
         let request = Request(Box::new(Parts {
             client: self.clone(),
@@ -201,7 +213,8 @@ impl Request {
         &self.0.url
     }
 
-    /// Sets a header, and replaces an earlier value. If the name or the value is invalid, sending fails.
+    /// Sets a header, and replaces an earlier value. If the name or the value is invalid, sending
+    /// fails.
     pub fn header(mut self, name: &str, value: &str) -> Self {
         match (HeaderName::try_from(name), HeaderValue::try_from(value)) {
             (Ok(name), Ok(value)) => drop(self.0.headers.insert(name, value)),
@@ -232,7 +245,8 @@ impl Request {
         self.exchange().await
     }
 
-    /// Like [`Request::send`], but blocks. It runs on its own thread, so the caller may be inside a runtime.
+    /// Like [`Request::send`], but blocks. It runs on its own thread, so the caller may be inside a
+    /// runtime.
     pub fn send_blocking(self) -> Result<Response, Error> {
         let url = self.0.url.clone();
         block_on(self.exchange()).map_err(|cause| {
@@ -244,7 +258,8 @@ impl Request {
         })?
     }
 
-    /// Sends the request, and returns when the headers of the response have arrived. Its body has no timeout.
+    /// Sends the request, and returns when the headers of the response have arrived. Its body has
+    /// no timeout.
     pub async fn stream(self) -> Result<StreamingResponse, Error> {
         self.exchange_headers().await
     }
@@ -362,7 +377,8 @@ impl Parts {
         ))
     }
 
-    /// Returns the whole URL. A parser of URLs resolves `..` and reads `\` as `/`, which would address another resource.
+    /// Returns the whole URL. A parser of URLs resolves `..` and reads `\` as `/`, which would
+    /// address another resource.
     fn target(&self) -> Result<reqwest::Url, Error> {
         let path = self.path_and_query.split('?').next().unwrap_or_default();
         if !path.is_empty() && !path.starts_with('/') {
@@ -451,7 +467,8 @@ impl Parts {
     }
 }
 
-/// The TLS configuration for plain HTTP. Without one, reqwest loads the system's certificates, and fails if there are none.
+/// The TLS configuration for plain HTTP. Without one, reqwest loads the system's certificates, and
+/// fails if there are none.
 fn trusting_nobody() -> rustls::ClientConfig {
     rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()

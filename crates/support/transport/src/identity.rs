@@ -1,7 +1,8 @@
 //! Finds out whether a connection has reached the node that it was meant for.
 //!
-//! Nodes can come back with each other's addresses, as pods do, and their names follow later. So a node that connects to another one
-//! names the cluster and the node in ApiVersions, and any other node refuses it (KIP-1242). Apache Kafka before 4.4 does not check.
+//! Nodes can come back with each other's addresses, as pods do, and their names follow later. So a
+//! node that connects to another one names the cluster and the node in ApiVersions, and any other
+//! node refuses it (KIP-1242). Apache Kafka before 4.4 does not check.
 use crate::{Connection, Error};
 use base::NodeId;
 use protocol::{ApiKey, ApiVersionsRequest, DescribeClusterRequest, ErrorCode};
@@ -41,7 +42,8 @@ pub(crate) async fn name_of_other(connection: &Connection, expected: &Identity) 
         .unwrap_or_else(|| "another node".to_owned())
 }
 
-/// No response says which node has sent it. But a node lists the members of its cluster, and accepts only its own id.
+/// No response says which node has sent it. But a node lists the members of its cluster, and
+/// accepts only its own id.
 async fn identify(connection: &Connection, expected: &Identity) -> Result<Option<String>, Error> {
     connection.negotiate_versions(None).await?;
     let version = connection.version_of::<DescribeClusterRequest>(i16::MAX)?;

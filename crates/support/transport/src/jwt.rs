@@ -7,7 +7,8 @@ use serde_json::Value;
 pub use signing::{KeyError, SigningKey};
 pub use verification::{Error, Expectations, Key, Token, read_keys};
 
-/// Returns the claims without a look at the signature. This is only for tokens that the caller has fetched itself.
+/// Returns the claims without a look at the signature. This is only for tokens that the caller has
+/// fetched itself.
 pub fn unverified_claims(token: &str) -> Option<Value> {
     decode(token.split('.').nth(1)?)
 }

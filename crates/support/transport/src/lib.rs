@@ -1,23 +1,24 @@
 //! Connections to Kafka nodes: framing, versions, TLS, SASL and back-off.
 //!
-//! A [`Dialer`] opens a [`Connection`]. It takes any request of the crate `protocol`, chooses the highest version that both
-//! sides support, and returns the response.
+//! A [`Dialer`] opens a [`Connection`]. It takes any request of the crate `protocol`, chooses the
+//! highest version that both sides support, and returns the response.
 //!
 //! [`settings`] reads the settings of TLS and SASL from text.
 //!
-//! [`oauth`] gets the tokens for OAUTHBEARER from an identity provider, with the client in [`http`]. [`jwt`] reads, verifies and
-//! signs tokens.
+//! [`oauth`] gets the tokens for OAUTHBEARER from an identity provider, with the client in
+//! [`http`]. [`jwt`] reads, verifies and signs tokens.
 //!
 //! [`Peers`] has the connections of a node to the others of its cluster.
 //!
-//! This crate knows addresses and ids, but no metadata. The crate `client` adds that, retries, and everything else that
-//! programs need.
+//! This crate knows addresses and ids, but no metadata. The crate `client` adds that, retries, and
+//! everything else that programs need.
 //!
-//! Invariants: one caller's timeout closes no connection that others use. Until the other side is known to be a broker, only short
-//! responses are accepted from it. No request to a node is repeated here.
+//! Invariants: one caller's timeout closes no connection that others use. Until the other side is
+//! known to be a broker, only short responses are accepted from it. No request to a node is
+//! repeated here.
 //!
-//! Sources: KIP-35 and KIP-511 (ApiVersions), KIP-302 (several addresses of a host), KIP-368 (sessions that end), KIP-580
-//! (back-off).
+//! Sources: KIP-35 and KIP-511 (ApiVersions), KIP-302 (several addresses of a host), KIP-368
+//! (sessions that end), KIP-580 (back-off).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 #![warn(unnameable_types)]
@@ -63,5 +64,6 @@ pub use self::PendingResponse as Pending;
 #[doc(hidden)]
 pub use self::PendingWrite as Unanswered;
 
-/// The longest time that is added to an `Instant`. Programs pass `Duration::MAX` for "no limit", which would overflow.
+/// The longest time that is added to an `Instant`. Programs pass `Duration::MAX` for "no limit",
+/// which would overflow.
 pub const FOREVER: std::time::Duration = std::time::Duration::from_secs(30 * 365 * 86_400);

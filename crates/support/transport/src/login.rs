@@ -1,8 +1,9 @@
-//! Authenticates with a broker, with the requests SaslHandshake and SaslAuthenticate around the mechanisms of [`crate::sasl`].
+//! Authenticates with a broker, with the requests SaslHandshake and SaslAuthenticate around the
+//! mechanisms of [`crate::sasl`].
 //!
-//! Before the authentication, a connection accepts only short responses. Connecting and authenticating have one time
-//! limit. If the broker limits how long an authentication lasts, the connection authenticates again before that
-//! (KIP-368). If that fails, the connection is closed.
+//! Before the authentication, a connection accepts only short responses. Connecting and
+//! authenticating have one time limit. If the broker limits how long an authentication lasts, the
+//! connection authenticates again before that (KIP-368). If that fails, the connection is closed.
 use crate::{
     Error,
     chain::Chain,
@@ -14,7 +15,8 @@ use protocol::{
 };
 use std::{sync::Arc, time::Duration};
 
-/// Authenticates, and again before each session ends, until the last handle of the connection is dropped.
+/// Authenticates, and again before each session ends, until the last handle of the connection is
+/// dropped.
 pub(crate) async fn authenticate_connection(
     connection: &Connection,
     sasl: &Sasl,
@@ -59,8 +61,8 @@ async fn reauthenticate(connection: &Connection, sasl: &Sasl) -> Result<Option<D
     authenticate(connection, sasl).await
 }
 
-/// Returns when to authenticate again: shortly before the end, but not for all connections at the same time.
-/// `random_fraction` is a random number in `0.0..1.0`.
+/// Returns when to authenticate again: shortly before the end, but not for all connections at the
+/// same time. `random_fraction` is a random number in `0.0..1.0`.
 fn renew_after(lifetime: Duration, random_fraction: f64) -> Duration {
     const EARLIEST: f64 = 0.85;
     const SPREAD: f64 = 0.10;
@@ -102,7 +104,8 @@ async fn authenticate(connection: &Connection, sasl: &Sasl) -> Result<Option<Dur
     }
 }
 
-/// Agrees on the mechanism, in the first version of SaslHandshake that puts the exchange into Kafka's own requests.
+/// Agrees on the mechanism, in the first version of SaslHandshake that puts the exchange into
+/// Kafka's own requests.
 async fn agree(connection: &Connection, sasl: &Sasl) -> Result<(), Error> {
     let address = connection.address().clone();
     let mechanism = sasl.mechanism();

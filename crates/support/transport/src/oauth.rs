@@ -1,7 +1,8 @@
 //! Gets access tokens from an identity provider (OAuth 2, RFC 6749).
 //!
-//! [`Client`] writes the request to a token endpoint, [`AccessToken`] reads the response, and a [`TokenCache`] decides when to ask
-//! again. [`TokenSource`] joins them as Kafka's settings describe it (KIP-768), for clients and for brokers.
+//! [`Client`] writes the request to a token endpoint, [`AccessToken`] reads the response, and a
+//! [`TokenCache`] decides when to ask again. [`TokenSource`] joins them as Kafka's settings
+//! describe it (KIP-768), for clients and for brokers.
 //!
 //! No message and no `Debug` shows a secret or a token.
 mod cache;
@@ -101,7 +102,8 @@ pub enum Authentication {
 }
 
 impl Client {
-    /// Completes a POST to a token endpoint with the fields of a grant, and sends it. Returns the JSON of the response.
+    /// Completes a POST to a token endpoint with the fields of a grant, and sends it. Returns the
+    /// JSON of the response.
     pub async fn request_tokens(
         &self,
         mut request: Request,
@@ -185,7 +187,8 @@ impl<T> AccessToken<T> {
 }
 
 impl AccessToken {
-    /// Reads the response of a token endpoint that has arrived at `now_ms`. `member` is usually `access_token`.
+    /// Reads the response of a token endpoint that has arrived at `now_ms`. `member` is usually
+    /// `access_token`.
     pub fn read(response: &Value, member: &str, now_ms: i64) -> Result<Self, Error> {
         let value = response[member]
             .as_str()

@@ -1,11 +1,14 @@
 //! The connections of a node to the others of its cluster: one for each node and purpose.
 //!
-//! A node answers the requests of a connection one after the other. On a shared connection, a Fetch that waits for records
-//! would hold back a heartbeat.
+//! A node answers the requests of a connection one after the other. On a shared connection, a Fetch
+//! that waits for records would hold back a heartbeat.
 //!
-//! - A connection is opened when a request needs it. Requests that need it at the same time share the attempt.
-//! - After a failure, requests get the same error until the back-off has passed, or the node has another address.
-//! - The name of a node is looked up for each attempt. A connection on which another node responds is closed.
+//! - A connection is opened when a request needs it. Requests that need it at the same time share
+//!   the attempt.
+//! - After a failure, requests get the same error until the back-off has passed, or the node has
+//!   another address.
+//! - The name of a node is looked up for each attempt. A connection on which another node responds
+//!   is closed.
 //! - Nothing is repeated. Only the caller knows whether a request can be sent twice.
 use crate::{Address, Backoff, Connection, Dialer, Error, Failures, identity::Identity};
 use base::NodeId;
@@ -57,8 +60,8 @@ struct State {
 }
 
 impl Peers {
-    /// Creates connections without any address. `reconnect_backoff` are the pauses between attempts to connect to the same
-    /// node (`reconnect.backoff.ms`, `reconnect.backoff.max.ms`).
+    /// Creates connections without any address. `reconnect_backoff` are the pauses between attempts
+    /// to connect to the same node (`reconnect.backoff.ms`, `reconnect.backoff.max.ms`).
     pub fn new(dialer: Dialer, reconnect_backoff: Backoff) -> Self {
         Self {
             dialer,
@@ -68,8 +71,9 @@ impl Peers {
         }
     }
 
-    /// Checks that each new connection has reached the right node of this cluster. If another one responds, the attempt fails with
-    /// [`Error::Connect`], whose cause names that node. Negative ids stand for any node, and are not checked.
+    /// Checks that each new connection has reached the right node of this cluster. If another one
+    /// responds, the attempt fails with [`Error::Connect`], whose cause names that node. Negative
+    /// ids stand for any node, and are not checked.
     #[must_use]
     pub fn in_cluster(self, cluster_id: &str) -> Self {
         Self {
@@ -78,14 +82,15 @@ impl Peers {
         }
     }
 
-    /// Opens a new connection for the next request; requests that were sent still get their responses. Use it after a response that
-    /// may have come from another node, because Apache Kafka before 4.4 does not check whom a connection is for.
+    /// Opens a new connection for the next request; requests that were sent still get their
+    /// responses. Use it after a response that may have come from another node, because Apache
+    /// Kafka before 4.4 does not check whom a connection is for.
     pub fn reconnect(&self, to: NodeId, purpose: Purpose) {
         self.nodes().slots.remove(&(to, purpose));
     }
 
-    /// Replaces the addresses of all nodes. Later requests to a node that has moved or left do not use its old connections;
-    /// requests that were sent are still answered.
+    /// Replaces the addresses of all nodes. Later requests to a node that has moved or left do not
+    /// use its old connections; requests that were sent are still answered.
     pub fn set_addresses(&self, addresses: BTreeMap<NodeId, Address>) {
         let mut nodes = self.nodes();
         let Nodes {
@@ -98,7 +103,8 @@ impl Peers {
 
     /// Sends a request in the highest version that both sides support, and waits for the response.
     ///
-    /// If this call is dropped, the node may still carry out the request. A connection that is being opened is given up.
+    /// If this call is dropped, the node may still carry out the request. A connection that is
+    /// being opened is given up.
     pub async fn request<R: Request>(
         &self,
         to: NodeId,
@@ -118,8 +124,8 @@ impl Peers {
         self.request(to, purpose, request).await
     }
 
-    /// Returns the connection, and opens it if needed. With it, a caller can choose versions, or send several requests
-    /// before the first is answered.
+    /// Returns the connection, and opens it if needed. With it, a caller can choose versions, or
+    /// send several requests before the first is answered.
     pub async fn connection(&self, to: NodeId, purpose: Purpose) -> Result<Connection, Error> {
         let (address, slot) = self.slot(to, purpose)?;
         let mut state = slot.lock().await;

@@ -1,4 +1,5 @@
-//! Authentication with SASL: the mechanisms and their credentials. The module `login` sends the requests.
+//! Authentication with SASL: the mechanisms and their credentials. The module `login` sends the
+//! requests.
 mod jaas;
 mod java_options;
 
@@ -99,14 +100,15 @@ pub type TokenFuture<'a> = Pin<
 
 /// Provides tokens for OAUTHBEARER.
 ///
-/// The client calls it for each new connection, and again before an authentication ends. A provider that fetches tokens should
-/// keep each one until it expires.
+/// The client calls it for each new connection, and again before an authentication ends. A provider
+/// that fetches tokens should keep each one until it expires.
 pub trait TokenProvider: fmt::Debug + Send + Sync {
     /// Returns a token that is valid now.
     fn token(&self) -> TokenFuture<'_>;
 
-    /// Whether the provider keeps its tokens, and limits the time of a fetch itself. It is then also called before a connection
-    /// is opened, so that a fetch does not count towards the timeout for connecting.
+    /// Whether the provider keeps its tokens, and limits the time of a fetch itself. It is then
+    /// also called before a connection is opened, so that a fetch does not count towards the
+    /// timeout for connecting.
     fn has_own_timeout(&self) -> bool {
         false
     }
@@ -160,7 +162,8 @@ impl TokenProvider for UnsecuredTokens {
 pub enum Error {
     /// The broker refused the credentials.
     #[error(
-        "{address} refused the authentication with {mechanism}: {message}; check the user name and password, or the token"
+        "{address} refused the authentication with {mechanism}: {message}; check the user name \
+         and password, or the token"
     )]
     Refused {
         /// The address of the other side, as `HOST:PORT`.
@@ -286,8 +289,8 @@ impl Sasl {
     }
 }
 
-/// Reports an outage of the identity provider like one of the broker, so that callers wait for its end. A refusal is reported like a
-/// wrong password, so that they do not.
+/// Reports an outage of the identity provider like one of the broker, so that callers wait for its
+/// end. A refusal is reported like a wrong password, so that they do not.
 async fn fetch_token(
     provider: &dyn TokenProvider,
     address: &Arc<str>,

@@ -1,7 +1,8 @@
 //! The settings of TLS and SASL as text, by the names that Kafka's Java clients and librdkafka use.
 //!
-//! [`apply`] reads `security.protocol`, `ssl.*` and `sasl.*` for connections to Kafka nodes. [`Tls::from_settings`] reads
-//! only `ssl.*`, for other servers. [`policy`] says which of these settings are obeyed, have no effect, or are refused.
+//! [`apply`] reads `security.protocol`, `ssl.*` and `sasl.*` for connections to Kafka nodes.
+//! [`Tls::from_settings`] reads only `ssl.*`, for other servers. [`policy`] says which of these
+//! settings are obeyed, have no effect, or are refused.
 //!
 //! [`table`] has what other settings of a client are declared with.
 mod oauth;
@@ -75,11 +76,12 @@ pub enum Error {
 }
 
 const JAVA_CLASS: &str = "Java classes cannot be loaded; remove it";
-const TLS_LIBRARY: &str = "the TLS library is built in, and offers a fixed set of ciphers, curves and signatures; remove it";
+const TLS_LIBRARY: &str = "the TLS library is built in, and offers a fixed set of ciphers, curves and signatures; \
+     remove it";
 const ONLY_CLIENT_GRANT: &str =
     "tokens are fetched only with a client id and a secret, or read from a file";
-const OTHER_LOGIN: &str = "Java classes cannot be loaded; remove it, and set `sasl.oauthbearer.token.endpoint.url` with a client \
-                           id and a secret, or with a `file:` URL";
+const OTHER_LOGIN: &str = "Java classes cannot be loaded; remove it, and set `sasl.oauthbearer.token.endpoint.url` \
+     with a client id and a secret, or with a `file:` URL";
 
 // Kafka's classes whose work is built in.
 const LOGIN_HANDLERS: &[&str] = &[
@@ -115,14 +117,29 @@ pub fn tls_policy() -> &'static Policy {
                 ],
                 TLS_LIBRARY,
             )
-            .refuse(["ssl.crl.location"], "certificate revocation lists are not read; remove it")
-            .refuse(["ssl.certificate.verify_cb"], "callbacks of librdkafka cannot be called; remove it")
-            .refuse_unless("ssl.keymanager.algorithm", &["SunX509", "NewSunX509", "PKIX"], JAVA_CLASS)
-            .refuse_unless("ssl.trustmanager.algorithm", &["PKIX", "SunX509"], JAVA_CLASS)
+            .refuse(
+                ["ssl.crl.location"],
+                "certificate revocation lists are not read; remove it",
+            )
+            .refuse(
+                ["ssl.certificate.verify_cb"],
+                "callbacks of librdkafka cannot be called; remove it",
+            )
+            .refuse_unless(
+                "ssl.keymanager.algorithm",
+                &["SunX509", "NewSunX509", "PKIX"],
+                JAVA_CLASS,
+            )
+            .refuse_unless(
+                "ssl.trustmanager.algorithm",
+                &["PKIX", "SunX509"],
+                JAVA_CLASS,
+            )
             .refuse_unless(
                 "ssl.ca.certificate.stores",
                 &["Root"],
-                "only the root certificates of the operating system are read; set `ssl.ca.location` instead",
+                "only the root certificates of the operating system are read; set \
+                 `ssl.ca.location` instead",
             )
     });
     &POLICY
@@ -204,7 +221,8 @@ pub fn known_keys() -> impl Iterator<Item = &'static str> {
 
 /// Judges settings by a policy, and returns those without effect.
 ///
-/// A key that the policy does not know is an error, which suggests the most similar one of `suggestions`.
+/// A key that the policy does not know is an error, which suggests the most similar one of
+/// `suggestions`.
 pub fn review(
     policy: &Policy,
     settings: &BTreeMap<String, String>,
@@ -227,9 +245,11 @@ pub fn review(
     })
 }
 
-/// Writes the settings of TLS and SASL to `tls` and `sasl`. Fields without a setting keep their value.
+/// Writes the settings of TLS and SASL to `tls` and `sasl`. Fields without a setting keep their
+/// value.
 ///
-/// Other keys are skipped, so [`review`] must come first. Returns the settings that have no effect beside the others.
+/// Other keys are skipped, so [`review`] must come first. Returns the settings that have no effect
+/// beside the others.
 pub fn apply(
     settings: &BTreeMap<String, String>,
     tls: &mut Option<Tls>,

@@ -1,11 +1,11 @@
 //! Encryption with TLS.
 //!
-//! - Certificates and keys can be in PEM files or in Java's key stores (JKS, PKCS#12). They are read once, when the
-//!   client connects to a cluster.
-//! - The client always checks the issuer and the validity of a broker's certificate. Only the check of the host name
-//!   can be turned off.
-//! - Keys that are encrypted in OpenSSL's old format (`Proc-Type: 4,ENCRYPTED`), the stores JCEKS and BCFKS, and
-//!   revocation lists are not supported.
+//! - Certificates and keys can be in PEM files or in Java's key stores (JKS, PKCS#12). They are
+//!   read once, when the client connects to a cluster.
+//! - The client always checks the issuer and the validity of a broker's certificate. Only the check
+//!   of the host name can be turned off.
+//! - Keys that are encrypted in OpenSSL's old format (`Proc-Type: 4,ENCRYPTED`), the stores JCEKS
+//!   and BCFKS, and revocation lists are not supported.
 mod algorithms;
 mod certificate;
 mod constraints;
@@ -38,8 +38,8 @@ use trust::{ServerVerifier, TrustAnchors};
 #[doc(hidden)]
 pub use self::StoreOptions as Opening;
 
-/// How connections are encrypted. By default, the client trusts the certificates that the operating system trusts,
-/// and has no certificate of its own.
+/// How connections are encrypted. By default, the client trusts the certificates that the operating
+/// system trusts, and has no certificate of its own.
 #[derive(Clone, Debug)]
 pub struct Tls {
     /// Issuers whose certificates the client trusts (`ssl.truststore.location`, `ssl.ca.location`).
@@ -71,13 +71,15 @@ impl Default for Tls {
 /// The issuers whose certificates the client trusts.
 #[derive(Clone, Debug)]
 pub enum Roots {
-    /// The issuers that the operating system trusts, or those in the file that `SSL_CERT_FILE` names.
+    /// The issuers that the operating system trusts, or those in the file that `SSL_CERT_FILE`
+    /// names.
     System,
     /// The issuers in a PEM file, a PEM text or a trust store.
     Pem(Pem),
 }
 
-/// A certificate, with the certificates of its issuers, and its private key. Both can be in the same file.
+/// A certificate, with the certificates of its issuers, and its private key. Both can be in the
+/// same file.
 #[derive(Clone, Debug)]
 pub struct Identity {
     /// The certificate chain, beginning with the client's own certificate.
@@ -151,7 +153,8 @@ impl fmt::Debug for Connector {
 }
 
 impl Tls {
-    /// Reads the files that this names, and returns the configuration of rustls, for example for an HTTP client.
+    /// Reads the files that this names, and returns the configuration of rustls, for example for an
+    /// HTTP client.
     pub fn client_config(&self) -> Result<ClientConfig, Error> {
         self.client_config_with(&Algorithms::default())
     }
@@ -219,7 +222,8 @@ impl Identity {
         let key = provider
             .key_provider
             .load_private_key(self.key.key(opening)?);
-        let key = key.map_err(|_| unusable(&"the key is damaged or of a type that is not supported, such as P-521; use RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519"))?;
+        let key = key.map_err(|_| unusable(&"the key is damaged or of a type that is not supported, such as P-521; use RSA with \
+             2048 to 4096 bits, P-256, P-384 or Ed25519"))?;
 
         // The comparison of rustls fails for a certificate of version 1.
         let damaged = || unusable(&"the certificate is damaged");

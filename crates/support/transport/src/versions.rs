@@ -1,6 +1,7 @@
 //! Pure: chooses the version of each request.
 //!
-//! Each connection keeps the versions that its broker supports, because brokers can differ during an upgrade.
+//! Each connection keeps the versions that its broker supports, because brokers can differ during
+//! an upgrade.
 //! Sources: KIP-35, KIP-511.
 use base::CollectOrdered;
 use protocol::{ApiKey, ApiVersionsResponse};

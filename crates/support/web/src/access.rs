@@ -1,11 +1,12 @@
 //! Who sends a request, and what they may do.
 //!
-//! A port has no users and no rules of its own. An [`Authenticator`] checks the credentials of a request and returns an
-//! [`Account`], which says what the user may do with topics, groups and the cluster. There are two: [`ClusterUsers`] asks a
-//! Kafka cluster, and [`UserFile`] reads a file as the login modules of Kafka Connect and ksqlDB do.
+//! A port has no users and no rules of its own. An [`Authenticator`] checks the credentials of a
+//! request and returns an [`Account`], which says what the user may do with topics, groups and the
+//! cluster. There are two: [`ClusterUsers`] asks a Kafka cluster, and [`UserFile`] reads a file as
+//! the login modules of Kafka Connect and ksqlDB do.
 //!
-//! [`Login`] remembers their responses for a short time, and slows down wrong passwords. Handlers see a [`Caller`].
-//! Work that outlives its request stores an [`Owner`], whom [`Owners`] judges.
+//! [`Login`] remembers their responses for a short time, and slows down wrong passwords. Handlers
+//! see a [`Caller`]. Work that outlives its request stores an [`Owner`], whom [`Owners`] judges.
 //!
 //! Invariant: if the authenticator cannot be asked, the request is refused.
 

@@ -1,7 +1,7 @@
 //! Writes the entries of the audit log to their topic, for brokers and HTTP servers alike.
 //!
-//! Each record is one JSON object. An entry leaves the outbox when all in-sync replicas have it. A retry can write it twice, and
-//! readers recognize that by its run and number.
+//! Each record is one JSON object. An entry leaves the outbox when all in-sync replicas have it. A
+//! retry can write it twice, and readers recognize that by its run and number.
 
 mod remote;
 
@@ -21,7 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const BACKOFF: Duration = Duration::from_millis(500);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
-/// Writes fail for a moment at each start and each change of the leader, which is not worth a warning.
+/// Writes fail for a moment at each start and each change of the leader, which is not worth a
+/// warning.
 const FIRST_WARNING: Duration = Duration::from_secs(10);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_BATCH_ENTRIES: usize = 1000;
@@ -45,7 +46,8 @@ pub struct AuditWriter {
 }
 
 impl AuditWriter {
-    /// Starts on the current runtime. `server` is the name in the entries, which should be the same after a restart.
+    /// Starts on the current runtime. `server` is the name in the entries, which should be the same
+    /// after a restart.
     pub fn start(server: String, destination: Box<dyn AuditDestination>) -> Self {
         let outbox = Outbox::open();
         let mut task = JoinSet::new();
@@ -56,7 +58,8 @@ impl AuditWriter {
         }
     }
 
-    /// Tells readers that the server shuts down, and [flushes](Self::flush). Later entries are still written.
+    /// Tells readers that the server shuts down, and [flushes](Self::flush). Later entries are
+    /// still written.
     pub async fn announce_stop(&self) {
         audit::flush_all();
         self.outbox.mark(Marker::Stop);
@@ -114,8 +117,9 @@ async fn write(destination: &mut dyn AuditDestination, batch: Bytes) {
             next_warning = Instant::now() + WARNING_INTERVAL;
             tracing::warn!(
                 reason,
-                "cannot write the audit log to the topic {TOPIC}; retrying. Unless the cluster is away, the brokers need `mainstem.audit.topic.enable=true`, \
-                 and this server's user in `mainstem.audit.topic.writers`"
+                "cannot write the audit log to the topic {TOPIC}; retrying. Unless the cluster \
+                 is away, the brokers need `mainstem.audit.topic.enable=true`, and this server's \
+                 user in `mainstem.audit.topic.writers`"
             );
         }
         sleep(BACKOFF).await;

@@ -1,15 +1,18 @@
 //! One function that serves every HTTP port.
 //!
-//! A part gives [`serve_routes`] its [`Routes`] and the shape of its errors. It gets timeouts, limits on connections and bodies, the
-//! checks of `Host` and `Origin`, and a graceful shutdown. [`Listener`] parses the setting `listeners`.
+//! A part gives [`serve_routes`] its [`Routes`] and the shape of its errors. It gets timeouts,
+//! limits on connections and bodies, the checks of `Host` and `Origin`, and a graceful shutdown.
+//! [`Listener`] parses the setting `listeners`.
 //!
-//! [`SecuritySettings`] turn TLS and a [`Login`] on. Each route then has its [`Need`] checked, and handlers see their
-//! [`Caller`].
+//! [`SecuritySettings`] turn TLS and a [`Login`] on. Each route then has its [`Need`] checked, and
+//! handlers see their [`Caller`].
 //!
-//! A [`Client`] sends requests to a [`Url`], from asynchronous or blocking code. It is that of [`transport::http`].
+//! A [`Client`] sends requests to a [`Url`], from asynchronous or blocking code. It is that of
+//! [`transport::http`].
 //!
-//! Invariants: all ports of a process share one [`Capacity`]. Only waiting for a client has a timeout, so a push query may be silent
-//! for hours. If the [`Authenticator`] cannot be asked, a request is refused.
+//! Invariants: all ports of a process share one [`Capacity`]. Only waiting for a client has a
+//! timeout, so a push query may be silent for hours. If the [`Authenticator`] cannot be asked, a
+//! request is refused.
 //!
 //! Not here: cookies and single sign-on. A part that has them gives its login the [`Sessions`].
 #![forbid(unsafe_code)]

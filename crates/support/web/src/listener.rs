@@ -96,7 +96,8 @@ impl Listener {
                 .is_ok_and(|address| address.is_unspecified())
     }
 
-    /// Returns the host for a URL that other machines use. For a wildcard it is the name of this machine.
+    /// Returns the host for a URL that other machines use. For a wildcard it is the name of this
+    /// machine.
     pub fn advertised_host(&self) -> String {
         if self.is_wildcard() {
             machine_name()

@@ -10,13 +10,14 @@ use std::{
     io::Write,
 };
 
-/// Nothing from elsewhere is loaded, nothing is sent elsewhere, no other page can hold this one in a frame, and no text is
-/// read as HTML.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-    base-uri 'self'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
+/// Nothing from elsewhere is loaded, nothing is sent elsewhere, no other page can hold this one in
+/// a frame, and no text is read as HTML.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src \
+     'self'; base-uri 'self'; form-action 'none'; frame-ancestors 'none'; \
+     require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// Returns the file with a strict content security policy, compressed if the request allows that. The end of `path` tells
-/// whether it is a script, a style, an SVG picture or a document.
+/// Returns the file with a strict content security policy, compressed if the request allows that.
+/// The end of `path` tells whether it is a script, a style, an SVG picture or a document.
 pub fn page_file(path: &str, text: &str, request: &HeaderMap) -> Response {
     let kind = match path.rsplit('.').next() {
         Some("js") => "text/javascript; charset=utf-8",
@@ -32,7 +33,8 @@ pub fn page_file(path: &str, text: &str, request: &HeaderMap) -> Response {
     let headers = [
         (header::CONTENT_TYPE, kind),
         (header::ETAG, &tag),
-        // A browser asks each time whether its copy is current, so the page fits the server after an update.
+        // A browser asks each time whether its copy is current, so the page fits the server after
+        // an update.
         (header::CACHE_CONTROL, "no-cache"),
         (header::VARY, "Accept, Accept-Encoding"),
         (header::CONTENT_SECURITY_POLICY, POLICY),

@@ -20,11 +20,13 @@ use std::{fmt, sync::Arc};
 pub enum Need {
     /// Nothing. This is for health checks, and for routes that check a signature themselves.
     Nothing,
-    /// A login. If the rights depend on the body, the handler checks them with its [`Caller`](crate::Caller).
+    /// A login. If the rights depend on the body, the handler checks them with its
+    /// [`Caller`](crate::Caller).
     Login,
     /// This operation on the cluster.
     Cluster(Operation),
-    /// The rights that the function returns for the first parameter of the path, which it gets decoded.
+    /// The rights that the function returns for the first parameter of the path, which it gets
+    /// decoded.
     ByName(fn(&str) -> Vec<Right>),
 }
 
@@ -40,7 +42,8 @@ pub struct Route {
     pub need: Need,
 }
 
-/// A router to which no route can be added without its [`Need`]. [`serve_routes`](crate::serve_routes) serves it.
+/// A router to which no route can be added without its [`Need`].
+/// [`serve_routes`](crate::serve_routes) serves it.
 #[must_use]
 pub struct Routes<S = ()> {
     pub(crate) router: Router<S>,
@@ -66,7 +69,8 @@ impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
     }
 }
 
-/// A handler without its type, so that axum's services are compiled once for a port and not for each route.
+/// A handler without its type, so that axum's services are compiled once for a port and not for
+/// each route.
 #[derive(Clone)]
 struct BoxedHandler<S>(Arc<dyn Fn(Request, S) -> BoxFuture<Response> + Send + Sync>);
 
@@ -123,9 +127,11 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
         self
     }
 
-    /// Changes the router, to give it a state, fallbacks or layers. Rights are checked before any of them runs.
+    /// Changes the router, to give it a state, fallbacks or layers. Rights are checked before any
+    /// of them runs.
     ///
-    /// A route that is added in this way has no [`Need`], so only callers with Alter on the cluster can use it.
+    /// A route that is added in this way has no [`Need`], so only callers with Alter on the cluster
+    /// can use it.
     pub fn map<T>(self, change: impl FnOnce(Router<S>) -> Router<T>) -> Routes<T> {
         Routes {
             router: change(self.router),

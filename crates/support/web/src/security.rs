@@ -25,7 +25,8 @@ pub struct Security {
     pub login: Option<Login>,
     /// Whether a port with a login and without TLS may listen on other addresses than loopback.
     pub allows_plain_text: bool,
-    /// Whether the cluster has users. A port without a login is then a way around them, which is worth a warning.
+    /// Whether the cluster has users. A port without a login is then a way around them, which is
+    /// worth a warning.
     has_cluster_users: bool,
     pub(crate) trusted_proxies: TrustedProxies,
     writes_audit_topic: bool,
@@ -118,7 +119,8 @@ impl Security {
                 tracing::info!(port, %address, "this port takes passwords without TLS")
             }
             (None, _) if self.has_cluster_users && !has_certificates => {
-                tracing::warn!(port, %address, "the cluster has users, but this port has no login; set `{AUTHENTICATION}=cluster`");
+                tracing::warn!(port, %address, "the cluster has users, but this port has no login; set \
+                     `{AUTHENTICATION}=cluster`");
             }
             _ => {}
         }
@@ -157,7 +159,8 @@ impl SecuritySettings {
         })
     }
 
-    /// Reads the files that the settings name. `cluster` has the users of the cluster, or is `None` if it asks for no login.
+    /// Reads the files that the settings name. `cluster` has the users of the cluster, or is `None`
+    /// if it asks for no login.
     pub fn open(&self, cluster: Option<Box<dyn Authenticator>>) -> Result<Security, Refusal> {
         let tls = self.tls.clone().map(|tls| {
             let opened = ServerTls::new(tls.files, tls.client_auth, tls.algorithms);
@@ -174,15 +177,17 @@ impl SecuritySettings {
         let authenticator = match &self.users {
             Users::Everybody => None,
             Users::Cluster => Some(cluster.ok_or_else(|| {
-                let reason = "this server does not reach its cluster through a listener with SASL, so there are no users; use \
-                              SASL_SSL or SASL_PLAINTEXT, or the value `certificate`";
+                let reason = "this server does not reach its cluster through a listener with SASL, so \
+                     there are no users; use SASL_SSL or SASL_PLAINTEXT, or the value \
+                     `certificate`";
                 Refusal::new(AUTHENTICATION, "cluster", reason)
             })?),
             Users::Jaas { key, file, entry, roles } => {
                 let refusal = |reason| Refusal::new(key, "[hidden]", reason);
                 let file = file.clone().or_else(jaas_file_of_environment).ok_or_else(|| {
                     refusal(format!(
-                        "no JAAS file names the users; set `{JAAS_FILE}`, or `{AUTHENTICATION}=cluster` for the cluster's users"
+                        "no JAAS file names the users; set `{JAAS_FILE}`, or \
+                         `{AUTHENTICATION}=cluster` for the cluster's users"
                     ))
                 })?;
                 let users = UserFile::from_jaas(&file, entry, roles.clone());

@@ -2,16 +2,21 @@
 //!
 //! A connection takes this path:
 //!
-//! 1. `capacity` admits it. At the limit, the connection that has waited longest for its client is closed to make room.
-//! 2. `connection` speaks HTTP/1 or HTTP/2 on it, inside `tls` if the port has that, and closes it when it is idle. `socket`
-//!    ends a write that is blocked.
+//! 1. `capacity` admits it. At the limit, the connection that has waited longest for its client is
+//!    closed to make room.
+//! 2. `connection` speaks HTTP/1 or HTTP/2 on it, inside `tls` if the port has that, and closes it
+//!    when it is idle. `socket` ends a write that is blocked.
 //! 3. `guard` checks the `Host` and the `Origin` of each request.
-//! 4. `gate` checks the caller's rights, if the port has a login. `proxies` finds the caller's address.
-//! 5. `request_body` reads the body within the limit of the port, and within the caller's part of the budget (`shares`).
-//! 6. The router responds, and `response_body` keeps the connection busy until the response has ended.
+//! 4. `gate` checks the caller's rights, if the port has a login. `proxies` finds the caller's
+//!    address.
+//! 5. `request_body` reads the body within the limit of the port, and within the caller's part of
+//!    the budget (`shares`).
+//! 6. The router responds, and `response_body` keeps the connection busy until the response has
+//!    ended.
 //!
-//! Only waiting for the client has a timeout. A handler, a streaming response and a web socket may be silent for hours.
-//! TCP keep-alive detects a client that has vanished meanwhile. `log` reports whatever is refused or closed.
+//! Only waiting for the client has a timeout. A handler, a streaming response and a web socket may
+//! be silent for hours. TCP keep-alive detects a client that has vanished meanwhile. `log` reports
+//! whatever is refused or closed.
 
 mod blocking;
 mod capacity;
@@ -46,7 +51,8 @@ use log::{Event, Log};
 use std::{convert::Infallible, io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, select, sync::watch, task::JoinSet, time};
 
-/// Pause after `accept` has failed. The usual cause is that the process has no file descriptor left.
+/// Pause after `accept` has failed. The usual cause is that the process has no file descriptor
+/// left.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const AUDIT_FLUSH_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -115,11 +121,13 @@ impl Port {
 
 /// Serves `routes` over HTTP/1 and HTTP/2 until `stop` is ready.
 ///
-/// It then accepts no more connections, and gives the requests in progress [`ServerOptions::shutdown_timeout`] to finish.
-/// Dropping the future closes all connections at once. It fails only at the start: if the listener has no address, or
-/// passwords would cross a network in plain text.
+/// It then accepts no more connections, and gives the requests in progress
+/// [`ServerOptions::shutdown_timeout`] to finish. Dropping the future closes all connections at
+/// once. It fails only at the start: if the listener has no address, or passwords would cross a
+/// network in plain text.
 ///
-/// The body of a request has arrived completely when its handler starts, except on [`ServerOptions::streaming_paths`].
+/// The body of a request has arrived completely when its handler starts, except on
+/// [`ServerOptions::streaming_paths`].
 pub async fn serve_routes(
     listener: TcpListener,
     options: ServerOptions,
@@ -131,8 +139,8 @@ pub async fn serve_routes(
     Ok(())
 }
 
-/// Like [`serve_routes`], for a router whose routes name no rights. With a login, only callers with Alter on the cluster can
-/// use them.
+/// Like [`serve_routes`], for a router whose routes name no rights. With a login, only callers with
+/// Alter on the cluster can use them.
 pub async fn serve(
     listener: TcpListener,
     options: ServerOptions,

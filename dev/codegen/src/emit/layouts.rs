@@ -93,7 +93,8 @@ fn item(field: &Field, message: &Message) -> String {
         plain => format!("{plain:?}"),
     };
     format!(
-        "Field {{ name: {:?}, array: {}, base: Base::{base}, versions: {}, nullable: {}, default: Initial::{default}, tag: {:?} }},",
+        "Field {{ name: {:?}, array: {}, base: Base::{base}, versions: {}, nullable: {}, \
+         default: Initial::{default}, tag: {:?} }},",
         field.name,
         field.array,
         pair(field.versions),

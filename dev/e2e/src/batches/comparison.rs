@@ -103,7 +103,8 @@ fn purpose(case: &Case, ours: &str) -> Option<&'static str> {
     let kafka = case.kafka.as_str();
     if ours == "2" && ["87", "-1", "53"].contains(&kafka) {
         return Some(
-            "what was damaged on its way is sent again, also if that shows outside the CRC or in a flag",
+            "what was damaged on its way is sent again, also if that shows outside the CRC or in \
+             a flag",
         );
     }
 
@@ -135,7 +136,8 @@ fn purpose(case: &Case, ours: &str) -> Option<&'static str> {
             if !in_order && (kafka == "-1" && is_compressed || is_accepted(kafka) && !is_compressed)
             {
                 return Some(
-                    "Kafka fails to give compressed records new offsets, and leaves wrong ones in others",
+                    "Kafka fails to give compressed records new offsets, and leaves wrong ones \
+                     in others",
                 );
             }
 
@@ -143,7 +145,8 @@ fn purpose(case: &Case, ours: &str) -> Option<&'static str> {
                 || batch.has_producer_id() && batch.producer_epoch < ProducerEpoch(0);
             if kafka == "-1" && is_encoded_anew && (is_early || has_odd_producer) {
                 return Some(
-                    "Kafka cannot write anew what is older than 1970, or has a producer that cannot be",
+                    "Kafka cannot write anew what is older than 1970, or has a producer that \
+                     cannot be",
                 );
             }
 

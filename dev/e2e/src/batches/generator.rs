@@ -1,7 +1,8 @@
 //! Batches as producers send them and as they should not, one for each seed.
 //!
-//! A batch is written field by field, so that every field can be wrong. At most one thing is wrong with it, for of two it
-//! would depend on who looks first. No verdict depends on the time of day: what is ahead of the clock is so by far.
+//! A batch is written field by field, so that every field can be wrong. At most one thing is wrong
+//! with it, for of two it would depend on who looks first. No verdict depends on the time of day:
+//! what is ahead of the clock is so by far.
 use bytes::Bytes;
 use records::{BatchHeader, Codec, Compression, HEADER_LEN, TimestampType};
 

@@ -15,8 +15,9 @@ pub(crate) struct Judge {
 
 #[derive(Clone, Debug)]
 pub struct Judged {
-    /// The error code. Or the greatest timestamp as it is stored, with a star if it is the broker's, and then offset and
-    /// time of the newest record, of the first at 1001 or later, and of the first in this century.
+    /// The error code. Or the greatest timestamp as it is stored, with a star if it is the
+    /// broker's, and then offset and time of the newest record, of the first at 1001 or later, and
+    /// of the first in this century.
     pub verdict: String,
     /// The batch as it is in the log.
     pub stored: Option<Bytes>,

@@ -122,7 +122,8 @@ fn a_broker_forwards_for_its_clients_and_creates_internal_topics_in_its_own_name
     });
 }
 
-/// A controller without a quorum has no ACLs yet, and would take every resource for one that is open to everybody.
+/// A controller without a quorum has no ACLs yet, and would take every resource for one that is
+/// open to everybody.
 #[test]
 fn a_controller_answers_only_super_users_until_it_has_the_acls() {
     let ports = free_ports(4);

@@ -1,5 +1,5 @@
-//! The requests of the walk: at least one for each API. Where a user is allowed to send one, it fails later or changes nothing that
-//! another one shows.
+//! The requests of the walk: at least one for each API. Where a user is allowed to send one, it
+//! fails later or changes nothing that another one shows.
 use super::{
     acl, add,
     scene::{Topic, topology},
@@ -98,7 +98,8 @@ fn records(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
                     name!(item.topic, topic, partitions).fetch_offset = 1 << 40;
                 }
 
-                // Whether an unknown broker that may fetch learns of missing topics is no matter of ACLs.
+                // Whether an unknown broker that may fetch learns of missing topics is no matter of
+                // ACLs.
                 request
                     .topics
                     .truncate(if replica == STRANGE_NODE { 2 } else { 4 });

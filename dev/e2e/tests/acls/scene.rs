@@ -1,4 +1,5 @@
-//! What the cluster has when the walk begins. The ACLs are about names that begin with `open`; none allows `secret`.
+//! What the cluster has when the walk begins. The ACLs are about names that begin with `open`; none
+//! allows `secret`.
 use super::{acl, add, create_acls};
 use protocol::*;
 use testkit::{Wire, commit_request, eventually, text};

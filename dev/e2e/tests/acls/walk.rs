@@ -1,7 +1,9 @@
-//! Sends every API that a listener advertises, in every version, as each user, and compares the answers with those of Apache Kafka.
+//! Sends every API that a listener advertises, in every version, as each user, and compares the
+//! answers with those of Apache Kafka.
 //!
-//! Of a response, only what ACLs decide is compared: which resources it names, with or without their ids, the errors of authorization,
-//! those that reveal that a topic does not exist, and the authorized operations. `cargo xtask interop acls` records Kafka's answers.
+//! Of a response, only what ACLs decide is compared: which resources it names, with or without
+//! their ids, the errors of authorization, those that reveal that a topic does not exist, and the
+//! authorized operations. `cargo xtask interop acls` records Kafka's answers.
 use super::{
     Secured, log_in, requests,
     scene::{self, Topic, USERS},
@@ -63,7 +65,8 @@ impl Visit<'_> {
 
 const CLOSED: &str = "closed";
 
-/// Returns what is compared of the lines up to the end of a structure. The order of lists does not count.
+/// Returns what is compared of the lines up to the end of a structure. The order of lists does not
+/// count.
 fn outline<'a>(lines: &mut impl Iterator<Item = &'a str>) -> String {
     let mut fields = Vec::new();
     let mut parts = Vec::new();

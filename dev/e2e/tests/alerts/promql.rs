@@ -1,6 +1,8 @@
-//! Evaluates as much of Prometheus' query language as the documented alerts use. Anything else is a panic.
+//! Evaluates as much of Prometheus' query language as the documented alerts use. Anything else is a
+//! panic.
 //!
-//! There are two scrapes. `delta` and `rate` compare them, as if the earlier one lay at the start of the range.
+//! There are two scrapes. `delta` and `rate` compare them, as if the earlier one lay at the start
+//! of the range.
 use std::collections::BTreeMap;
 
 pub(super) type Labels = BTreeMap<String, String>;

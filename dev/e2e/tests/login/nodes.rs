@@ -1,4 +1,5 @@
-//! Nodes that encrypt and authenticate all connections between them. Only the test uses their PLAINTEXT listeners.
+//! Nodes that encrypt and authenticate all connections between them. Only the test uses their
+//! PLAINTEXT listeners.
 use super::*;
 use protocol::{
     CreateTopicsRequest, MetadataRequest, ProduceRequest, create_topics::request::CreatableTopic,

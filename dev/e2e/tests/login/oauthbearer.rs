@@ -50,7 +50,8 @@ fn log_in(broker: &TestBroker, token: &str) -> Result<i64, String> {
     )
 }
 
-/// Serves the key with this id at `/keys?v=1`, and a token for the client `node` at `/token`. With the id 0 it is down.
+/// Serves the key with this id at `/keys?v=1`, and a token for the client `node` at `/token`. With
+/// the id 0 it is down.
 pub(super) fn identity_provider(key_id: Arc<AtomicU8>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

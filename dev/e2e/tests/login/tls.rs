@@ -106,7 +106,8 @@ fn seconds(year: i32) -> f64 {
     date_time_ymd(year, 1, 1).unix_timestamp() as f64
 }
 
-/// Sizes around a TLS record and a read buffer, from memory and from files, with many requests in flight.
+/// Sizes around a TLS record and a read buffer, from memory and from files, with many requests in
+/// flight.
 #[test]
 fn records_of_any_size_pass_unchanged() {
     for cache in ["0", "100000000"] {

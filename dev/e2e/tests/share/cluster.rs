@@ -128,7 +128,8 @@ fn dead_letters_wait_for_their_queue_and_offsets_are_changed_from_afar() {
     assert_eq!(progress(&mut wire), [(-1, -1)]);
 }
 
-/// Node 1 keeps the deleted group's state in memory, and node 2 loads a log that has lost the group's epochs.
+/// Node 1 keeps the deleted group's state in memory, and node 2 loads a log that has lost the
+/// group's epochs.
 #[test]
 fn a_group_is_created_again_after_its_coordinator_has_loaded_a_compacted_log() {
     let mut cluster = nodes(2);

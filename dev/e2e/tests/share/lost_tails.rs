@@ -2,7 +2,8 @@
 use super::*;
 use crate::lost_tails::{LOSSES, Loss, Scene};
 
-/// The group acknowledges offsets 0 to 3 in this way. Then 2 and 3 are lost, and so many new records are written.
+/// The group acknowledges offsets 0 to 3 in this way. Then 2 and 3 are lost, and so many new
+/// records are written.
 fn after_loss(scene: &mut Scene, acknowledgements: [i8; 4], new: usize) {
     configure(&mut scene.leader(), &[EARLIEST]);
     scene.leader().append("t", 0, &["a", "b"]);

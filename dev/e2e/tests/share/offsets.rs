@@ -91,7 +91,8 @@ fn the_next_member_reads_from_where_an_administrator_has_put_the_group() {
     }
 }
 
-/// The new state has the epoch and the start offset of the former one, which the leader still has in memory.
+/// The new state has the epoch and the start offset of the former one, which the leader still has
+/// in memory.
 #[test]
 fn a_group_that_is_created_again_at_the_same_offset_gets_all_records() {
     let (broker, mut wire) = start(&[], &[]);

@@ -24,9 +24,11 @@ fn an_open_transaction_survives_a_restart() {
     }
 }
 
-/// Node 2 coordinates transactions, and node 1 would follow it. Node 3 has the group, and leads `t`.
+/// Node 2 coordinates transactions, and node 1 would follow it. Node 3 has the group, and leads
+/// `t`.
 fn three_nodes(replicas_of_t: &[i32]) -> BTreeMap<i32, Node> {
-    // With higher factors, the brokers would add replicas after a second, and other nodes could take over.
+    // With higher factors, the brokers would add replicas after a second, and other nodes could
+    // take over.
     let settings = [
         ENDLESS_SESSION,
         ("offsets.topic.replication.factor", "1"),

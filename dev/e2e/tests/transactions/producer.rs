@@ -1,4 +1,5 @@
-//! A transactional producer of single records, for the first partition of each topic. It repeats a request while its error passes.
+//! A transactional producer of single records, for the first partition of each topic. It repeats a
+//! request while its error passes.
 use base::{ProducerEpoch, ProducerId};
 use protocol::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest,
@@ -246,7 +247,8 @@ impl Producer {
         }
     }
 
-    /// Commits an offset without adding the group's partition. `wire` leads to the group's coordinator.
+    /// Commits an offset without adding the group's partition. `wire` leads to the group's
+    /// coordinator.
     pub(super) fn send_offset(&self, wire: &mut Wire, offset: i64) -> ErrorCode {
         final_code(|| {
             wire.ask(self.versions.commit, &self.offset_request(offset))

@@ -1,7 +1,7 @@
 //! Runs every fuzz target on a stable compiler, on seeds and mutations of them.
 //!
-//! A target fails that panics, is ended by the [`watchdog`], or has more than [`MAX_MEMORY`] in use. Its input is then in
-//! `fuzz/artifacts/NAME/`. Environment variables change what is run:
+//! A target fails that panics, is ended by the [`watchdog`], or has more than [`MAX_MEMORY`] in
+//! use. Its input is then in `fuzz/artifacts/NAME/`. Environment variables change what is run:
 //!
 //! | variable | meaning |
 //! |---|---|

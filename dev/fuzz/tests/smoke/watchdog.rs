@@ -7,7 +7,8 @@ use std::{
     time::Duration,
 };
 
-/// Far more than any input may take on a busy machine. They are counted one by one, so a pause of the machine is only one.
+/// Far more than any input may take on a busy machine. They are counted one by one, so a pause of
+/// the machine is only one.
 const MAX_SECONDS: u32 = 20;
 
 struct Run {

@@ -1,4 +1,5 @@
-//! Ad-hoc queries on the PostgreSQL port, beside PostgreSQL and DuckDB. The measurements are in `interop/postgres-clients/bench.py`.
+//! Ad-hoc queries on the PostgreSQL port, beside PostgreSQL and DuckDB. The measurements are in
+//! `interop/postgres-clients/bench.py`.
 
 use super::{
     results::{Part, Results},

@@ -1,7 +1,9 @@
-//! Runs all benchmarks of `docs/performance.md` on one binary, and makes their table and their chart.
+//! Runs all benchmarks of `docs/performance.md` on one binary, and makes their table and their
+//! chart.
 //!
-//! Each [group](groups) is a process of its own, so one that fails does not stop the others. The results are in a folder that is named
-//! after the binary's hash. So a second run continues the first, and figures of different binaries never meet.
+//! Each [group](groups) is a process of its own, so one that fails does not stop the others. The
+//! results are in a folder that is named after the binary's hash. So a second run continues the
+//! first, and figures of different binaries never meet.
 
 mod groups;
 
@@ -26,7 +28,8 @@ use std::{
 pub(super) struct Options {
     for_docs: bool,
     is_smoke: bool,
-    /// The groups to measure, also if they are complete. Without any, those that are not complete are measured.
+    /// The groups to measure, also if they are complete. Without any, those that are not complete
+    /// are measured.
     only: Vec<String>,
     /// The commit that `MAINSTEM_BINARY` is a release build of.
     commit: Option<String>,
@@ -169,7 +172,8 @@ impl Run {
         self.file(group, "json").exists()
     }
 
-    /// A group that fails leaves the values that it has checked in a file `partial`, and those of an earlier run as they are.
+    /// A group that fails leaves the values that it has checked in a file `partial`, and those of
+    /// an earlier run as they are.
     fn measure(&self, group: &Group, timeout_seconds: Option<u64>) -> Result<()> {
         // The previous group's writes would slow this one down.
         rustix::fs::sync();

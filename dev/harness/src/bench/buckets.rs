@@ -1,4 +1,5 @@
-//! Tiered storage beside Apache Kafka's and a plain download, and the speed of backups. `interop/backup/bench.py` measures.
+//! Tiered storage beside Apache Kafka's and a plain download, and the speed of backups.
+//! `interop/backup/bench.py` measures.
 
 use super::{
     results::{Part, Results},

@@ -1,4 +1,5 @@
-//! The connectors for Iceberg and MongoDB, beside the original jars in Apache Kafka's worker. Scripts in `interop` measure.
+//! The connectors for Iceberg and MongoDB, beside the original jars in Apache Kafka's worker.
+//! Scripts in `interop` measure.
 
 use super::{
     results::{Part, Results},

@@ -1,8 +1,11 @@
-//! How long writes pause when a node is killed or falls silent: three nodes of ours beside three of Apache Kafka, with default timeouts.
+//! How long writes pause when a node is killed or falls silent: three nodes of ours beside three of
+//! Apache Kafka, with default timeouts.
 //!
-//! A producer of librdkafka writes single records to a partition that the node leads, with `acks=all`. The pause is the longest time
-//! from handing a record to it until its acknowledgement, so it includes the time that the client takes to find the new leader.
-//! A silent node is frozen, and the producer is ours with its default settings, because librdkafka would wait for its own timeout.
+//! A producer of librdkafka writes single records to a partition that the node leads, with
+//! `acks=all`. The pause is the longest time from handing a record to it until its acknowledgement,
+//! so it includes the time that the client takes to find the new leader. A silent node is frozen,
+//! and the producer is ours with its default settings, because librdkafka would wait for its own
+//! timeout.
 //!
 //! Not here: assertions. A metric that falls short of its goal is for a person to look at.
 
@@ -28,7 +31,8 @@ const RECORDS_PER_SECOND: u64 = 100;
 const BEFORE_KILL: Duration = Duration::from_secs(4);
 const WRITING: Duration = Duration::from_secs(10);
 
-/// Returns the pauses in seconds after a silent leader, a silent leader of the controllers, and a kill. The last node stays down.
+/// Returns the pauses in seconds after a silent leader, a silent leader of the controllers, and a
+/// kill. The last node stays down.
 pub(super) fn pauses(tools: &Tools, nodes: &Nodes, folder: &Path) -> Result<Vec<(Row, f64)>> {
     let row = |after: &str| Row::cost(format!("3 nodes: pause of {after}"), "s");
     let silent = freeze_one(
@@ -56,7 +60,8 @@ pub(super) fn pauses(tools: &Tools, nodes: &Nodes, folder: &Path) -> Result<Vec<
     ])
 }
 
-/// Freezes the leader of a new topic until all records are acknowledged, and waits until it is in sync again.
+/// Freezes the leader of a new topic until all records are acknowledged, and waits until it is in
+/// sync again.
 fn freeze_one(nodes: &Nodes, folder: &Path, topic: &str, victim: usize) -> Result<f64> {
     let replicas = format!("{victim}:{}:{}", victim % 3 + 1, (victim + 1) % 3 + 1);
     tool(
@@ -155,7 +160,8 @@ fn kill_one(tools: &Tools, nodes: &Nodes, folder: &Path) -> Result<f64> {
     Ok(micros.context("the producer has recorded no latencies")? as f64 / 1e6)
 }
 
-/// Returns the last partition that a node leads, once it takes writes and all replicas of the topic are in sync.
+/// Returns the last partition that a node leads, once it takes writes and all replicas of the topic
+/// are in sync.
 fn settled_partition(tools: &Tools, nodes: &Nodes, leader: usize) -> Result<usize> {
     let deadline = Instant::now() + RUN_TIMEOUT;
     loop {

@@ -1,4 +1,5 @@
-//! An HTTP client that costs little, because it shares the machine with the server that it measures.
+//! An HTTP client that costs little, because it shares the machine with the server that it
+//! measures.
 
 use super::RUN_TIMEOUT;
 use anyhow::{Result, ensure};

@@ -1,6 +1,7 @@
 //! The JDBC source and sink on PostgreSQL, beside what the database does alone with the same rows.
 //!
-//! One task reads a table of seven columns into a topic, as JSON with schemas, and one task upserts that topic into another table.
+//! One task reads a table of seven columns into a topic, as JSON with schemas, and one task upserts
+//! that topic into another table.
 
 use super::{
     FAST_FILE_DELETION, RUN_TIMEOUT,
@@ -22,8 +23,10 @@ use std::{
 };
 
 const ROUNDS: u32 = 2;
-const COLUMNS: &str = "id bigint PRIMARY KEY, customer int, amount numeric(10,2), city text, note text, paid bool, at timestamp";
-const VALUES: &str = "n, n % 9973, n / 7.0, 'city ' || n % 100, md5(n::text), n % 2 = 0, timestamp '2026-01-01' + n * interval '1 s'";
+const COLUMNS: &str = "id bigint PRIMARY KEY, customer int, amount numeric(10,2), city text, note text, paid bool, \
+     at timestamp";
+const VALUES: &str = "n, n % 9973, n / 7.0, 'city ' || n % 100, md5(n::text), n % 2 = 0, timestamp '2026-01-01' + \
+     n * interval '1 s'";
 const UPSERT: &str = "ON CONFLICT (id) DO UPDATE SET (customer, amount, city, note, paid, at) = \
     (excluded.customer, excluded.amount, excluded.city, excluded.note, excluded.paid, excluded.at)";
 
@@ -56,7 +59,8 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
 
     let database = Postgres::start(&folder)?;
     database.run(&format!(
-        "CREATE TABLE source ({COLUMNS}); INSERT INTO source SELECT {VALUES} FROM generate_series(1, {rows}) n; VACUUM ANALYZE source;"
+        "CREATE TABLE source ({COLUMNS}); INSERT INTO source SELECT {VALUES} FROM \
+         generate_series(1, {rows}) n; VACUUM ANALYZE source;"
     ))?;
 
     let results = Results::new(Part {

@@ -1,4 +1,5 @@
-//! Measures how much of a JVM's processor time goes to its compilers, which tells whether it is warm.
+//! Measures how much of a JVM's processor time goes to its compilers, which tells whether it is
+//! warm.
 
 use super::{processor_seconds, processor_seconds_in};
 use anyhow::Result;
@@ -7,7 +8,8 @@ use std::{collections::HashMap, fs, path::PathBuf};
 /// The share of its processor time that the compilers of a warm JVM may take.
 pub(super) const WARM_SHARE: f64 = 0.05;
 
-/// Runs `work`, and also returns the compilers' share of what these processes have used meanwhile. It is 0 without a JVM.
+/// Runs `work`, and also returns the compilers' share of what these processes have used meanwhile.
+/// It is 0 without a JVM.
 pub(super) fn share_during<T>(pids: &[u32], work: impl FnOnce() -> Result<T>) -> Result<(T, f64)> {
     let used = || {
         pids.iter()

@@ -1,10 +1,13 @@
 //! The broker's headline rows: Mainstem beside Apache Kafka, with a plain copy as the limit.
 //!
-//! Both run at the same time, with their default settings, and take turns: each round the other one goes first. The first round of each row
-//! does not count, and the JVM repeats it [until it is warm](warm_up). Every measurement checks that all its records have arrived. Processor time is that of the brokers alone.
+//! Both run at the same time, with their default settings, and take turns: each round the other one
+//! goes first. The first round of each row does not count, and the JVM repeats it [until it is
+//! warm](warm_up). Every measurement checks that all its records have arrived. Processor time is
+//! that of the brokers alone.
 //!
-//! By default, a single node of Mainstem flushes before it acknowledges, and Apache Kafka does not. So that both give the same guarantee,
-//! a flushed row changes the setting of Kafka's topic, and the others that of Mainstem's.
+//! By default, a single node of Mainstem flushes before it acknowledges, and Apache Kafka does not.
+//! So that both give the same guarantee, a flushed row changes the setting of Kafka's topic, and
+//! the others that of Mainstem's.
 //!
 //! Not here: assertions about speed. A row that falls short is for a person to look at.
 
@@ -182,7 +185,8 @@ impl Server {
         process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()
     }
 
-    /// Creates a topic, and writes one record to each partition. Returns the address of each one's leader.
+    /// Creates a topic, and writes one record to each partition. Returns the address of each one's
+    /// leader.
     fn create(&self, topic: &str, partitions: u32) -> Result<Vec<String>> {
         let count = partitions.to_string();
         let mut arguments = vec!["--create", "--topic", topic, "--partitions", &count];
@@ -197,7 +201,8 @@ impl Server {
         thin::write_to_each(&self.addresses, topic, partitions)
     }
 
-    /// Has records acknowledged only once the disk has them. A single node of Mainstem does that by default.
+    /// Has records acknowledged only once the disk has them. A single node of Mainstem does that by
+    /// default.
     fn flush_each(&self, topic: &str) -> Result<()> {
         if self.kind == Kind::Mainstem {
             return Ok(());
@@ -251,8 +256,8 @@ impl Bench<'_> {
         );
     }
 
-    /// Measures the servers in turns. `measure` returns a value for each row. It is told the round, and no number comes twice.
-    /// Round 0 and those beyond `runs` are the warm-up.
+    /// Measures the servers in turns. `measure` returns a value for each row. It is told the round,
+    /// and no number comes twice. Round 0 and those beyond `runs` are the warm-up.
     fn rounds(
         &mut self,
         (servers, runs): (&[Server], u32),

@@ -1,4 +1,5 @@
-//! A PostgreSQL server for benchmarks. It does not sync its files, so that the disk is not what is measured.
+//! A PostgreSQL server for benchmarks. It does not sync its files, so that the disk is not what is
+//! measured.
 
 use super::RUN_TIMEOUT;
 use crate::interop::{

@@ -1,7 +1,8 @@
-//! The smallest client that can tell when a broker takes its first record: no library, so no back-off of a
-//! library's, and the same bytes for every broker.
+//! The smallest client that can tell when a broker takes its first record: no library, so no
+//! back-off of a library's, and the same bytes for every broker.
 //!
-//! Metadata v4 creates the topic and says whether it has a leader; Produce v7 writes one record to it.
+//! Metadata v4 creates the topic and says whether it has a leader; Produce v7 writes one record to
+//! it.
 
 use anyhow::{Result, ensure};
 use std::{
@@ -114,7 +115,8 @@ pub(super) fn produced(answer: &[u8]) -> Option<i16> {
 
 /// One record without key or headers, whose value is one byte.
 fn batch() -> Vec<u8> {
-    // Attributes, timestamp delta, offset delta, key length -1, value length 1, the value, no headers; as varints.
+    // Attributes, timestamp delta, offset delta, key length -1, value length 1, the value, no
+    // headers; as varints.
     let record = [0, 0, 0, 1, 2, b'x', 0];
     let mut tail = Vec::new();
     tail.extend(0_i16.to_be_bytes()); // attributes

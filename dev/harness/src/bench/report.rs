@@ -59,7 +59,8 @@ fn read_parts() -> Result<Vec<Results>> {
     paths.iter().map(|path| Results::read(path)).collect()
 }
 
-/// Replaces the marked part of `docs/performance.md`, and the chart and the values beside that page.
+/// Replaces the marked part of `docs/performance.md`, and the chart and the values beside that
+/// page.
 pub(super) fn write_docs(parts: &[Results], setup: &str) -> Result<()> {
     let folder = workspace::root().join("docs");
     let section = format!(
@@ -183,7 +184,8 @@ fn chart(parts: &[Results]) -> String {
         let x = position(ratio);
         let colour = if ratio == 1.0 { "#57606a" } else { "#d8dee4" };
         format!(
-            "<path d='M{x} 30V{height}' stroke='{colour}'/><text x='{x}' y='{LINE}' text-anchor='middle'>{ratio}×</text>\n"
+            "<path d='M{x} 30V{height}' stroke='{colour}'/><text x='{x}' y='{LINE}' \
+             text-anchor='middle'>{ratio}×</text>\n"
         )
     };
     format!(
@@ -201,8 +203,8 @@ fn bar(measured: &Measured, advantage: f64, y: f64) -> String {
         "#0969da"
     };
     format!(
-        "<text x='{LABELS_END}' y='{y}' text-anchor='end'>{}</text>\
-         <rect x='{}' y='{}' width='{}' height='14' fill='{colour}'/><text x='{}' y='{y}'>{}</text>\n",
+        "<text x='{LABELS_END}' y='{y}' text-anchor='end'>{}</text><rect x='{}' y='{}' \
+         width='{}' height='14' fill='{colour}'/><text x='{}' y='{y}'>{}</text>\n",
         escape(&format!("{} ({})", measured.row.name, measured.row.unit)),
         end.min(EQUAL_AT),
         y - 11.0,

@@ -1,6 +1,7 @@
 //! The rows that a benchmark has measured, and the file that keeps them.
 //!
-//! A run writes one file of JSON, with the value of each round. [`all`](super::all) makes `docs/performance.md` from these files.
+//! A run writes one file of JSON, with the value of each round. [`all`](super::all) makes
+//! `docs/performance.md` from these files.
 
 use crate::workspace;
 use anyhow::{Context, Result};
@@ -160,7 +161,8 @@ impl Results {
         self.save()
     }
 
-    /// Writes the file, so that the rows so far outlast a failure. Their work must have been checked.
+    /// Writes the file, so that the rows so far outlast a failure. Their work must have been
+    /// checked.
     pub(super) fn save(&self) -> Result<()> {
         fs::create_dir_all(folder())?;
         let new = self.path().with_extension("new");
@@ -245,7 +247,8 @@ pub(super) fn folder() -> PathBuf {
     workspace::target().join("bench")
 }
 
-/// The order in which contestants run in a round. Each round another one goes first, because that one finds a quieter machine.
+/// The order in which contestants run in a round. Each round another one goes first, because that
+/// one finds a quieter machine.
 pub(super) fn in_turns<T>(round: u32, contestants: &[T]) -> impl Iterator<Item = &T> {
     contestants
         .iter()

@@ -1,14 +1,17 @@
 //! SQL queries beside Apache Flink, with DuckDB as the limit, and the cost of idle queries.
 //!
-//! Mainstem and Flink read JSON from four partitions of one broker, and write JSON to it. Their cost is the processor time of
-//! their own process. DuckDB reads and writes files with one thread. Every result is compared with the right one.
-//! Mainstem has its default settings, and is exactly once. Flink is at least once. `--commit-ms` gives both the same interval.
+//! Mainstem and Flink read JSON from four partitions of one broker, and write JSON to it. Their
+//! cost is the processor time of their own process. DuckDB reads and writes files with one thread.
+//! Every result is compared with the right one. Mainstem has its default settings, and is exactly
+//! once. Flink is at least once. `--commit-ms` gives both the same interval.
 //!
-//! Flink runs all jobs in one JVM, with a parallelism of 1 and its state on the heap. It is warmed with each query, and the cost
-//! of a job with a thousand bids is subtracted. So is the time of its compilers, because each job generates new classes.
-//! It writes only the final result of a window, and Mainstem one for each commit.
+//! Flink runs all jobs in one JVM, with a parallelism of 1 and its state on the heap. It is warmed
+//! with each query, and the cost of a job with a thousand bids is subtracted. So is the time of its
+//! compilers, because each job generates new classes. It writes only the final result of a window,
+//! and Mainstem one for each commit.
 //!
-//! With `--format avro` or `protobuf`, Mainstem alone reads and writes that format, with schemas in a registry.
+//! With `--format avro` or `protobuf`, Mainstem alone reads and writes that format, with schemas in
+//! a registry.
 
 mod format;
 mod workload;
@@ -355,7 +358,8 @@ impl Bench {
         Ok(query.digest(&self.cli(&consume)?))
     }
 
-    /// Starts a SQL server that knows an input as `bids` and `auctions`. Its `name` is that of its service.
+    /// Starts a SQL server that knows an input as `bids` and `auctions`. Its `name` is that of its
+    /// service.
     fn server(&self, name: &str, input: &str) -> Result<(Process, u16)> {
         let [port] = broker::free_ports()?;
         let service = format!("ksql.service.id={name}_");
@@ -374,7 +378,8 @@ impl Bench {
         let format = self.format.name();
         let with = |topic| {
             format!(
-                "WITH (kafka_topic='{input}-{topic}', partitions=4, value_format='{format}', timestamp='ts');"
+                "WITH (kafka_topic='{input}-{topic}', partitions=4, value_format='{format}', \
+                 timestamp='ts');"
             )
         };
         execute(
@@ -478,7 +483,8 @@ impl Bench {
             "'properties.bootstrap.servers' = '{}', 'value.format' = 'json'",
             self.broker.address
         );
-        let time = "rowtime AS TO_TIMESTAMP_LTZ(ts, 3), WATERMARK FOR rowtime AS rowtime - INTERVAL '1' SECOND";
+        let time = "rowtime AS TO_TIMESTAMP_LTZ(ts, 3), WATERMARK FOR rowtime AS rowtime - INTERVAL '1' \
+             SECOND";
         let source = format!("{kafka}, 'scan.bounded.mode' = 'latest-offset'");
         let columns = query.flink.0;
         let select = input.text_of(query.flink.1);
@@ -527,7 +533,8 @@ impl Bench {
                 .replace(' ', ": ");
             let path = self.file(&format!("{}-{name}", input.name));
             format!(
-                "{name} AS (FROM read_json('{path}', format = 'newline_delimited', columns = {{{columns}}}))"
+                "{name} AS (FROM read_json('{path}', format = 'newline_delimited', columns = \
+                 {{{columns}}}))"
             )
         };
 
@@ -580,7 +587,8 @@ impl Bench {
             .collect();
         for (number, topic) in topics.iter().enumerate() {
             execute(&format!(
-                "CREATE STREAM {topic} WITH (partitions=1) AS SELECT * FROM bids WHERE price > {number};"
+                "CREATE STREAM {topic} WITH (partitions=1) AS SELECT * FROM bids WHERE price > \
+                 {number};"
             ))?;
         }
 

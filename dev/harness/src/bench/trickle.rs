@@ -1,7 +1,9 @@
-//! What the README's example costs in `mainstem dev` at 100 orders a second: a join and a total, both exactly once.
+//! What the README's example costs in `mainstem dev` at 100 orders a second: a join and a total,
+//! both exactly once.
 //!
-//! The delay of an order ends when a `read_committed` consumer has a total that counts it. Syncs and bytes are those of the whole
-//! device, so nothing else should write to it. The run fails unless the totals are exact.
+//! The delay of an order ends when a `read_committed` consumer has a total that counts it. Syncs
+//! and bytes are those of the whole device, so nothing else should write to it. The run fails
+//! unless the totals are exact.
 
 use super::{
     milliseconds, processor_seconds,

@@ -1,4 +1,5 @@
-//! Three brokers and their controllers, each node on a host and a disk of its own. Nodes know each other by name.
+//! Three brokers and their controllers, each node on a host and a disk of its own. Nodes know each
+//! other by name.
 
 use super::{
     disk::Disk,
@@ -180,7 +181,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Only a broker that is the only controller may create the topic with fewer replicas. It adds the others later.
+    /// Only a broker that is the only controller may create the topic with fewer replicas. It adds
+    /// the others later.
     fn wait_for_replicated_offsets(&self) -> Result<()> {
         let may_grow = self.layout.controllers() == [BROKERS[0]];
         process::until(
@@ -206,7 +208,8 @@ impl Cluster {
         )
     }
 
-    /// Starts the controllers and the first broker, lets a client look for its group there, and starts the others.
+    /// Starts the controllers and the first broker, lets a client look for its group there, and
+    /// starts the others.
     fn start_with_late_brokers(&mut self) -> Result<()> {
         let is_early = |id| id == BROKERS[0] || self.layout.controllers().contains(&id);
         let programs = &self.programs;
@@ -367,7 +370,8 @@ impl Cluster {
         quorum["leader"].as_u64().and_then(|id| id.try_into().ok())
     }
 
-    /// Ends all faults that still last, and waits until every partition has all its replicas again. Returns how long that took.
+    /// Ends all faults that still last, and waits until every partition has all its replicas again.
+    /// Returns how long that took.
     ///
     /// A node that ended by itself is a mistake, unless `may_end`.
     pub(super) fn heal(&mut self, may_end: bool) -> Result<Duration> {
@@ -423,8 +427,8 @@ impl Cluster {
             .try_for_each(|node| node.start(program, folder))
     }
 
-    /// Every node must say so itself: one that was cut off has old metadata for a while, and the others do not know at once that a
-    /// node was killed.
+    /// Every node must say so itself: one that was cut off has old metadata for a while, and the
+    /// others do not know at once that a node was killed.
     fn wait_until_whole(&mut self) -> Result<()> {
         let started = Instant::now();
         loop {

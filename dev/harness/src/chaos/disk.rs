@@ -51,7 +51,8 @@ impl Disk {
         Ok(())
     }
 
-    /// From now on every access fails, and what was not synced is lost. The disk works again after it was mounted anew.
+    /// From now on every access fails, and what was not synced is lost. The disk works again after
+    /// it was mounted anew.
     pub(super) fn cut_power(&self) -> Result<()> {
         run(
             &self.cut_power.to_string_lossy(),

@@ -1,4 +1,5 @@
-//! Probes, metrics and `doctor` must agree with what clients experience: during a fault, and after it.
+//! Probes, metrics and `doctor` must agree with what clients experience: during a fault, and after
+//! it.
 
 use super::{
     cluster::{Cluster, Node},
@@ -18,7 +19,8 @@ const ACTIVE_CONTROLLERS: &str = "kafka_controller_kafkacontroller_activecontrol
 const OFFLINE: &str = "kafka_controller_kafkacontroller_offlinepartitionscount";
 const UNDER_REPLICATED: &str = "kafka_server_replicamanager_underreplicatedpartitions";
 
-/// Checks what the faults that still last must show. A fault that no node has noticed yet is waited for.
+/// Checks what the faults that still last must show. A fault that no node has noticed yet is waited
+/// for.
 pub(super) fn check_fault(cluster: &Cluster) -> Result<()> {
     eventually("during the fault", || {
         let responding: Vec<&Node> = cluster
@@ -39,7 +41,8 @@ pub(super) fn check_fault(cluster: &Cluster) -> Result<()> {
             }
         }
 
-        // A single controller is a majority by itself, and the others are then the ones that are cut off.
+        // A single controller is a majority by itself, and the others are then the ones that are
+        // cut off.
         for node in responding
             .iter()
             .filter(|node| node.is_isolated && BROKERS.contains(&node.id))
@@ -120,7 +123,8 @@ fn eventually(when: &str, problem: impl Fn() -> Option<String>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the body of a response with status 200. The request is sent from the node's own host, as a kubelet's is.
+/// Returns the body of a response with status 200. The request is sent from the node's own host, as
+/// a kubelet's is.
 fn get(node: &Node, path: &str) -> Option<String> {
     node.host.get(9644, path).ok()
 }

@@ -1,8 +1,9 @@
 //! A place of its own for everything that a run makes, which the kernel clears away.
 //!
-//! The run happens in a process that has its own process ids, mounts and network. When that process is gone, for whatever reason,
-//! the kernel ends all others that began there, and with them go the mounts, the loop devices below them, the network namespaces
-//! and their rules. The new network has no way to any other, so nothing that the nodes send can leave it.
+//! The run happens in a process that has its own process ids, mounts and network. When that process
+//! is gone, for whatever reason, the kernel ends all others that began there, and with them go the
+//! mounts, the loop devices below them, the network namespaces and their rules. The new network has
+//! no way to any other, so nothing that the nodes send can leave it.
 
 use crate::{interop::process, steps};
 use anyhow::{Result, ensure};
@@ -52,7 +53,8 @@ pub(super) fn run(program: &str, arguments: &[&str]) -> Result<String> {
     steps::quiet(Command::new(program).args(arguments))
 }
 
-/// Fails unless this process is in a place of its own, so that no rule or disk of the machine can be changed by mistake.
+/// Fails unless this process is in a place of its own, so that no rule or disk of the machine can
+/// be changed by mistake.
 pub(super) fn check_inside() -> Result<()> {
     ensure!(
         std::process::id() == 1,

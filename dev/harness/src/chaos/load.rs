@@ -54,8 +54,9 @@ impl Load {
         (7, "Java"),
     ];
 
-    /// Starts two producers, ours and librdkafka's, a consumer, a transactional producer and a consumer with `read_committed`. With
-    /// `topics` it adds a client that creates and deletes topics.
+    /// Starts two producers, ours and librdkafka's, a consumer, a transactional producer and a
+    /// consumer with `read_committed`. With `topics` it adds a client that creates and deletes
+    /// topics.
     pub(super) fn start(cluster: &Cluster, topics: bool) -> Result<Self> {
         let mut load = Self::default();
         load.start_ours(cluster, &SETTINGS)?;
@@ -77,7 +78,8 @@ impl Load {
         Ok(load)
     }
 
-    /// Starts our clients with their defaults, and the producers of librdkafka and Java with the settings that the manual gives.
+    /// Starts our clients with their defaults, and the producers of librdkafka and Java with the
+    /// settings that the manual gives.
     pub(super) fn start_for_failover(cluster: &Cluster) -> Result<Self> {
         let mut load = Self::default();
         let tools = &cluster.programs.tools;

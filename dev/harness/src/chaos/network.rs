@@ -68,7 +68,8 @@ impl Host {
         .map(drop)
     }
 
-    /// Makes the link slow: packets queue for up to 400 ms on their way out, and one in 50 is lost on its way in.
+    /// Makes the link slow: packets queue for up to 400 ms on their way out, and one in 50 is lost
+    /// on its way in.
     pub(super) fn throttle(self) -> Result<()> {
         self.tc("qdisc add dev eth0 root tbf rate 512kbit burst 8k latency 400ms")?;
         self.iptables(&[
@@ -87,11 +88,12 @@ impl Host {
         ])
     }
 
-    /// Drops one in five packets that end a broker's response to this host, and resets the broker's end of that connection. The broker
-    /// has done what it was asked, and the client never learns of it.
+    /// Drops one in five packets that end a broker's response to this host, and resets the broker's
+    /// end of that connection. The broker has done what it was asked, and the client never learns
+    /// of it.
     pub(super) fn lose_responses(self) -> Result<()> {
-        let rule = "--append INPUT --protocol tcp --source-port 9092 --tcp-flags PSH PSH \
-                    --match statistic --mode random --probability 0.2 --jump REJECT --reject-with tcp-reset";
+        let rule = "--append INPUT --protocol tcp --source-port 9092 --tcp-flags PSH PSH --match \
+             statistic --mode random --probability 0.2 --jump REJECT --reject-with tcp-reset";
         self.iptables(&rule.split_whitespace().collect::<Vec<_>>())
     }
 
@@ -114,7 +116,8 @@ impl Host {
         self.iptables(&["--flush"])
     }
 
-    /// Returns the body of an HTTP response from a port of this host. Fails unless its status is 200.
+    /// Returns the body of an HTTP response from a port of this host. Fails unless its status
+    /// is 200.
     pub(super) fn get(self, port: u16, path: &str) -> Result<String> {
         let mut curl = self.command("curl");
         curl.args([

@@ -1,4 +1,5 @@
-//! When a client got on with each partition, and the pauses in between. Times are milliseconds since 1970.
+//! When a client got on with each partition, and the pauses in between. Times are milliseconds
+//! since 1970.
 
 use super::cluster::{Cluster, HEALING_TIMEOUT, PARTITIONS};
 use crate::interop::process;
@@ -24,7 +25,8 @@ pub(super) fn now_ms() -> u64 {
         .as_millis() as u64
 }
 
-/// The number of each record, and when it was acknowledged or read. The number decides the partition.
+/// The number of each record, and when it was acknowledged or read. The number decides the
+/// partition.
 pub(super) struct Progress(Vec<(u64, u64)>);
 
 impl Progress {

@@ -36,7 +36,8 @@ impl fmt::Display for Run {
         } = self;
         write!(
             f,
-            "{row} {episodes} {acknowledged} {lost} {repeated} {faults} {longest_ms} {seed} {commit}"
+            "{row} {episodes} {acknowledged} {lost} {repeated} {faults} {longest_ms} {seed} \
+             {commit}"
         )
     }
 }
@@ -93,7 +94,8 @@ pub(super) fn table(text: &str, order: &[&str]) -> Result<String> {
         let acknowledged = sum(|run| run.acknowledged);
         writeln!(
             table,
-            "| {} | {episodes} | {acknowledged} | {lost} | {repeated} | {others} | {longest:.1} s |",
+            "| {} | {episodes} | {acknowledged} | {lost} | {repeated} | {others} | {longest:.1} \
+             s |",
             runs[0].row
         )?;
     }

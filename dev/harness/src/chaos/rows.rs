@@ -1,4 +1,5 @@
-//! The kinds of faults. Each is a function that makes one fault; what still lasts when it returns is ended for it.
+//! The kinds of faults. Each is a function that makes one fault; what still lasts when it returns
+//! is ended for it.
 
 use super::{
     cluster::{
@@ -21,7 +22,8 @@ pub(super) struct Row {
     pub(super) may_end: bool,
     /// Whether topics are created and deleted meanwhile.
     pub(super) topics: bool,
-    /// Whether everything is read from each node after the fault. Only that finds what a disk has changed.
+    /// Whether everything is read from each node after the fault. Only that finds what a disk has
+    /// changed.
     pub(super) scrub: bool,
     /// The fault needs so many controllers, for example so that one of them may lose its disk.
     pub(super) min_controllers: usize,
@@ -307,7 +309,8 @@ fn swap_addresses(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
 
     let hosts = [cluster.node(b).host, cluster.node(a).host];
     for (id, host) in [a, b].into_iter().zip(hosts) {
-        // A client that reaches the wrong broker keeps that connection, and no broker can tell it so.
+        // A client that reaches the wrong broker keeps that connection, and no broker can tell it
+        // so.
         host.block(CLIENTS)?;
         cluster.node(id).kill()?;
         cluster.node(id).host = host;

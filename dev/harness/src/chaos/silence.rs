@@ -1,8 +1,9 @@
-//! The suite `silence`: how long clients pause when a leader falls silent, in a cluster with default timeouts.
+//! The suite `silence`: how long clients pause when a leader falls silent, in a cluster with
+//! default timeouts.
 //!
-//! Our clients and an exactly-once SQL query have their default settings. Java's producer and librdkafka have those in
-//! `interop/chaos/*.properties`. The pauses are printed. The suite fails if a record is lost or repeated, or if a client did not go
-//! on before the silent node came back.
+//! Our clients and an exactly-once SQL query have their default settings. Java's producer and
+//! librdkafka have those in `interop/chaos/*.properties`. The pauses are printed. The suite fails
+//! if a record is lost or repeated, or if a client did not go on before the silent node came back.
 
 use super::{
     cluster::{Cluster, HEALING_TIMEOUT, Preload, Programs, Setup, TOPIC},
@@ -15,7 +16,8 @@ use crate::interop::process::{self, Process};
 use anyhow::{Context, Result, ensure};
 use std::{ops::Range, path::Path, thread::sleep, time::Duration};
 
-/// Less than the session timeout of a broker minus a heartbeat interval, so that this timeout cannot be what ends a pause.
+/// Less than the session timeout of a broker minus a heartbeat interval, so that this timeout
+/// cannot be what ends a pause.
 const SILENCE: Duration = Duration::from_secs(6);
 /// How long clients work undisturbed before a fault.
 const QUIET: Duration = Duration::from_secs(5);
@@ -142,7 +144,8 @@ fn start_query(cluster: &Cluster) -> Result<Process> {
     Ok(server)
 }
 
-/// Silences a node that leads a third of the partitions and coordinators. Returns when it was silent, in milliseconds since 1970.
+/// Silences a node that leads a third of the partitions and coordinators. Returns when it was
+/// silent, in milliseconds since 1970.
 fn silence(cluster: &mut Cluster, case: &Case) -> Result<Range<u64>> {
     cluster.elect_preferred_leaders()?;
     if case.has_only_replica {

@@ -1,7 +1,9 @@
-//! The suite `stalls`: a busy cluster with default timeouts keeps its leaders while disks stall and nodes pause.
+//! The suite `stalls`: a busy cluster with default timeouts keeps its leaders while disks stall and
+//! nodes pause.
 //!
-//! `MAINSTEM_TEST_MINUTES` sets the length, by default an hour. `MAINSTEM_TEST_RATE` limits the records of 1 KiB a second, by
-//! default as many as the cluster takes. Retention keeps the disks from filling.
+//! `MAINSTEM_TEST_MINUTES` sets the length, by default an hour. `MAINSTEM_TEST_RATE` limits the
+//! records of 1 KiB a second, by default as many as the cluster takes. Retention keeps the disks
+//! from filling.
 
 use super::{
     cluster::{Cluster, HEALING_TIMEOUT, Preload, Programs, Setup, TOPIC},
@@ -75,7 +77,8 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
             longest_pause,
         } = faults;
         println!(
-            "    {seconds} s: {} MiB, {stalls} disk stalls, {pauses} pauses of at most {longest_pause:.2?}, {changes} changes of a leader epoch",
+            "    {seconds} s: {} MiB, {stalls} disk stalls, {pauses} pauses of at most \
+             {longest_pause:.2?}, {changes} changes of a leader epoch",
             records / 1024
         );
     }

@@ -1,6 +1,7 @@
 //! Writes what the linker needs of Apple's frameworks, whose own files exist only on a Mac.
 //!
-//! A stub has the path of a framework and the names of its symbols. The names come from the crates that declare them.
+//! A stub has the path of a framework and the names of its symbols. The names come from the crates
+//! that declare them.
 
 use crate::{steps, workspace};
 use anyhow::{Context, Result};

@@ -1,4 +1,5 @@
-//! The archive: one folder with the layout of Kafka's downloads, so that their tutorials work in it.
+//! The archive: one folder with the layout of Kafka's downloads, so that their tutorials work in
+//! it.
 //!
 //! On Linux, `bin/mainstem`, `lib` and `share` also have the layout of `/usr/local`.
 

@@ -37,7 +37,8 @@ pub(super) fn open_folders(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Packs `members` of a folder, with root as their owner. A name that ends in `.gz` gives a compressed file.
+/// Packs `members` of a folder, with root as their owner. A name that ends in `.gz` gives a
+/// compressed file.
 pub(super) fn tar(folder: &Path, members: &[&str], file: &Path) -> Result<()> {
     let mut tar = Command::new("tar");
     tar.args([

@@ -1,7 +1,7 @@
 //! The container image as an OCI archive, written without a container engine.
 //!
-//! It is the image of `packaging/Containerfile`: the same script makes its files, and its settings are read from that file's last
-//! stage. The format is in the OCI Image Format Specification 1.1.
+//! It is the image of `packaging/Containerfile`: the same script makes its files, and its settings
+//! are read from that file's last stage. The format is in the OCI Image Format Specification 1.1.
 
 use super::{
     Contents, VERSION,
@@ -112,7 +112,8 @@ fn path_of(descriptor: &Value) -> String {
     )
 }
 
-/// Reads the last stage of a Containerfile. An instruction that is not understood is an error, so the two images cannot drift apart.
+/// Reads the last stage of a Containerfile. An instruction that is not understood is an error, so
+/// the two images cannot drift apart.
 fn settings(containerfile: &str) -> Result<Value> {
     let (_, stage) = containerfile
         .split_once("FROM scratch\nCOPY --from=build /image /\n")

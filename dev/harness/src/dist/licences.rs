@@ -24,7 +24,8 @@ pub(super) fn notices(platform: Platform) -> Result<String> {
 
     let triple = platform.triple;
     let tree = cargo(&format!(
-        "tree --locked --package mainstem --edges normal,no-proc-macro --prefix none --target {triple}"
+        "tree --locked --package mainstem --edges normal,no-proc-macro --prefix none --target \
+         {triple}"
     ))?;
     let linked: BTreeSet<&str> = tree
         .lines()
@@ -69,7 +70,8 @@ pub(super) fn notices(platform: Platform) -> Result<String> {
     Ok(notices)
 }
 
-/// Returns the licences in a folder and below it, where a crate keeps those of the C library that it bundles.
+/// Returns the licences in a folder and below it, where a crate keeps those of the C library that
+/// it bundles.
 fn texts(folder: &Path) -> Result<BTreeSet<String>> {
     let mut found = BTreeSet::new();
     for entry in fs::read_dir(folder)? {

@@ -3,7 +3,8 @@
 use anyhow::{Context, Result};
 use std::{env::consts::ARCH, fmt};
 
-/// Rust's name of each target, and the platform tags of its wheel. A static binary fits every tag for Linux.
+/// Rust's name of each target, and the platform tags of its wheel. A static binary fits every tag
+/// for Linux.
 const TARGETS: [(&str, &str); 8] = [
     (
         "x86_64-unknown-linux-musl",
@@ -78,7 +79,8 @@ impl Platform {
         if self.is_arm() { "arm64" } else { "amd64" }
     }
 
-    /// Whether a program begins with the header of this system: ELF and Mach-O with the processor's number, or PE.
+    /// Whether a program begins with the header of this system: ELF and Mach-O with the processor's
+    /// number, or PE.
     pub(super) fn is_format_of(self, program: &[u8]) -> bool {
         let (elf_machine, mach_cpu) = if self.is_arm() { (183, 12) } else { (62, 7) };
         match self.system() {

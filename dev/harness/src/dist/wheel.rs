@@ -1,4 +1,5 @@
-//! The wheel. It has no Python code: pip puts the binary on the path, as it does with a script (PEP 427).
+//! The wheel. It has no Python code: pip puts the binary on the path, as it does with a script (PEP
+//! 427).
 
 use super::{
     Contents, VERSION,

@@ -1,6 +1,8 @@
-//! Records how Apache Kafka with `StandardAuthorizer` answers restricted users, and compares Mainstem with that.
+//! Records how Apache Kafka with `StandardAuthorizer` answers restricted users, and compares
+//! Mainstem with that.
 //!
-//! The walk through all APIs and the recorded answers are in `dev/e2e/tests/acls`. So the ordinary tests need no Kafka.
+//! The walk through all APIs and the recorded answers are in `dev/e2e/tests/acls`. So the ordinary
+//! tests need no Kafka.
 
 use super::{
     broker::{self, Kind},

@@ -1,7 +1,9 @@
-//! Record batches, good and bad, to our broker and to Apache Kafka: the same errors, stored timestamps and searches by time.
+//! Record batches, good and bad, to our broker and to Apache Kafka: the same errors, stored
+//! timestamps and searches by time.
 //!
-//! What Kafka says of some hundred batches is recorded in `dev/e2e/tests/batches`, so that an ordinary test compares ours
-//! with it. Here the record is checked on an optimised broker, and with `--against-kafka` both brokers judge batches of new seeds.
+//! What Kafka says of some hundred batches is recorded in `dev/e2e/tests/batches`, so that an
+//! ordinary test compares ours with it. Here the record is checked on an optimised broker, and with
+//! `--against-kafka` both brokers judge batches of new seeds.
 
 use super::{
     broker::Kind,

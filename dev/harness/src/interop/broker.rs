@@ -99,8 +99,8 @@ pub(crate) struct Broker {
 }
 
 impl Broker {
-    /// Starts one on an empty folder; its data lies in `FOLDER/data`. Of the overrides, `listeners` are more than
-    /// those that every broker has.
+    /// Starts one on an empty folder; its data lies in `FOLDER/data`. Of the overrides, `listeners`
+    /// are more than those that every broker has.
     pub(crate) fn start(
         tools: &Tools,
         kind: Kind,
@@ -120,7 +120,8 @@ impl Broker {
         Self::open_watched(tools, kind, folder, overrides, |_, _| Ok(()))
     }
 
-    /// As [`Self::start`]; `watch` runs as soon as the process does, and is told when that was and the address.
+    /// As [`Self::start`]; `watch` runs as soon as the process does, and is told when that was and
+    /// the address.
     pub(crate) fn start_watched(
         tools: &Tools,
         kind: Kind,
@@ -164,7 +165,8 @@ impl Broker {
         })
     }
 
-    /// Starts one on a new folder that the storage tool of `formatter` has formatted with these options.
+    /// Starts one on a new folder that the storage tool of `formatter` has formatted with these
+    /// options.
     pub(crate) fn start_formatted(
         tools: &Tools,
         kind: Kind,
@@ -261,7 +263,8 @@ pub(crate) fn which_build() -> String {
     )
 }
 
-/// Compiles the program under test with the profile `release`, unless `MAINSTEM_BINARY` names another.
+/// Compiles the program under test with the profile `release`, unless `MAINSTEM_BINARY` names
+/// another.
 pub(crate) fn build() -> Result<()> {
     let (binary, build) = match std::env::var_os("MAINSTEM_BINARY").map(PathBuf::from) {
         Some(named) => (
@@ -390,7 +393,8 @@ fn class_archive(libraries: &Path) -> PathBuf {
     libraries.with_file_name("classes").join("tools.jsa")
 }
 
-/// Makes an archive of the classes that a tool with a connection loads: loading them is most of a Java tool's time.
+/// Makes an archive of the classes that a tool with a connection loads: loading them is most of a
+/// Java tool's time.
 pub(super) fn archive_classes(tools: &Tools) -> Result<()> {
     let libraries = tools.kafka_libraries();
     let archive = class_archive(&libraries);

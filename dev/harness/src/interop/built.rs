@@ -1,7 +1,7 @@
 //! Our own programs for tests, as `cargo test --workspace` builds them.
 //!
-//! Cargo compiles dependencies anew for each selection of packages that wants other features of them. So this asks for the
-//! same selection as the tests did, and finds everything compiled.
+//! Cargo compiles dependencies anew for each selection of packages that wants other features of
+//! them. So this asks for the same selection as the tests did, and finds everything compiled.
 
 use super::{
     process,
@@ -53,7 +53,8 @@ fn artifacts() -> Result<Vec<Artifact>> {
     Ok(messages.lines().filter_map(artifact).collect())
 }
 
-/// Returns the test program or example of this name, unless `MAINSTEM_TEST_PROGRAM` names one that is there already.
+/// Returns the test program or example of this name, unless `MAINSTEM_TEST_PROGRAM` names one that
+/// is there already.
 pub(crate) fn program(name: &str) -> Result<PathBuf> {
     if let Some(named) = std::env::var_os("MAINSTEM_TEST_PROGRAM") {
         return Ok(PathBuf::from(named));
@@ -106,7 +107,8 @@ pub(super) fn ignored(program: &Path) -> Result<Vec<String>> {
     list(program, &["--ignored"])
 }
 
-/// Runs the tests of all programs whose `#[ignore]` names `runner` in its reason, or skips them because of an `obstacle`.
+/// Runs the tests of all programs whose `#[ignore]` names `runner` in its reason, or skips them
+/// because of an `obstacle`.
 pub(super) fn check_tests_of(
     session: &mut Session<'_>,
     runner: &str,
@@ -152,7 +154,8 @@ pub(super) fn check_tests_of(
     Ok(())
 }
 
-/// Runs a test program with its ignored tests. Each test is a check, and what it has printed is shown with it.
+/// Runs a test program with its ignored tests. Each test is a check, and what it has printed is
+/// shown with it.
 ///
 /// A test that says that it skips itself has failed.
 pub(super) fn check_tests(

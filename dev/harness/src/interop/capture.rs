@@ -1,4 +1,5 @@
-//! The long checks of change data capture: tests in `crates/connectors/tests/databases/capture`. The suite `databases` runs the others.
+//! The long checks of change data capture: tests in `crates/connectors/tests/databases/capture`.
+//! The suite `databases` runs the others.
 
 use super::{broker, built, process, provision::Tools, session::Session};
 use anyhow::Result;

@@ -1,10 +1,12 @@
-//! A few episodes of each row of `cargo xtask chaos`, and the other suites that use its hosts and disks.
+//! A few episodes of each row of `cargo xtask chaos`, and the other suites that use its hosts and
+//! disks.
 
 use super::{broker, provision::Tools, session::Session};
 use crate::chaos;
 use anyhow::Result;
 
-/// Rows that find the most have more episodes. Each row also takes 15 seconds to start a cluster and to judge it.
+/// Rows that find the most have more episodes. Each row also takes 15 seconds to start a cluster
+/// and to judge it.
 const EPISODES: &[(&str, u64)] = &[
     ("R1", 2),
     ("R2", 1),

@@ -1,7 +1,9 @@
-//! The Rust client against running brokers: its tests in `crates/client/tests/cluster`, each a check.
+//! The Rust client against running brokers: its tests in `crates/client/tests/cluster`, each a
+//! check.
 //!
-//! A check is a test function; its name is the check's. It finds the brokers by environment variables. What
-//! our broker cannot serve yet stands in `interop/client/waits.txt` and runs against Apache Kafka instead.
+//! A check is a test function; its name is the check's. It finds the brokers by environment
+//! variables. What our broker cannot serve yet stands in `interop/client/waits.txt` and runs
+//! against Apache Kafka instead.
 
 mod security;
 
@@ -23,7 +25,8 @@ const SEVERAL: &str = "several::";
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 const OVERRIDES: &[(&str, &str)] = &[("auto.create.topics.enable", "false")];
-/// Of the protocols in which the broker says how often a member is heard; Kafka's own 5 s would make each test slow.
+/// Of the protocols in which the broker says how often a member is heard; Kafka's own 5 s would
+/// make each test slow.
 const GROUPS: &[(&str, &str)] = &[
     ("group.consumer.min.heartbeat.interval.ms", "200"),
     ("group.consumer.heartbeat.interval.ms", "200"),
@@ -66,7 +69,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
-/// On one broker, which has all that its kind offers; those of several brokers on a cluster of their own, afterwards.
+/// On one broker, which has all that its kind offers; those of several brokers on a cluster of
+/// their own, afterwards.
 fn check_all(
     session: &mut Session<'_>,
     program: &Path,

@@ -1,6 +1,8 @@
-//! The sinks for Firebase and Snowflake: the tests in `crates/connectors/tests/worker/cloud`, each a check.
+//! The sinks for Firebase and Snowflake: the tests in `crates/connectors/tests/worker/cloud`, each
+//! a check.
 //!
-//! Firestore's emulator is part of Google's SDK and in no package registry. Without it, its checks are skipped.
+//! Firestore's emulator is part of Google's SDK and in no package registry. Without it, its checks
+//! are skipped.
 
 use super::{
     broker, built,

@@ -1,4 +1,5 @@
-//! Other people's clients on three nodes that stop and die: nothing acknowledged is lost or there twice, and consumers go on.
+//! Other people's clients on three nodes that stop and die: nothing acknowledged is lost or there
+//! twice, and consumers go on.
 
 use super::{
     broker,

@@ -1,8 +1,8 @@
-//! Apache Kafka and the broker under test compact copies of one folder: the same batches stay. Then each goes on with what the
-//! other left, and the result is the same again.
+//! Apache Kafka and the broker under test compact copies of one folder: the same batches stay. Then
+//! each goes on with what the other left, and the result is the same again.
 //!
-//! What Kafka makes of one folder is recorded in `crates/server/storage/tests/compaction`, so that an ordinary test compares our cleaner
-//! with it. `--against-kafka` records it anew.
+//! What Kafka makes of one folder is recorded in `crates/server/storage/tests/compaction`, so that
+//! an ordinary test compares our cleaner with it. `--against-kafka` records it anew.
 
 use super::{
     broker::{Broker, Kind},
@@ -147,7 +147,8 @@ fn write(session: &Session<'_>) -> Result<StoredLogs> {
     StoredLogs::by(session, broker)
 }
 
-/// Has a broker compact a copy of a folder. Each partition gets `more` before that, and with it a new segment.
+/// Has a broker compact a copy of a folder. Each partition gets `more` before that, and with it a
+/// new segment.
 fn compact(
     session: &Session<'_>,
     from: &StoredLogs,
@@ -256,7 +257,8 @@ fn values(broker: &Broker) -> Result<String> {
     Ok(values.into_iter().map(line).collect())
 }
 
-/// What Kafka's dump tool says of all logs, without what depends on the time, on a compressor or on how often a server started.
+/// What Kafka's dump tool says of all logs, without what depends on the time, on a compressor or on
+/// how often a server started.
 fn batches(session: &Session<'_>, data: &Path) -> Result<String> {
     let mut files = Vec::new();
     for partition in PARTITIONS {

@@ -1,8 +1,9 @@
 //! DescribeConfigs beside Apache Kafka's: the same keys, defaults, synonyms and secrets.
 //!
-//! `interop/configs/kafka.txt` has what Apache Kafka answers, recorded with `--against-kafka`. Ours is asked with our own
-//! `kafka-configs`. `interop/configs/differences.txt` lists what differs on purpose: `KIND KEY reason`. A line that no longer
-//! describes a difference fails too, so the list stays true.
+//! `interop/configs/kafka.txt` has what Apache Kafka answers, recorded with `--against-kafka`. Ours
+//! is asked with our own `kafka-configs`. `interop/configs/differences.txt` lists what differs on
+//! purpose: `KIND KEY reason`. A line that no longer describes a difference fails too, so the list
+//! stays true.
 
 use super::{
     broker::{self, Broker, Kind},
@@ -66,7 +67,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Returns what our `kafka-configs` says of a topic, a broker or a group, without ports and folders.
+/// Returns what our `kafka-configs` says of a topic, a broker or a group, without ports and
+/// folders.
 fn describe(broker: &Broker, kind: &str) -> Result<String> {
     let run = |arguments: &[&str]| {
         let mut tool = process::command(broker::binary());

@@ -1,5 +1,5 @@
-//! Workers of ours and of Apache Kafka Connect in one group: lines go from a file through a topic into another file, while
-//! each kind of worker leads in turn and is killed.
+//! Workers of ours and of Apache Kafka Connect in one group: lines go from a file through a topic
+//! into another file, while each kind of worker leads in turn and is killed.
 
 pub(crate) mod worker;
 
@@ -23,7 +23,8 @@ use std::{
 use worker::{Java, Worker};
 
 const TOPIC: &str = "lines";
-/// The shortest time that a broker takes by default. A worker that is lost holds up its tasks for so long.
+/// The shortest time that a broker takes by default. A worker that is lost holds up its tasks for
+/// so long.
 const SESSION: &str = "6000";
 const SETTINGS: &[(&str, &str)] = &[
     ("group.id", "mixed"),
@@ -190,7 +191,8 @@ impl Lines {
         })
     }
 
-    /// Writes no more, and waits until all lines are there. Returns their number, and how many came more than once.
+    /// Writes no more, and waits until all lines are there. Returns their number, and how many came
+    /// more than once.
     fn end(mut self) -> Result<(usize, usize)> {
         self.is_over.store(true, SeqCst);
         if let Some(writer) = self.writer.take() {

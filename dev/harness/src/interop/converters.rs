@@ -1,6 +1,7 @@
 //! Confluent's converters as the judge of ours.
 //!
-//! Maven Central does not have them, so the user supplies a class path with them and their libraries.
+//! Maven Central does not have them, so the user supplies a class path with them and their
+//! libraries.
 
 use super::{
     built, process, registry,

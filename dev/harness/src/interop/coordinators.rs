@@ -1,7 +1,7 @@
 //! Other people's clients on transactions and on the newer kinds of groups. Each module is a suite.
 //!
-//! The suite of this module is the short one that always runs: `interop/coordinators/Copy.java` uses each coordinator once, and
-//! `kafka-dump-log` decodes what they have stored.
+//! The suite of this module is the short one that always runs: `interop/coordinators/Copy.java`
+//! uses each coordinator once, and `kafka-dump-log` decodes what they have stored.
 
 pub(super) mod copy;
 pub(super) mod flink;
@@ -41,7 +41,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let mut copy = broker::java(&libraries, &source("Copy"));
     let copied = process::capture(copy.arg(&broker.address), b"", PROGRAM_TIMEOUT);
     session.check(
-        "Java copies committed records in a transaction, through a group of KIP-848 to a share group",
+        "Java copies committed records in a transaction, through a group of KIP-848 to a share \
+         group",
         || {
             same(
                 "the output",

@@ -1,6 +1,8 @@
-//! The connectors for databases on real servers: the tests in `crates/connectors/tests/databases`, each a check.
+//! The connectors for databases on real servers: the tests in `crates/connectors/tests/databases`,
+//! each a check.
 //!
-//! All run in one process, which starts the servers that they share. Tests that kill a server start one of their own.
+//! All run in one process, which starts the servers that they share. Tests that kill a server start
+//! one of their own.
 
 use super::{built, process, session::Session};
 use anyhow::Result;
@@ -13,7 +15,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     run_with(session, None, &[])
 }
 
-/// Runs the tests again with each setup of `crates/connectors/tests/databases/setup.rs`, without those that it does not change.
+/// Runs the tests again with each setup of `crates/connectors/tests/databases/setup.rs`, without
+/// those that it does not change.
 pub(super) fn run_setups(session: &mut Session<'_>) -> Result<()> {
     for setup in ["pgbouncer-session", "pgbouncer-transaction"] {
         run_with(

@@ -1,7 +1,7 @@
 //! The image, the Compose file and the Helm chart. Their own tools check, unpack and render them.
 //!
-//! `interop/dist/engine.py` runs each container from the image's files, in namespaces. So no container engine is needed, and
-//! neither an engine nor Kubernetes itself is tested.
+//! `interop/dist/engine.py` runs each container from the image's files, in namespaces. So no
+//! container engine is needed, and neither an engine nor Kubernetes itself is tested.
 
 use super::{
     broker, process,

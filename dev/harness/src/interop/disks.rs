@@ -1,4 +1,5 @@
-//! The broker on a small file system that fills up: tests that need root to mount one, each a check.
+//! The broker on a small file system that fills up: tests that need root to mount one, each a
+//! check.
 
 use super::{built, session::Session};
 use crate::steps;

@@ -1,7 +1,7 @@
 //! The packages of the binary under test, installed and run as the manual says.
 //!
-//! `interop/dist/install.sh` installs a service in namespaces of its own, where `/etc`, `/usr` and `/var` are overlays. So the
-//! package's scripts run for real, and the machine stays as it was.
+//! `interop/dist/install.sh` installs a service in namespaces of its own, where `/etc`, `/usr` and
+//! `/var` are overlays. So the package's scripts run for real, and the machine stays as it was.
 
 use super::{
     broker,

@@ -1,4 +1,5 @@
-//! The connectors for files on a folder, SeaweedFS as S3, and Hadoop's MiniDFSCluster. The checks are in `interop/connect/files`.
+//! The connectors for files on a folder, SeaweedFS as S3, and Hadoop's MiniDFSCluster. The checks
+//! are in `interop/connect/files`.
 
 use super::{
     broker, cloud, process,

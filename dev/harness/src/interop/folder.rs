@@ -1,5 +1,6 @@
-//! A data folder that Apache Kafka wrote is opened and served by the broker under test: same records, same
-//! offsets, same groups; and it goes on from there. Then it goes back to Kafka, and comes again, with everything that either did.
+//! A data folder that Apache Kafka wrote is opened and served by the broker under test: same
+//! records, same offsets, same groups; and it goes on from there. Then it goes back to Kafka, and
+//! comes again, with everything that either did.
 
 use super::{
     broker::{Broker, Kind},
@@ -99,7 +100,8 @@ fn report(session: &mut Session<'_>, name: &str, work: impl FnOnce(&Session<'_>)
     }
 }
 
-/// Kafka and the broker under test take turns with one folder. Each finds all that the others left, and changes something.
+/// Kafka and the broker under test take turns with one folder. Each finds all that the others left,
+/// and changes something.
 fn round_trip(session: &Session<'_>, founder: Kind) -> Result<()> {
     let folder = session.folder(&format!("founded-by-{}", founder.name()));
     let mut broker = Broker::start(session.tools, founder, &folder, &[])?;

@@ -1,4 +1,5 @@
-//! Standard functions beside DuckDB, and users' functions in SQL and Connect. The checks are in `interop/functions`.
+//! Standard functions beside DuckDB, and users' functions in SQL and Connect. The checks are in
+//! `interop/functions`.
 
 use super::{
     broker::{self, Kind},

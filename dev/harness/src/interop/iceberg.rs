@@ -1,4 +1,5 @@
-//! The Iceberg sink, judged by pyiceberg, DuckDB and Iceberg's Java reader. The checks are in `interop/connect/iceberg`.
+//! The Iceberg sink, judged by pyiceberg, DuckDB and Iceberg's Java reader. The checks are in
+//! `interop/connect/iceberg`.
 
 use super::{
     broker, files, process,

@@ -1,4 +1,5 @@
-//! Apache Kafka's own programs as clients: what an operator types, and what Kafka tests itself with.
+//! Apache Kafka's own programs as clients: what an operator types, and what Kafka tests itself
+//! with.
 
 mod admin;
 pub(super) mod dump;

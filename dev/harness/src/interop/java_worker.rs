@@ -1,5 +1,5 @@
-//! Apache Kafka's worker behind ours, the HTTP source on Datasette, and `Filter` beside Jayway's JsonPath. The checks are in
-//! `interop/connect/java_worker.py`.
+//! Apache Kafka's worker behind ours, the HTTP source on Datasette, and `Filter` beside Jayway's
+//! JsonPath. The checks are in `interop/connect/java_worker.py`.
 
 use super::{
     broker::{self, Kind},

@@ -364,7 +364,8 @@ fn group(kcat: Kcat<'_>, logs: &std::path::Path) -> Result<()> {
     Ok(())
 }
 
-/// kcat tells of a rebalance on one line: `% Group NAME rebalanced (memberid ...): assigned: t [0], t [1]`.
+/// kcat tells of a rebalance on one line:
+/// `% Group NAME rebalanced (memberid ...): assigned: t [0], t [1]`.
 fn last_assignment(said: &str) -> BTreeSet<String> {
     let line = said
         .lines()

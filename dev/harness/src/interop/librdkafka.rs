@@ -1,7 +1,8 @@
 //! librdkafka's own test runner, one process per test so that a hanging one is only itself.
 //!
-//! `interop/librdkafka/passing.txt` says what passes and only grows; `absent.txt` gives a reason for each other
-//! test that needs a broker. A test of the source that is in neither is a failure, as is one that skips itself.
+//! `interop/librdkafka/passing.txt` says what passes and only grows; `absent.txt` gives a reason
+//! for each other test that needs a broker. A test of the source that is in neither is a failure,
+//! as is one that skips itself.
 
 use super::{
     nodes::{Nodes, Setup},
@@ -67,8 +68,8 @@ const SASL: &[(&str, &str)] = &[
     ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
     (
         "listener.name.plaintext.plain.sasl.jaas.config",
-        "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" password=\"secret\" \
-         user_alice=\"secret\";",
+        "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" \
+         password=\"secret\" user_alice=\"secret\";",
     ),
     ("connections.max.reauth.ms", "10000"),
     // The controllers, which must reach each other before there are ACLs.
@@ -91,7 +92,8 @@ struct Unit {
 }
 
 impl Unit {
-    /// What the runner is told to pick of the test: the last word of the part's path, where `+` is a space.
+    /// What the runner is told to pick of the test: the last word of the part's path, where `+` is
+    /// a space.
     fn filter(&self) -> Option<String> {
         let last = self.part.as_ref()?.rsplit('/').next()?;
         Some(last.replace('+', " "))
@@ -138,7 +140,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         (true, "default", "true"),
         (true, "noautocreate", "false"),
     ];
-    // Each group protocol has its own brokers, because the patterns of a test would match the topics of its other run.
+    // Each group protocol has its own brokers, because the patterns of a test would match the
+    // topics of its other run.
     let runs = setups
         .into_iter()
         .flat_map(|setup| [(setup, false), (setup, true)]);
@@ -193,7 +196,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Compiles the Java programs that tests start. Returns a folder like a distribution of Kafka, with the script that runs them.
+/// Compiles the Java programs that tests start. Returns a folder like a distribution of Kafka, with
+/// the script that runs them.
 fn prepare_java(session: &Session<'_>) -> Result<PathBuf> {
     let (kafka, home) = (session.tools.kafka_home(), session.folder("kafka"));
     if home.exists() {
@@ -365,8 +369,8 @@ impl Runner {
             .env("KAFKA_PATH", &self.kafka_home)
             .env("BROKERS", &self.brokers);
 
-        // Left alone, the runner takes its seed from the clock, and two that start in the same microsecond make the
-        // same topics and groups.
+        // Left alone, the runner takes its seed from the clock, and two that start in the same
+        // microsecond make the same topics and groups.
         static RUNS: AtomicU32 = AtomicU32::new(1);
         let run = RUNS.fetch_add(1, Relaxed) & 0xfff;
         let seed = (crate::seed::get()? as u32 & 0xffff) << 12 | run;
@@ -517,8 +521,8 @@ fn tests_of_source(source: &str) -> Vec<String> {
     need_broker.map(|(name, _)| name.to_owned()).collect()
 }
 
-/// What a list held before and holds no more. A test may give way to its parts, and a list with another heading
-/// was a list of something else.
+/// What a list held before and holds no more. A test may give way to its parts, and a list with
+/// another heading was a list of something else.
 pub fn lost(before: &str, now: &str) -> Vec<String> {
     if before.lines().next() != now.lines().next() {
         return Vec::new();

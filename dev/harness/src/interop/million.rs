@@ -1,8 +1,8 @@
-//! A million lines of a real log come back byte for byte, in order, through three consumers; also when the
-//! broker is killed while they come in, and when it is killed afterwards.
+//! A million lines of a real log come back byte for byte, in order, through three consumers; also
+//! when the broker is killed while they come in, and when it is killed afterwards.
 //!
-//! The log is what nginx writes while wrk asks it for the pages of `/usr/share/doc`: no registry has a real one
-//! of that size.
+//! The log is what nginx writes while wrk asks it for the pages of `/usr/share/doc`: no registry
+//! has a real one of that size.
 
 use super::{
     broker::{self, Broker, free_ports},

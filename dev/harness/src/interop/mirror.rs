@@ -1,4 +1,5 @@
-//! `mainstem mirror` from Apache Kafka to our broker, while it is killed, and in turns with Apache Kafka's MirrorMaker.
+//! `mainstem mirror` from Apache Kafka to our broker, while it is killed, and in turns with Apache
+//! Kafka's MirrorMaker.
 
 use super::{
     broker::{self, Kind},

@@ -1,4 +1,5 @@
-//! Our broker as a member of a cluster of Apache Kafka, whose controller checks every request; and Kafka's in a cluster of ours.
+//! Our broker as a member of a cluster of Apache Kafka, whose controller checks every request; and
+//! Kafka's in a cluster of ours.
 
 mod coordinators;
 mod member;

@@ -1,4 +1,5 @@
-//! The connectors for MongoDB, on replica sets and beside the original jars. The checks and the benchmark are in `interop/mongodb`.
+//! The connectors for MongoDB, on replica sets and beside the original jars. The checks and the
+//! benchmark are in `interop/mongodb`.
 
 use super::{
     broker, built, process,

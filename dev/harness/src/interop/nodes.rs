@@ -1,9 +1,10 @@
 //! Three nodes, each broker and controller, that a test may kill, stop, start, freeze and thaw.
 //!
-//! A test asks over a socket on loopback, one line a connection: `kill 2` (as `kill -9`), `stop 2` (as `kill`), `start 2`,
-//! `freeze 2` (as `kill -STOP`: the kernel still takes connections and bytes for it), `thaw 2`, or `restore`, which thaws and
-//! starts all. The answer is `ok`, or what went wrong. `start` is answered when the broker serves, and `stop` when it has
-//! ended. One thread starts the nodes, because the kernel ends them with the thread that started them.
+//! A test asks over a socket on loopback, one line a connection: `kill 2` (as `kill -9`), `stop 2`
+//! (as `kill`), `start 2`, `freeze 2` (as `kill -STOP`: the kernel still takes connections and
+//! bytes for it), `thaw 2`, or `restore`, which thaws and starts all. The answer is `ok`, or what
+//! went wrong. `start` is answered when the broker serves, and `stop` when it has ended. One thread
+//! starts the nodes, because the kernel ends them with the thread that started them.
 
 use super::{
     broker::{CLUSTER_ID, Kind, START_TIMEOUT, binary, class_path, free_ports, java},
@@ -23,7 +24,8 @@ use std::{
 };
 
 pub(crate) const COUNT: usize = 3;
-/// As a value in [`Setup::settings`], leaves a setting out, so that each broker has its own default.
+/// As a value in [`Setup::settings`], leaves a setting out, so that each broker has its own
+/// default.
 pub(crate) const DEFAULT: &str = "(default)";
 /// How long a node may take to hand its partitions over and end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -459,7 +461,8 @@ impl Command {
             "freeze" => Ok(Self::Freeze(index)),
             "thaw" => Ok(Self::Thaw(index)),
             _ => bail!(
-                "no command `{verb}`; there are `kill`, `stop`, `start`, `freeze`, `thaw` and `restore`"
+                "no command `{verb}`; there are `kill`, `stop`, `start`, `freeze`, `thaw` and \
+                 `restore`"
             ),
         }
     }

@@ -1,4 +1,5 @@
-//! The page for SQL and the console in a real Chromium: the tests in `interop/page` and `interop/console`, each a check.
+//! The page for SQL and the console in a real Chromium: the tests in `interop/page` and
+//! `interop/console`, each a check.
 
 use super::{
     broker::{self, Kind},
@@ -65,7 +66,8 @@ pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn run_health(session: &mut Session<'_>) -> Result<()> {
-    // The data is in memory if there is room, because a disk that is nearly full would be a finding. The files mostly wait.
+    // The data is in memory if there is room, because a disk that is nearly full would be a
+    // finding. The files mostly wait.
     let nodes = [
         "console/health",
         "console/health-servers",
@@ -107,7 +109,8 @@ fn node(session: &Session<'_>, file: &str, variables: &[(&str, &str)]) -> Comman
     node
 }
 
-/// Makes a check of each test in Node's answer: `ok 1 - NAME`, or `not ok 1 - NAME` and the reason in the lines below.
+/// Makes a check of each test in Node's answer: `ok 1 - NAME`, or `not ok 1 - NAME` and the reason
+/// in the lines below.
 fn report(session: &mut Session<'_>, said: &Outcome) -> Result<()> {
     let parts: Vec<&str> = said.stdout.split("\n# Subtest: ").skip(1).collect();
     ensure!(!parts.is_empty(), "no test ran: {said}");

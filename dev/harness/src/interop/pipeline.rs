@@ -1,4 +1,5 @@
-//! Exactly once from end to end: a Connect source, a SQL aggregate and a JDBC sink, while brokers, workers and servers are killed.
+//! Exactly once from end to end: a Connect source, a SQL aggregate and a JDBC sink, while brokers,
+//! workers and servers are killed.
 
 mod mixed_group;
 
@@ -207,7 +208,8 @@ impl Pipeline {
         self.makes_progress()
     }
 
-    /// Waits until the database has changed twice, because the first change can be one that was under way.
+    /// Waits until the database has changed twice, because the first change can be one that was
+    /// under way.
     fn makes_progress(&self) -> Result<()> {
         for _ in 0..2 {
             let before = self.rows()?;

@@ -1,4 +1,5 @@
-//! PostgreSQL's clients on the SQL server's port, beside a real PostgreSQL. The checks are in `interop/postgres-clients`.
+//! PostgreSQL's clients on the SQL server's port, beside a real PostgreSQL. The checks are in
+//! `interop/postgres-clients`.
 
 use super::{
     broker, process,

@@ -1,4 +1,5 @@
-//! Programs that we start: never left behind, never waited for without end, their output always kept.
+//! Programs that we start: never left behind, never waited for without end, their output always
+//! kept.
 
 use super::watchdog;
 use crate::{steps, workspace};
@@ -111,7 +112,8 @@ pub(crate) fn capture(command: &mut Command, input: &[u8], timeout: Duration) ->
     })
 }
 
-/// Runs a program that must succeed, between two files, for what is too much to keep in memory twice.
+/// Runs a program that must succeed, between two files, for what is too much to keep in memory
+/// twice.
 pub(crate) fn between(
     command: &mut Command,
     input: Option<&Path>,

@@ -1,7 +1,8 @@
 //! What the suites need from outside, fetched by ordinary package clients into `target/interop`.
 //!
-//! A suite or a benchmark names what it needs, and only that is fetched. Every piece has a stamp that names what it was made
-//! from; a piece whose stamp fits is left alone. Debian's packages come first, and then all pieces at the same time.
+//! A suite or a benchmark names what it needs, and only that is fetched. Every piece has a stamp
+//! that names what it was made from; a piece whose stamp fits is left alone. Debian's packages come
+//! first, and then all pieces at the same time.
 
 use super::process;
 use crate::{steps, workspace};
@@ -19,7 +20,8 @@ use std::{
 
 /// The version of Apache Kafka that is the reference.
 pub(crate) const KAFKA: &str = "4.4.0";
-/// The version of Kafka's Connect workers. `connect-file` 4.4.0 could not be fetched, and older ones do not run in a worker of [`KAFKA`].
+/// The version of Kafka's Connect workers. `connect-file` 4.4.0 could not be fetched, and older
+/// ones do not run in a worker of [`KAFKA`].
 pub(crate) const CONNECT: &str = "4.3.1";
 const LOG4J: &str = "2.25.1";
 const FLINK: &str = "2.0.0";
@@ -29,7 +31,8 @@ const FRANZ_GO: &str = "v1.22.4";
 const GO: &str = "go-nocgo=1.26";
 const MYSQL: &str = "mysql-server=9";
 const POWERSHELL: &str = "powershell=7";
-/// What drives a browser, what checks a page's accessibility, and an identity provider for single sign-on.
+/// What drives a browser, what checks a page's accessibility, and an identity provider for single
+/// sign-on.
 const BROWSER_TOOLS: [&str; 3] = [
     "playwright-core@1.66.1",
     "axe-core@4.14.1",
@@ -343,7 +346,8 @@ impl Tools {
         self.root.join("browser")
     }
 
-    /// A folder with clients of ksqlDB and the Python and Node.js that they run on, or `None` where nothing could install them.
+    /// A folder with clients of ksqlDB and the Python and Node.js that they run on, or `None` where
+    /// nothing could install them.
     pub(crate) fn sql_clients(&self) -> Option<PathBuf> {
         let folder = self.root.join("sql-clients");
         folder.exists().then_some(folder)
@@ -480,7 +484,8 @@ pub(crate) fn debian_packages(needed: &[(&str, &str)]) -> Result<()> {
     Ok(())
 }
 
-/// PowerShell comes from conda-forge, whose client not every machine has; without it its check is skipped.
+/// PowerShell comes from conda-forge, whose client not every machine has; without it its check is
+/// skipped.
 pub(super) fn conda(tools: &Tools, name: &str, packages: &[&str]) -> Result<()> {
     if !has_micromamba() {
         return Ok(());
@@ -599,7 +604,8 @@ DEPENDENCIES  </dependencies>
 </project>
 "#;
 
-/// A list of libraries for Maven: these artifacts of Kafka in these versions, and what writes their logs.
+/// A list of libraries for Maven: these artifacts of Kafka in these versions, and what writes their
+/// logs.
 fn pom(artifacts: [(&str, &str); 2]) -> String {
     let kafka = artifacts.map(|(artifact, version)| ("org.apache.kafka", artifact, version));
     let logging =
@@ -828,7 +834,8 @@ edition = "2024"
 rdkafka-sys = { version = "=VERSION", default-features = false }
 "#;
 
-/// librdkafka's source, tests and examples come inside a crate; cargo is the client that fetches it.
+/// librdkafka's source, tests and examples come inside a crate; cargo is the client that fetches
+/// it.
 fn librdkafka_sources(tools: &Tools) -> Result<()> {
     let folder = tools.root.join("librdkafka-sources");
     piece(&folder, RDKAFKA_SYS, || {
@@ -878,7 +885,8 @@ fn build_librdkafka(tools: &Tools) -> Result<()> {
     let folder = tools.librdkafka();
     piece(&folder, RDKAFKA_SYS, || {
         let log = tools.logs("provision")?.join("librdkafka.log");
-        let script = "./configure && make -j2 libs && make -j2 -C tests test-runner && make -C examples rdkafka_performance";
+        let script = "./configure && make -j2 libs && make -j2 -C tests test-runner && make -C examples \
+             rdkafka_performance";
         let mut build = process::command("nice");
         build
             .args(["-n", "5", "sh", "-c", script])

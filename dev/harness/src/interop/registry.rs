@@ -1,4 +1,5 @@
-//! The schema registry with confluent-kafka's client and serializers and with franz-go's client, on our broker and on Apache Kafka.
+//! The schema registry with confluent-kafka's client and serializers and with franz-go's client, on
+//! our broker and on Apache Kafka.
 
 use super::{
     broker::{self, Kind, START_TIMEOUT},

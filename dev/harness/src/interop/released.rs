@@ -1,6 +1,7 @@
 //! The binary opens what released versions have stored, and finds all of it.
 //!
-//! The data and the programs that check it are in `released` of the folder `shared`, which is not part of the project.
+//! The data and the programs that check it are in `released` of the folder `shared`, which is not
+//! part of the project.
 
 use super::{
     broker, files, iceberg, process,

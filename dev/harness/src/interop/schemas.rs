@@ -1,4 +1,5 @@
-//! Records with schemas between confluent-kafka's serializers, Connect and SQL; and Avro's own library as a judge.
+//! Records with schemas between confluent-kafka's serializers, Connect and SQL; and Avro's own
+//! library as a judge.
 
 use super::{
     built, process,

@@ -1,4 +1,5 @@
-//! The manual's pipeline from two PostgreSQL tables through a join into a search index. PostgreSQL's own join is the judge.
+//! The manual's pipeline from two PostgreSQL tables through a join into a search index.
+//! PostgreSQL's own join is the judge.
 
 use super::{
     broker,
@@ -11,8 +12,8 @@ use serde_json::Value;
 use std::{fmt::Write, fs, path::Path, time::Duration};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
-const JOIN: &str = "SELECT json_object_agg(o.id, json_build_object('item', item, 'price', price, 'customer', name, 'city', city)) \
-                    FROM orders o JOIN customers c ON c.id = customer_id";
+const JOIN: &str = "SELECT json_object_agg(o.id, json_build_object('item', item, 'price', price, 'customer', \
+     name, 'city', city)) FROM orders o JOIN customers c ON c.id = customer_id";
 
 pub(super) fn run(search: &OpenSearch, logs: &Path) -> Result<()> {
     let page = fs::read_to_string(workspace::root().join("docs/connect/search-pipeline.md"))?;
@@ -103,11 +104,13 @@ fn many_changes(round: usize) -> String {
             1 => writeln!(sql, "DELETE FROM customers WHERE id = {customer};"),
             2 | 3 => writeln!(
                 sql,
-                "INSERT INTO customers VALUES ({customer}, 'n{step}') ON CONFLICT (id) DO UPDATE SET city = 'c{step}';"
+                "INSERT INTO customers VALUES ({customer}, 'n{step}') ON CONFLICT (id) DO UPDATE \
+                 SET city = 'c{step}';"
             ),
             _ => writeln!(
                 sql,
-                "INSERT INTO orders VALUES ({order}, {customer}, 'i', {step}.25) ON CONFLICT (id) DO UPDATE SET customer_id = {customer};"
+                "INSERT INTO orders VALUES ({order}, {customer}, 'i', {step}.25) ON CONFLICT \
+                 (id) DO UPDATE SET customer_id = {customer};"
             ),
         };
     }

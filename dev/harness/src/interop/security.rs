@@ -1,11 +1,12 @@
-//! Other people's clients with TLS and each SASL mechanism that they have, against one secured `server.properties`.
+//! Other people's clients with TLS and each SASL mechanism that they have, against one secured
+//! `server.properties`.
 //!
 //! ACLs let only `alice` do anything, so a client that can write and read has the right principal.
 //!
 //! The login programs in `interop/security` take the folder of the certificates, and then logins as
-//! `ADDRESS,PROTOCOL,MECHANISM,USER,SECRET,TOPIC,PAUSE_MS`. The mechanism can also be empty, `CERTIFICATE`, or `TOKEN` for a
-//! delegation token. For each login they write a record, pause, write another, read both, and print a line: `ok`, `refused: ...`
-//! or `failed: ...`.
+//! `ADDRESS,PROTOCOL,MECHANISM,USER,SECRET,TOPIC,PAUSE_MS`. The mechanism can also be empty,
+//! `CERTIFICATE`, or `TOKEN` for a delegation token. For each login they write a record, pause,
+//! write another, read both, and print a line: `ok`, `refused: ...` or `failed: ...`.
 
 pub(crate) mod credentials;
 pub(super) mod rollout;
@@ -283,7 +284,8 @@ impl Secured {
         Ok(())
     }
 
-    /// Runs a program of `interop/security` once with all logins that its client `has`. Each login is a check.
+    /// Runs a program of `interop/security` once with all logins that its client `has`. Each login
+    /// is a check.
     fn check(
         &self,
         session: &mut Session<'_>,

@@ -1,4 +1,5 @@
-//! What a suite has in hand while it runs: the tools, the broker's kind, and the tally of its checks.
+//! What a suite has in hand while it runs: the tools, the broker's kind, and the tally of its
+//! checks.
 
 use super::{
     broker::{self, Broker, Kind},
@@ -66,7 +67,8 @@ impl<'a> Session<'a> {
         self.only.is_none_or(|only| name.contains(only))
     }
 
-    /// One check: a line of output with its time, and a count. What failed is shown and the suite goes on.
+    /// One check: a line of output with its time, and a count. What failed is shown and the suite
+    /// goes on.
     pub(super) fn check(&mut self, name: &str, work: impl FnOnce() -> Result<()>) {
         if !self.selected(name) {
             return;
@@ -109,7 +111,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Notes how many of the tests that this suite reports are among the `ignored` ones, so that the gate counts each once.
+    /// Notes how many of the tests that this suite reports are among the `ignored` ones, so that
+    /// the gate counts each once.
     pub(super) fn count_ignored<'n>(
         &mut self,
         ignored: &[String],

@@ -1,5 +1,5 @@
-//! Completion in zsh, fish and PowerShell themselves, with the names of a running cluster. Bash is everywhere: the tests of
-//! the command line have it.
+//! Completion in zsh, fish and PowerShell themselves, with the names of a running cluster. Bash is
+//! everywhere: the tests of the command line have it.
 
 use super::{
     broker::{self, Broker},
@@ -32,7 +32,8 @@ const LINES: &[(&str, &str)] = &[
     ),
 ];
 
-/// Types each line into a zsh of its own terminal, presses the key for completion, and notes the line as it is then.
+/// Types each line into a zsh of its own terminal, presses the key for completion, and notes the
+/// line as it is then.
 const ZSH: &str = r#"
 zmodload zsh/zpty
 script=$1 found=$2

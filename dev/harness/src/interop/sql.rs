@@ -1,4 +1,5 @@
-//! SQL on a cluster: the guide's statements as people type them, servers that are killed, and ksqlDB's clients.
+//! SQL on a cluster: the guide's statements as people type them, servers that are killed, and
+//! ksqlDB's clients.
 
 use super::{
     broker::{self, Broker, Kind},

@@ -1,5 +1,5 @@
-//! Applications of `mainstem-streams` on Apache Kafka or Mainstem: exactly once while processes are killed, in streams
-//! groups, and together with Kafka Streams in Java.
+//! Applications of `mainstem-streams` on Apache Kafka or Mainstem: exactly once while processes are
+//! killed, in streams groups, and together with Kafka Streams in Java.
 //!
 //! The checks are the tests in `crates/streams/tests/applications/kafka`. They share one broker.
 

@@ -13,7 +13,8 @@ use std::time::Duration;
 pub(super) struct Suite {
     pub(super) name: &'static str,
     pub(super) about: &'static str,
-    /// Whether it is in the fixed set that the gate always runs. In that set each part meets a real client or server.
+    /// Whether it is in the fixed set that the gate always runs. In that set each part meets a real
+    /// client or server.
     pub(super) always: bool,
     pub(super) needs: &'static [Need],
     /// How long it may take on two cores, beside another suite.
@@ -52,7 +53,8 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "acls",
-        about: "every API as restricted users, on Apache Kafka and on our broker; records Kafka's answers",
+        about: "every API as restricted users, on Apache Kafka and on our broker; records Kafka's \
+             answers",
         always: false,
         needs: &[Need::Kafka],
         minutes: 3,
@@ -178,7 +180,8 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "converters",
-        about: "random schemas and values beside Confluent's converters, if MAINSTEM_CONFLUENT_CLASSPATH names them",
+        about: "random schemas and values beside Confluent's converters, if \
+             MAINSTEM_CONFLUENT_CLASSPATH names them",
         always: true,
         needs: &[Need::Kafka],
         minutes: 2,
@@ -407,7 +410,8 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "java-worker",
-        about: "Apache Kafka's worker behind ours, the HTTP source on Datasette, and Filter beside JsonPath",
+        about: "Apache Kafka's worker behind ours, the HTTP source on Datasette, and Filter beside \
+             JsonPath",
         always: true,
         needs: &[Need::KafkaConnect, Need::PythonClient, Need::Databases],
         minutes: 6,
@@ -425,7 +429,8 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "search",
-        about: "the sink for Elasticsearch on OpenSearch, in workers that are killed, and behind a join",
+        about: "the sink for Elasticsearch on OpenSearch, in workers that are killed, and behind a \
+             join",
         always: false,
         needs: &[Need::Kcat, Need::OpenSearch, Need::Databases],
         minutes: 6,
@@ -461,7 +466,8 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "programs",
-        about: "the manual's first programs in Java, Python, Go and JavaScript, and its fixture for tests",
+        about: "the manual's first programs in Java, Python, Go and JavaScript, and its fixture for \
+             tests",
         always: false,
         needs: &[Need::Kafka, Need::SecurityClients],
         minutes: 1,
@@ -497,7 +503,8 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "health",
-        about: "faults of every part in each view of health, the advice for them, and the alerts in Prometheus",
+        about: "faults of every part in each view of health, the advice for them, and the alerts in \
+             Prometheus",
         always: true,
         needs: &[Need::Browser, Need::Prometheus],
         minutes: 8,
@@ -542,7 +549,8 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "dist",
-        about: "the archive, the wheel and the Debian package, installed and run; more values of the chart",
+        about: "the archive, the wheel and the Debian package, installed and run; more values of \
+             the chart",
         always: false,
         needs: &[
             Need::Packaging,
@@ -701,7 +709,8 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "pipeline",
-        about: "a source, a SQL aggregate and a JDBC sink end with exact totals while their processes are killed",
+        about: "a source, a SQL aggregate and a JDBC sink end with exact totals while their \
+             processes are killed",
         always: false,
         needs: &[Need::KafkaConnect],
         minutes: 6,

@@ -1,6 +1,8 @@
-//! Links the binary for macOS and Windows, and uses the one for Windows under Wine, as tutorials do. kcat on Linux reads what it stores.
+//! Links the binary for macOS and Windows, and uses the one for Windows under Wine, as tutorials
+//! do. kcat on Linux reads what it stores.
 //!
-//! `MAINSTEM_WINDOWS_BINARY` names a binary to use instead. Wine ignores case and has Windows' rules for sharing files, but it is not NTFS.
+//! `MAINSTEM_WINDOWS_BINARY` names a binary to use instead. Wine ignores case and has Windows'
+//! rules for sharing files, but it is not NTFS.
 
 mod wine;
 
@@ -24,7 +26,8 @@ use std::{
 use wine::Wine;
 
 const START: &str = r"bin\windows\kafka-server-start etc\kafka\server.properties";
-const FREE_PORTS: &str = "--kafka-port 0 --admin-port 0 --connect-port 0 --sql-port 0 --registry-port 0 --console-port 0";
+const FREE_PORTS: &str = "--kafka-port 0 --admin-port 0 --connect-port 0 --sql-port 0 --registry-port 0 \
+     --console-port 0";
 const DATA: &str = "kafka/temp/new logs";
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
@@ -278,7 +281,8 @@ impl<'a> Server<'a> {
     }
 
     fn compaction(&self) -> Result<()> {
-        let options = "--config cleanup.policy=compact --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+        let options = "--config cleanup.policy=compact --config segment.ms=1 --config \
+             min.cleanable.dirty.ratio=0";
         self.create("compacted", options, "a:1\nb:1\na:2\n")?;
         for (records, expected) in [("b:2\n", "b:1\na:2\nb:2\n"), ("c:1\n", "a:2\nb:2\nc:1\n")] {
             self.kcat(&["-P", "-t", "compacted"], records)?;

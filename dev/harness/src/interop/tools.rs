@@ -1,10 +1,12 @@
-//! Kafka's command lines through our tools, held against what Kafka's own tools answered: the same output, the same exit
-//! code, the same kind of message on standard error.
+//! Kafka's command lines through our tools, held against what Kafka's own tools answered: the same
+//! output, the same exit code, the same kind of message on standard error.
 //!
-//! The command lines are in `interop/tools/*.txt`, whose marks [`lines`] explains; the answers of Kafka's tools are in
-//! `interop/tools/answers/`. `--against-kafka` runs Kafka's tools and records their answers anew. Each file has a broker to
-//! itself, so its lines see only what those before them did. It is ours, or Apache Kafka where `@kafka WHY` says what ours
-//! lacks; `@set KEY=VALUE` is one of its settings. In these and in command lines, `{l}` is a free address for a second listener.
+//! The command lines are in `interop/tools/*.txt`, whose marks [`lines`] explains; the answers of
+//! Kafka's tools are in `interop/tools/answers/`. `--against-kafka` runs Kafka's tools and records
+//! their answers anew. Each file has a broker to itself, so its lines see only what those before
+//! them did. It is ours, or Apache Kafka where `@kafka WHY` says what ours lacks; `@set KEY=VALUE`
+//! is one of its settings. In these and in command lines, `{l}` is a free address for a second
+//! listener.
 
 mod answers;
 mod lines;
@@ -181,7 +183,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Does the work for each file, several at a time, and returns the results in the order of the files.
+/// Does the work for each file, several at a time, and returns the results in the order of the
+/// files.
 fn in_parallel<T: Send>(files: &[PathBuf], work: impl Fn(&Path) -> T + Sync) -> Vec<(&Path, T)> {
     let queue = Mutex::new(files.iter().enumerate());
     let next = || queue.lock().expect("nobody panics with it").next();
@@ -229,7 +232,8 @@ struct Execution {
     elapsed: Duration,
 }
 
-/// Runs the lines of a file with the tools of Kafka or with ours. Files without a selected line are left out.
+/// Runs the lines of a file with the tools of Kafka or with ours. Files without a selected line are
+/// left out.
 fn play(session: &Session<'_>, file: &Path, whose: Kind) -> Result<Vec<Execution>> {
     let text = fs::read_to_string(file)?;
     let [port] = broker::free_ports()?;

@@ -90,7 +90,8 @@ impl fmt::Display for Anomaly {
             } => {
                 write!(
                     f,
-                    "reader {read_by} got the transaction with {record}, and reader {missed_by} did not"
+                    "reader {read_by} got the transaction with {record}, and reader {missed_by} \
+                     did not"
                 )
             }
             Self::AbortedOffset { group, offset } => {
@@ -105,7 +106,8 @@ impl fmt::Display for Anomaly {
                 fetched,
             } => write!(
                 f,
-                "the offset of group {group} is {}, and that of its last committed transaction is {}",
+                "the offset of group {group} is {}, and that of its last committed transaction \
+                 is {}",
                 shown(fetched),
                 shown(expected)
             ),

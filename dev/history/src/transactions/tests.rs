@@ -14,7 +14,8 @@ const fn record(number: u64) -> Record {
     }
 }
 
-/// Transaction `n` has the records `2n` and `2n + 1`, and commits offset `n` for group 1. Readers count from 1.
+/// Transaction `n` has the records `2n` and `2n + 1`, and commits offset `n` for group 1. Readers
+/// count from 1.
 fn history(ends: &[End], readers: &[&[u64]]) -> TransactionHistory {
     let transaction = |(n, end): (u64, &End)| Transaction {
         records: vec![record(2 * n), record(2 * n + 1)],
@@ -177,6 +178,7 @@ fn offsets_are_committed_with_the_records() {
 #[test]
 fn the_summary_counts_each_kind() {
     let anomalies = check(&history(&[Committed, Committed], &[&[]]));
-    let expected = "2 lost commit: reader 1 got nothing of the committed transaction with record 0 of producer 1";
+    let expected = "2 lost commit: reader 1 got nothing of the committed transaction with record 0 of \
+         producer 1";
     assert_eq!(summary(&anomalies), expected);
 }

@@ -1,4 +1,5 @@
-//! Consumers with `read_committed`: one that reads while faults happen, and one that reads everything again afterwards.
+//! Consumers with `read_committed`: one that reads while faults happen, and one that reads
+//! everything again afterwards.
 use super::{
     Client, PARTITIONS, TOPIC,
     coordinators::Key,
@@ -47,7 +48,8 @@ pub(super) async fn follow(mut client: Client) {
         .insert(FOLLOWER, reader.records);
 }
 
-/// Reads all records and offsets once the cluster is whole again. By then, many partitions have another leader.
+/// Reads all records and offsets once the cluster is whole again. By then, many partitions have
+/// another leader.
 pub(super) async fn audit(mut client: Client) {
     while !client.shared.seen().is_settled {
         client.rest(100).await;
@@ -115,7 +117,8 @@ struct Reader {
 }
 
 impl Reader {
-    /// Fetches from each partition. Returns whether all transactions that there will ever be have been read.
+    /// Fetches from each partition. Returns whether all transactions that there will ever be have
+    /// been read.
     async fn read_once(&mut self, client: &mut Client) -> bool {
         let mut is_at_end = client.shared.seen().transacting == 0;
         for (partition, position) in (0..).zip(&mut self.positions) {
@@ -148,7 +151,8 @@ impl Reader {
     }
 }
 
-/// Adds the records of a response to `found`, without those of the transactions that it names as aborted (KIP-98).
+/// Adds the records of a response to `found`, without those of the transactions that it names as
+/// aborted (KIP-98).
 fn take(
     data: PartitionData,
     position: &mut Position,

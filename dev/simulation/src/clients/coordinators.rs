@@ -1,4 +1,5 @@
-//! Requests to the coordinators of transactions and groups, repeated while a client would repeat them.
+//! Requests to the coordinators of transactions and groups, repeated while a client would repeat
+//! them.
 use super::{Client, MS};
 use protocol::{ErrorCode, FindCoordinatorRequest, Request};
 use tokio::time::Instant;

@@ -1,4 +1,5 @@
-//! A producer that knows which node is silent, and so measures the cluster and not its own timeouts.
+//! A producer that knows which node is silent, and so measures the cluster and not its own
+//! timeouts.
 use super::{Client, PARTITIONS, Shared, TOPIC, producer::batch};
 use history::{Outcome, Record};
 use host::network::Member;

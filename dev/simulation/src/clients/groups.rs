@@ -66,7 +66,8 @@ pub(super) async fn commit(mut client: Client, group: Group) {
     }
 }
 
-/// Asks from the first moment, so that the topic of the offsets is created while brokers may still be missing.
+/// Asks from the first moment, so that the topic of the offsets is created while brokers may still
+/// be missing.
 pub(super) async fn look_for_coordinator(mut client: Client) {
     while coordinator(&mut client, BUSY).await.is_none() && !client.shared.is_over() {
         client.rest(400).await;

@@ -1,4 +1,5 @@
-//! An operator who lets one broker lead all partitions whenever it is in sync. So clients see what its files have.
+//! An operator who lets one broker lead all partitions whenever it is in sync. So clients see what
+//! its files have.
 use super::{BROKERS, Client};
 use crate::scenario::VICTIM;
 use protocol::{

@@ -1,7 +1,7 @@
 //! An idempotent producer with `acks=all`.
 //!
-//! It repeats a batch until it is acknowledged or its time is over. Then nobody knows whether the cluster has the batch, and the
-//! producer begins anew with another id, as Kafka's does.
+//! It repeats a batch until it is acknowledged or its time is over. Then nobody knows whether the
+//! cluster has the batch, and the producer begins anew with another id, as Kafka's does.
 use super::{Client, MS, PARTITIONS, Shared, TOPIC, to_value};
 use base::{ProducerEpoch, ProducerId};
 use bytes::Bytes;
@@ -134,7 +134,8 @@ impl Producer<'_> {
                 {
                     return Outcome::Unknown;
                 }
-                // A former leader that is cut off lacks the batches before this one. The present one has them.
+                // A former leader that is cut off lacks the batches before this one. The present
+                // one has them.
                 Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) => is_out_of_order = true,
                 Some(code) if !REPEATABLE.contains(&code) => {
                     let text = format!(

@@ -24,7 +24,8 @@ pub(super) async fn read(mut client: Client) {
                 ErrorCode::NONE => take(&client, partition, position, data),
                 // No record goes away here, so every leader has all that was read before.
                 ErrorCode::OFFSET_OUT_OF_RANGE => client.shared.violation(format!(
-                    "offset {} of partition {partition} is out of range after all before it were read",
+                    "offset {} of partition {partition} is out of range after all before it were \
+                     read",
                     position.offset
                 )),
                 _ => {}
@@ -34,7 +35,8 @@ pub(super) async fn read(mut client: Client) {
     }
 }
 
-/// Reads from the beginning again and again, which soon lies in the remote tier. No offset may be skipped or change.
+/// Reads from the beginning again and again, which soon lies in the remote tier. No offset may be
+/// skipped or change.
 pub(super) async fn read_again(mut client: Client) {
     let mut positions = [Position::default(); PARTITIONS as usize];
     let mut first_seen = BTreeMap::new();
@@ -85,7 +87,8 @@ pub(super) async fn fetch(
     isolation_level: i8,
 ) -> Option<PartitionData> {
     let place = client.place(partition).await?;
-    // A node that is cut off names an earlier leader, which has less than was read from the current one (KIP-320).
+    // A node that is cut off names an earlier leader, which has less than was read from the current
+    // one (KIP-320).
     position.leader_epoch = place.epoch.max(position.leader_epoch);
     let wanted = FetchPartition {
         partition,

@@ -1,8 +1,9 @@
 //! A transactional producer that commits, aborts, and sometimes dies in a transaction.
 //!
-//! Each instance speaks one of the two versions of the protocol (KIP-890). In the first, the epoch stays from one transaction to the
-//! next, so a request that arrives late could end the wrong one. No broker can prevent that. So an instance of the first version makes
-//! way for a new one after any request without a clear result.
+//! Each instance speaks one of the two versions of the protocol (KIP-890). In the first, the epoch
+//! stays from one transaction to the next, so a request that arrives late could end the wrong one.
+//! No broker can prevent that. So an instance of the first version makes way for a new one after
+//! any request without a clear result.
 use super::{
     Client, MS, PARTITIONS, TOPIC,
     coordinators::{FENCING, Key},
@@ -145,7 +146,8 @@ impl Instance {
         })
     }
 
-    /// Makes transactions until a new instance is needed. Returns the open transaction if this one dies in it.
+    /// Makes transactions until a new instance is needed. Returns the open transaction if this one
+    /// dies in it.
     async fn run(&mut self, client: &mut Client, job: &mut Job) -> Option<Transaction> {
         while !client.shared.is_over() {
             let mut transaction = Transaction::new(Vec::new(), End::Aborted);
@@ -187,7 +189,8 @@ impl Instance {
             .is_some()
     }
 
-    /// Tries to finish its transaction, although its successor has started. Nothing of it may become visible.
+    /// Tries to finish its transaction, although its successor has started. Nothing of it may
+    /// become visible.
     async fn go_on_after_fencing(mut self, client: &mut Client, mut transaction: Transaction) {
         self.send(client, &mut transaction).await;
         if self.end(client, true).await.0 {
@@ -342,7 +345,8 @@ impl Instance {
         committed.await.map(drop)
     }
 
-    /// Commits or aborts. Returns whether the coordinator has confirmed that, and what is known about the transaction.
+    /// Commits or aborts. Returns whether the coordinator has confirmed that, and what is known
+    /// about the transaction.
     async fn end(&mut self, client: &mut Client, commits: bool) -> (bool, End) {
         let request = EndTxnRequest {
             transactional_id: self.transactional_id.clone(),

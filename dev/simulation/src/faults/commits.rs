@@ -1,7 +1,7 @@
 //! Finds the moment at which a transaction is decided and has no markers yet.
 //!
-//! It lasts a few milliseconds, so faults at random times seldom meet it. It begins when a follower has the coordinator's record, and
-//! ends when the coordinator learns that.
+//! It lasts a few milliseconds, so faults at random times seldom meet it. It begins when a follower
+//! has the coordinator's record, and ends when the coordinator learns that.
 use crate::machine::Machine;
 
 #[derive(Debug, Default)]
@@ -11,7 +11,8 @@ pub(super) struct CommitWatch {
 }
 
 impl CommitWatch {
-    /// Returns the coordinator if that moment is now. `committing` is the node that a producer is asking for a commit.
+    /// Returns the coordinator if that moment is now. `committing` is the node that a producer is
+    /// asking for a commit.
     pub(super) fn prepared_on(
         &mut self,
         machines: &[Machine],

@@ -1,4 +1,5 @@
-//! The scenario in which every disk is lost at a random moment, and the cluster is restored from its bucket. The clients live on.
+//! The scenario in which every disk is lost at a random moment, and the cluster is restored from
+//! its bucket. The clients live on.
 use super::{Faults, MS};
 use crate::{clients::Shared, layout::BROKERS, replicas, world::World};
 use backup::RestoreOptions;

@@ -1,4 +1,5 @@
-//! The scenarios in which one broker loses files or the tails of its logs. The other brokers keep everything.
+//! The scenarios in which one broker loses files or the tails of its logs. The other brokers keep
+//! everything.
 use super::{Faults, MS, files::Accident};
 use crate::{clients::Shared, layout::BROKERS, run::is_whole, scenario::VICTIM, world::World};
 use std::time::Duration;
@@ -8,7 +9,8 @@ const PLACE: usize = VICTIM as usize - 1;
 const TIMEOUT: Duration = Duration::from_secs(15);
 
 impl Faults {
-    /// Stops the broker, harms its files, and lets it come back: once with the usual accidents, or else twice with any.
+    /// Stops the broker, harms its files, and lets it come back: once with the usual accidents, or
+    /// else twice with any.
     pub(crate) fn lose_files(&mut self, world: &mut World, shared: &Shared, is_usual: bool) {
         for _ in 0..if is_usual { 1 } else { 2 } {
             world.run_for(MS * 1500);
@@ -48,7 +50,8 @@ impl Faults {
         world.run_for(MS * 1000);
     }
 
-    /// Kills the broker before it gets an abort marker, and lets it come back while the others are down.
+    /// Kills the broker before it gets an abort marker, and lets it come back while the others are
+    /// down.
     pub(crate) fn lose_tail(&mut self, world: &mut World, shared: &Shared) {
         world.run_for(MS * 1500);
         world.run_until(TIMEOUT, &|_| is_whole(&shared.seen()));

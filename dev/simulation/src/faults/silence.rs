@@ -1,4 +1,5 @@
-//! The scenario in which nodes stall or fall silent. Every node has its turn, so the leading controller has one.
+//! The scenario in which nodes stall or fall silent. Every node has its turn, so the leading
+//! controller has one.
 use super::{Faults, MS, Repair};
 use crate::{
     clients::{Shared, write_without},
@@ -68,7 +69,8 @@ impl Faults {
         Ok(())
     }
 
-    /// Stops each node for a second. Then stops all, as on a starved host, and lets them go on one by one, with slow disks.
+    /// Stops each node for a second. Then stops all, as on a starved host, and lets them go on one
+    /// by one, with slow disks.
     fn stall_each(&mut self, world: &mut World) {
         self.note(world, "the nodes stall".to_owned());
         for place in 0..world.machines.len() {

@@ -36,7 +36,8 @@ fn brokers_are_named_by_the_proxys_address() {
     assert_eq!(proxy.faults(), 0);
 }
 
-/// What a client sees of a request with this fate: an answer, or a closed connection; and what the broker has of it.
+/// What a client sees of a request with this fate: an answer, or a closed connection; and what the
+/// broker has of it.
 #[test]
 fn a_request_meets_its_fate() {
     let (broker, proxy) = behind_proxy();

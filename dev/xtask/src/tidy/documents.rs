@@ -1,4 +1,5 @@
-//! What the pages for people must mention: every crate in `ARCHITECTURE.md`, every dependency with its reason.
+//! What the pages for people must mention: every crate in `ARCHITECTURE.md`, every dependency with
+//! its reason.
 
 use crate::{
     steps, unify,
@@ -30,7 +31,8 @@ pub(super) fn problems(workspace: &Workspace) -> Vec<String> {
     problems
 }
 
-/// Tests of other people that once passed here, by all commits that touched the list, and are off it now.
+/// Tests of other people that once passed here, by all commits that touched the list, and are off
+/// it now.
 fn shrunk_lists() -> Vec<String> {
     let Ok(now) = fs::read_to_string(workspace::root().join(PASSING)) else {
         return vec![format!("{PASSING}: is gone")];

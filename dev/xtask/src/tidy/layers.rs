@@ -1,7 +1,8 @@
 //! Which crate may use which: the picture in `ARCHITECTURE.md`, as a table.
 //!
-//! A normal dependency points to a lower rank, never sideways or up. Pure cores reach no runtime by any
-//! path. What is built on `client` sees a cluster only through it. Development dependencies are free.
+//! A normal dependency points to a lower rank, never sideways or up. Pure cores reach no runtime by
+//! any path. What is built on `client` sees a cluster only through it. Development dependencies are
+//! free.
 
 use crate::{
     unify,

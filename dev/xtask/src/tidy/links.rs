@@ -1,8 +1,10 @@
-//! Relative links in Markdown files lead to a file of the repository, and their anchors to a heading there.
+//! Relative links in Markdown files lead to a file of the repository, and their anchors to a
+//! heading there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks the Markdown files among `texts`. `paths` are all files of the repository, also those that are not text.
+/// Checks the Markdown files among `texts`. `paths` are all files of the repository, also those
+/// that are not text.
 pub(super) fn problems(paths: &[String], texts: &[(String, String)]) -> Vec<String> {
     let pages = texts.iter().filter(|(path, _)| path.ends_with(".md"));
     let anchors: BTreeMap<&str, _> = pages
@@ -53,7 +55,8 @@ fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
     })
 }
 
-/// Returns the targets of `[text](target)`, `src="target"` and `href="target"` outside of code spans.
+/// Returns the targets of `[text](target)`, `src="target"` and `href="target"` outside of code
+/// spans.
 fn links(line: &str) -> Vec<String> {
     let line: String = line.split('`').step_by(2).collect();
     let after = ["](", " src=\"", " href=\""]
@@ -138,7 +141,8 @@ mod tests {
     #[test]
     fn links_lead_to_files_and_headings() {
         check(
-            "[b](b.md), ![x](../images/x.png \"title\"), [all](../images/), [web](https://example.com/#x)",
+            "[b](b.md), ![x](../images/x.png \"title\"), [all](../images/), \
+             [web](https://example.com/#x)",
             None,
         );
         check(

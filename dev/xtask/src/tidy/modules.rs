@@ -1,10 +1,12 @@
 //! The modules of a large crate form layers, and no circle.
 //!
-//! The crate's `lib.rs` names its top modules in order, in a table whose first column is `layer`.
-//! A layer uses only those before it. Within a layer, no module reaches itself through others. A module and its children count as
-//! one; the layer's own file counts as one more. Tests may use everything.
+//! The crate's `lib.rs` names its top modules in order, in a table whose first column is `layer`. A
+//! layer uses only those before it. Within a layer, no module reaches itself through others. A
+//! module and its children count as one; the layer's own file counts as one more. Tests may use
+//! everything.
 //!
-//! The rule reads paths, not types. So it refuses imports that would hide from it which module is used.
+//! The rule reads paths, not types. So it refuses imports that would hide from it which module is
+//! used.
 
 #[cfg(test)]
 mod tests;

@@ -100,7 +100,8 @@ pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String
     problems
 }
 
-/// Modules of shells and parts that make decisions only. The first line of such a module begins with `//! Pure:`.
+/// Modules of shells and parts that make decisions only. The first line of such a module begins
+/// with `//! Pure:`.
 #[derive(Default)]
 pub(super) struct PureModules(Vec<String>);
 
@@ -208,9 +209,12 @@ pub(super) fn unsafe_problems(workspace: &Workspace) -> Vec<String> {
             let text = fs::read_to_string(root).unwrap_or_default();
             if !text.contains("#![forbid(unsafe_code)]") {
                 problems.push(format!(
-                    "crate `{}`: {} must say #![forbid(unsafe_code)], or the crate is listed with its one unsafe module",
+                    "crate `{}`: {} must say #![forbid(unsafe_code)], or the crate is listed \
+                     with its one unsafe module",
                     member.name,
-                    root.file_name().map(|name| name.to_string_lossy()).unwrap_or_default(),
+                    root.file_name()
+                        .map(|name| name.to_string_lossy())
+                        .unwrap_or_default(),
                 ));
             }
         }

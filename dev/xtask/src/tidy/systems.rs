@@ -65,7 +65,8 @@ pub(super) fn problems(path: &str, text: &str) -> Vec<String> {
     problems
 }
 
-/// Returns the lines before the module of tests. The conditions of single items for tests become empty lines.
+/// Returns the lines before the module of tests. The conditions of single items for tests become
+/// empty lines.
 fn without_tests(text: &str) -> Vec<&str> {
     let is_for_tests =
         |line: &str| line.contains("#[cfg(test)]") || line.contains("#[cfg(all(test,");

@@ -5,8 +5,9 @@ use web::{Client, Credentials, ErrorKind, Method, Url};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Whether the settings have a trust store, and the operating system does not know the server's issuer. With that trust store, their
-/// password goes only to a server that their own issuers vouch for.
+/// Whether the settings have a trust store, and the operating system does not know the server's
+/// issuer. With that trust store, their password goes only to a server that their own issuers vouch
+/// for.
 pub(crate) fn applies(settings: &config::Properties, url: &Url) -> bool {
     let is_private = || {
         let mut client = Client::new();
@@ -23,8 +24,8 @@ pub(crate) fn applies(settings: &config::Properties, url: &Url) -> bool {
         && is_private()
 }
 
-/// Whether a setting of a Kafka client can count for an HTTP server. Without the check of the host name, every holder of a
-/// certificate from the same issuer could get the password.
+/// Whether a setting of a Kafka client can count for an HTTP server. Without the check of the host
+/// name, every holder of a certificate from the same issuer could get the password.
 pub(crate) fn is_inherited(key: &str) -> bool {
     key != "ssl.endpoint.identification.algorithm"
 }

@@ -33,8 +33,9 @@ use terminal::counted;
 pub(crate) enum Command {
     /// Allow a user operations on resources.
     ///
-    /// A producer needs `write` on its topics, and on its transactional id if it has one. A consumer needs `read` on its topics and its
-    /// group. `read`, `write`, `delete` and `alter` include `describe`.
+    /// A producer needs `write` on its topics, and on its transactional id if it has one. A
+    /// consumer needs `read` on its topics and its group. `read`, `write`, `delete` and `alter`
+    /// include `describe`.
     #[command(before_help = "Examples:
   mainstem acl allow shop write --topic orders --transactional-id 'shop-*'
   mainstem acl allow billing read --topic orders --group billing
@@ -79,8 +80,8 @@ pub(crate) enum Command {
     List(List),
     /// Delete ACLs of a user.
     ///
-    /// Operations and resources narrow the choice; without them, all ACLs of the user are deleted. ACLs that deny are deleted only with
-    /// --deny, because that gives rights.
+    /// Operations and resources narrow the choice; without them, all ACLs of the user are deleted.
+    /// ACLs that deny are deleted only with --deny, because that gives rights.
     #[command(before_help = "Examples:
   mainstem acl delete shop write --topic orders
   mainstem acl delete analyst --deny --topic payments
@@ -120,7 +121,8 @@ struct Rights {
     /// Name of a user, a principal such as `User:CN=shop` or `Group:shop`, or `*` for everybody.
     #[arg(value_name = "USER", value_parser = principal)]
     principal: String,
-    /// Comma-separated operations, such as read, write, create, delete, alter, describe, describe-configs, alter-configs or all.
+    /// Comma-separated operations, such as read, write, create, delete, alter, describe,
+    /// describe-configs, alter-configs or all.
     #[arg(required = true, value_delimiter = ',', value_parser = operation)]
     operations: Vec<AclOperation>,
     #[command(flatten)]
@@ -179,7 +181,8 @@ pub(crate) struct Check {
     /// IP address of the client. Default: only ACLs for all hosts count.
     #[arg(long, value_name = "ADDRESS")]
     host: Option<IpAddr>,
-    /// A group that the user's token or certificate names. Repeatable. Those that the cluster keeps count anyway.
+    /// A group that the user's token or certificate names. Repeatable. Those that the cluster keeps
+    /// count anyway.
     #[arg(long, value_name = "GROUP", value_parser = groups::principal)]
     member_of: Vec<String>,
     #[command(flatten)]
@@ -443,7 +446,8 @@ async fn add(cluster: &ClusterArguments, acls: &[AclBinding]) -> Result<(), Fail
     })
 }
 
-/// Returns the ACLs that apply to one of these resources, or with `is_exact` those that have its very pattern.
+/// Returns the ACLs that apply to one of these resources, or with `is_exact` those that have its
+/// very pattern.
 async fn find(
     admin: &Admin,
     resources: &Resources,

@@ -12,7 +12,8 @@ use terminal::counted;
 
 /// Search the audit log for logins, denials and changes.
 ///
-/// It needs Read on the topic `__mainstem-audit`. Gaps in the period go to standard error, whatever the filters are.
+/// It needs Read on the topic `__mainstem-audit`. Gaps in the period go to standard error, whatever
+/// the filters are.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem audit orders --event change

@@ -32,7 +32,8 @@ pub(crate) enum Command {
     },
     /// Download a restore point, and check every byte.
     ///
-    /// Damaged objects are marked in the bucket, so that a running cluster uploads their records again.
+    /// Damaged objects are marked in the bucket, so that a running cluster uploads their records
+    /// again.
     #[command(before_help = "Examples:
   mainstem backup verify --from s3://backups/kafka
   mainstem backup verify -c server.properties --at 24h")]
@@ -59,7 +60,8 @@ pub(crate) struct BucketArguments {
 pub(crate) struct PointArguments {
     #[command(flatten)]
     pub(super) bucket: BucketArguments,
-    /// Use the last point up to this time, such as 2026-11-22T10:00:00Z, or 2h for two hours ago. Default: the newest.
+    /// Use the last point up to this time, such as 2026-11-22T10:00:00Z, or 2h for two hours ago.
+    /// Default: the newest.
     #[arg(long, value_name = "TIME", value_parser = times::time, allow_hyphen_values = true)]
     at: Option<i64>,
     /// Use the point with this number.
@@ -99,12 +101,19 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let failure = |exit| Self::new(exit, with_causes(&error));
         match error {
-            Error::NotFound(_) => failure(Exit::NotFound).next_step("`mainstem backup list` shows the restore points of a URL"),
+            Error::NotFound(_) => failure(Exit::NotFound)
+                .next_step("`mainstem backup list` shows the restore points of a URL"),
             Error::Refused(_) => failure(Exit::Usage),
-            Error::Bucket(_) if error.is_refusal() => failure(Exit::Authorisation).next_step("check the URL and the credentials"),
-            Error::Bucket(_) => failure(Exit::Connection).next_step("check the URL, and run the command again"),
-            Error::Damaged(..) => failure(Exit::Other)
-                .next_step("choose another point with --point; if the object has only records, `mainstem restore --skip-damaged` goes on without them"),
+            Error::Bucket(_) if error.is_refusal() => {
+                failure(Exit::Authorisation).next_step("check the URL and the credentials")
+            }
+            Error::Bucket(_) => {
+                failure(Exit::Connection).next_step("check the URL, and run the command again")
+            }
+            Error::Damaged(..) => failure(Exit::Other).next_step(
+                "choose another point with --point; if the object has only records, \
+                     `mainstem restore --skip-damaged` goes on without them",
+            ),
             _ => failure(Exit::Other),
         }
     }
@@ -223,7 +232,8 @@ async fn verify(arguments: &PointArguments) -> Result<(), Failure> {
             && let Err(error) = repository.mark_damaged(object).await
         {
             note!(
-                "warning: the object was not marked, so later points will have the same damage: {error}"
+                "warning: the object was not marked, so later points will have the same damage: \
+                 {error}"
             );
         }
     }
@@ -234,7 +244,8 @@ async fn verify(arguments: &PointArguments) -> Result<(), Failure> {
         counted(found.len() as u64, "damaged place")
     );
     Err(Failure::new(Exit::Other, what).next_step(
-        "if the cluster runs, verify its next point; else choose another, or restore with --skip-damaged",
+        "if the cluster runs, verify its next point; else choose another, or restore with \
+         --skip-damaged",
     ))
 }
 

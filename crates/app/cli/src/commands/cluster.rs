@@ -1,4 +1,5 @@
-//! `mainstem cluster` and `mainstem quorum`: show brokers, features and controllers, move data, and run a cluster on one machine.
+//! `mainstem cluster` and `mainstem quorum`: show brokers, features and controllers, move data, and
+//! run a cluster on one machine.
 mod local;
 mod moves;
 mod nodes;
@@ -234,8 +235,8 @@ async fn info(arguments: Arguments) -> Result<(), Failure> {
         },
     });
 
-    // Brokers name any broker as the controller, because each of them passes requests on. A client that may not describe the quorum, or
-    // whose cluster has none, gets that.
+    // Brokers name any broker as the controller, because each of them passes requests on. A client
+    // that may not describe the quorum, or whose cluster has none, gets that.
     let quorum = admin.describe_quorum().await;
     let controller = quorum.map_or(found.controller, |quorum| quorum.leader);
     let info = Info {

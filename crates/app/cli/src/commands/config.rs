@@ -47,7 +47,8 @@ pub(crate) struct Describe {
     /// What the settings belong to.
     #[arg(value_enum)]
     kind: ResourceType,
-    /// Name of the topic or group, or id of the broker. Without an id, the command shows the defaults of all brokers.
+    /// Name of the topic or group, or id of the broker. Without an id, the command shows the
+    /// defaults of all brokers.
     #[arg(add = ArgValueCompleter::new(completion::with_settings))]
     name: Option<String>,
     /// Also show settings that have their default value.
@@ -64,8 +65,8 @@ pub(crate) struct Set {
     /// What the settings belong to.
     #[arg(value_enum)]
     kind: ResourceType,
-    /// Name of the topic or group, or id of the broker, and then the settings. Without an id, the command changes the
-    /// defaults of all brokers.
+    /// Name of the topic or group, or id of the broker, and then the settings. Without an id, the
+    /// command changes the defaults of all brokers.
     #[arg(required = true, value_name = "NAME|KEY=VALUE", add = ArgValueCompleter::new(completion::with_settings))]
     words: Vec<String>,
     #[command(flatten)]
@@ -77,7 +78,8 @@ pub(crate) struct Unset {
     /// What the settings belong to.
     #[arg(value_enum)]
     kind: ResourceType,
-    /// Name of the topic or group, or id of the broker. `default` stands for the defaults of all brokers.
+    /// Name of the topic or group, or id of the broker. `default` stands for the defaults of all
+    /// brokers.
     #[arg(add = ArgValueCompleter::new(completion::with_settings))]
     name: String,
     /// Settings to remove.
@@ -210,8 +212,8 @@ async fn unset(arguments: Unset) -> Result<(), Failure> {
     ))
 }
 
-/// Fails if neither this program nor the broker knows a key. Brokers do not report that: they accept the removal of any
-/// key.
+/// Fails if neither this program nor the broker knows a key. Brokers do not report that: they
+/// accept the removal of any key.
 async fn check_known(
     admin: &Admin,
     kind: ResourceType,

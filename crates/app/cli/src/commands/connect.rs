@@ -47,7 +47,8 @@ pub(crate) enum Command {
     Restart(Restart),
     /// Let a connector go on although data was lost.
     ///
-    /// A task that finds a gap stays failed, also after restarts. `mainstem connect status` says what is missing.
+    /// A task that finds a gap stays failed, also after restarts. `mainstem connect status` says
+    /// what is missing.
     #[command(before_help = "Examples:
   mainstem connect accept-loss orders")]
     AcceptLoss(Names),
@@ -94,7 +95,8 @@ pub(crate) enum Command {
 
 #[derive(Debug, Args)]
 pub(crate) struct WorkerArguments {
-    /// URL of the worker's REST API, with http:// or https://. Default: `$MAINSTEM_CONNECT_URL`, then `http://localhost:8083`.
+    /// URL of the worker's REST API, with http:// or https://. Default: `$MAINSTEM_CONNECT_URL`,
+    /// then `http://localhost:8083`.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
     #[command(flatten)]

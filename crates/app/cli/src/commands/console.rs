@@ -18,8 +18,8 @@ use std::{
 
 /// Serve the console, which shows a cluster in a browser.
 ///
-/// It works with every Kafka cluster. If the cluster is reached with SASL, people log in as its users, and see and do what
-/// their ACLs allow. `mainstem dev` has a console of its own.
+/// It works with every Kafka cluster. If the cluster is reached with SASL, people log in as its
+/// users, and see and do what their ACLs allow. `mainstem dev` has a console of its own.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem console                             # for a cluster at localhost:9092
@@ -48,17 +48,19 @@ pub(crate) struct Arguments {
     /// A further cluster: a profile, or a name with bootstrap servers. Repeatable.
     #[arg(long = "cluster", value_name = "NAME[=HOST:PORT]")]
     clusters: Vec<String>,
-    /// Hide these fields in the records of these topics. Both are lists with commas, and `*` stands for any text. Repeatable.
+    /// Hide these fields in the records of these topics. Both are lists with commas, and `*` stands
+    /// for any text. Repeatable.
     #[arg(long, value_name = "TOPICS=FIELDS", value_parser = key_value)]
     mask: Vec<(String, String)>,
-    /// Read and write the values of these topics with a `.proto` file. Default message: its first. Repeatable.
+    /// Read and write the values of these topics with a `.proto` file. Default message: its first.
+    /// Repeatable.
     #[arg(long, value_name = "TOPICS=FILE[#MESSAGE]", value_parser = key_value)]
     proto: Vec<(String, String)>,
     /// Refuse every change, also for users who have the right to make it.
     #[arg(long)]
     read_only: bool,
-    /// File with client properties and the console's own settings, such as those of single sign-on. It replaces the default
-    /// profile.
+    /// File with client properties and the console's own settings, such as those of single sign-on.
+    /// It replaces the default profile.
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
     #[command(flatten)]
@@ -73,7 +75,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     roles::warn(settings.notices());
     if !settings.has_login() && !arguments.listen.is_loopback() {
         note!(
-            "warning: the console has no login, so everybody who reaches its port can use the cluster"
+            "warning: the console has no login, so everybody who reaches its port can use the \
+             cluster"
         );
     }
 

@@ -41,19 +41,22 @@ use terminal::{ForPeople, Interrupt};
 
 /// Read records from topics.
 ///
-/// The command begins with the first record, and waits for new records until you press Ctrl-C. With -e, -n or an end in
-/// --offset it stops by itself, and fails if no broker answers for 30 seconds (`-X default.api.timeout.ms`).
+/// The command begins with the first record, and waits for new records until you press Ctrl-C. With
+/// -e, -n or an end in --offset it stops by itself, and fails if no broker answers for 30 seconds
+/// (`-X default.api.timeout.ms`).
 ///
-/// With --group it reads as a member of a consumer group. It begins at the group's committed offsets, and commits the
-/// records that it has written. Without --group it commits nothing.
+/// With --group it reads as a member of a consumer group. It begins at the group's committed
+/// offsets, and commits the records that it has written. Without --group it commits nothing.
 ///
-/// It also reads the records of open and aborted transactions. To leave them out, as a copy of a topic must, add
-/// `-X isolation.level=read_committed`.
+/// It also reads the records of open and aborted transactions. To leave them out, as a copy of a
+/// topic must, add `-X isolation.level=read_committed`.
 ///
-/// Keys and values with a schema in a schema registry are shown as JSON. With --raw, -D or --format they keep their bytes.
-/// `--output json` has both, so `mainstem produce --json` makes an exact copy.
+/// Keys and values with a schema in a schema registry are shown as JSON. With --raw, -D or --format
+/// they keep their bytes. `--output json` has both, so `mainstem produce --json` makes an exact
+/// copy.
 ///
-/// Of Connect's JSON with a schema, a terminal shows the payload. A pipe or a file gets it with --payload.
+/// Of Connect's JSON with a schema, a terminal shows the payload. A pipe or a file gets it with
+/// --payload.
 #[derive(Debug, Args)]
 #[command(
     before_help = "Examples:
@@ -129,8 +132,8 @@ pub(crate) struct Arguments {
     /// Comma-separated partitions to read. Default: all.
     #[arg(short, long, value_name = "N,N...", value_delimiter = ',')]
     partition: Vec<i32>,
-    /// Read as a member of this consumer group. Partitions without a committed offset are read from the start, or from
-    /// the end with --offset end.
+    /// Read as a member of this consumer group. Partitions without a committed offset are read from
+    /// the start, or from the end with --offset end.
     #[arg(short, long, value_name = "GROUP", conflicts_with = "partition", add = ArgValueCompleter::new(completion::groups))]
     group: Option<String>,
     /// Write only the records with this key. All partitions are searched.
@@ -142,8 +145,8 @@ pub(crate) struct Arguments {
         conflicts_with = "group"
     )]
     key: Option<String>,
-    /// Write only the records for which this SQL condition is true. It can name the fields of the value, `key`, `value`,
-    /// `headers['name']`, `partition`, `offset` and `timestamp`.
+    /// Write only the records for which this SQL condition is true. It can name the fields of the
+    /// value, `key`, `value`, `headers['name']`, `partition`, `offset` and `timestamp`.
     #[arg(
         short = 'w',
         long = "where",
@@ -172,8 +175,8 @@ pub(crate) struct Arguments {
     /// Of Connect's JSON with a schema, write only the payload, with readable decimals and dates.
     #[arg(long, conflicts_with_all = ["raw", "delimiter", "format"])]
     payload: bool,
-    /// URL of the schema registry. Default: `$MAINSTEM_REGISTRY_URL`, then `schema.registry.url` of the profile, then the
-    /// registry of the cluster.
+    /// URL of the schema registry. Default: `$MAINSTEM_REGISTRY_URL`, then `schema.registry.url` of
+    /// the profile, then the registry of the cluster.
     #[arg(long, value_name = "URL")]
     registry: Option<String>,
     #[command(flatten)]
@@ -189,7 +192,8 @@ enum OutputFormat {
     Json,
 }
 
-/// The value of `-o`. It is an offset in kcat and rpk, and a format in our other commands. No word is both.
+/// The value of `-o`. It is an offset in kcat and rpk, and a format in our other commands. No word
+/// is both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum OffsetOrShape {
     Offset(Span),
@@ -382,15 +386,16 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         progress,
     };
 
-    // Escape sequences in records are shown as text, so that they cannot control the terminal. If the format itself has
-    // escape sequences, the user wants the terminal to obey them.
+    // Escape sequences in records are shown as text, so that they cannot control the terminal. If
+    // the format itself has escape sequences, the user wants the terminal to obey them.
     let is_shown =
         io::stdout().is_terminal() && !arguments.format.as_ref().is_some_and(Template::has_control);
     let mut out = ForPeople::new(output::stdout()?, is_shown);
     let ended = copy.run(&mut consumer, &mut interrupt, &mut out).await?;
 
     if arguments.group.is_some() {
-        // Commits what was written, and leaves the group, so that the other members get the partitions at once.
+        // Commits what was written, and leaves the group, so that the other members get the
+        // partitions at once.
         let closing = consumer.close(Duration::from_secs(10));
         let what = || "waiting until the group's offsets are committed".to_owned();
         progress::note_if_slow(closing, what).await?;
@@ -479,7 +484,8 @@ async fn assign(
         }));
     }
 
-    // If all stops are below the current ends, the consumer can finish at the current ends, even if the log has gaps.
+    // If all stops are below the current ends, the consumer can finish at the current ends, even if
+    // the log has gaps.
     if bounds
         .iter()
         .all(|(at, bounds)| stops.of(at) <= bounds.latest)

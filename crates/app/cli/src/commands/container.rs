@@ -10,15 +10,17 @@ use std::path::{Path, PathBuf};
 
 /// Run what the variables of a container describe.
 ///
-/// It takes the variables of Apache's, Confluent's and Bitnami's images: KAFKA_* for a broker, SCHEMA_REGISTRY_* for a schema
-/// registry, CONNECT_* for a Connect worker, and KSQL_* for SQL. Without any, it runs the whole platform. MAINSTEM_ROLE chooses
-/// the role instead. Other machines can connect to each role.
+/// It takes the variables of Apache's, Confluent's and Bitnami's images: KAFKA_* for a broker,
+/// SCHEMA_REGISTRY_* for a schema registry, CONNECT_* for a Connect worker, and KSQL_* for SQL.
+/// Without any, it runs the whole platform. MAINSTEM_ROLE chooses the role instead. Other machines
+/// can connect to each role.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem container                       # what Mainstem's image runs
   mainstem container --write-settings server.properties")]
 pub(crate) struct Arguments {
-    /// Write the settings of the broker to this file, and start nothing. For other roles it writes nothing.
+    /// Write the settings of the broker to this file, and start nothing. For other roles it writes
+    /// nothing.
     #[arg(long, value_name = "FILE")]
     write_settings: Option<PathBuf>,
 }
@@ -29,8 +31,9 @@ const PLATFORM_ADDRESSES: &str = "127.0.0.1,:19092";
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let mut variables = Variables::new(roles::environment());
-    // The image sets these two for `mainstem server`, so they say nothing about the role. But on a broker's volume the first
-    // one stays: that container keeps its data, and opens no ports of other roles.
+    // The image sets these two for `mainstem server`, so they say nothing about the role. But on a
+    // broker's volume the first one stays: that container keeps its data, and opens no ports of
+    // other roles.
     if !storage::is_of_broker_alone(Path::new(storage::OWN_FOLDER)) {
         variables.take_default("KAFKA_LOG_DIRS", storage::OWN_FOLDER);
     }

@@ -27,9 +27,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Start a broker for development, with a schema registry, a Kafka Connect worker, a server for SQL and a console.
+/// Start a broker for development, with a schema registry, a Kafka Connect worker, a server for SQL
+/// and a console.
 ///
-/// Only programs on this machine can connect to it, unless you use --listen. It keeps its data when it stops, unless you use --ephemeral.
+/// Only programs on this machine can connect to it, unless you use --listen. It keeps its data when
+/// it stops, unless you use --ephemeral.
 #[derive(Debug, Default, Args)]
 #[command(before_help = "Examples:
   mainstem dev
@@ -48,10 +50,12 @@ pub(crate) struct Arguments {
     /// Data directory. Default: `mainstem/dev` in $XDG_DATA_HOME or ~/.local/share.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// IP address of all ports. 0.0.0.0 lets other machines connect, without a login. Default: 127.0.0.1.
+    /// IP address of all ports. 0.0.0.0 lets other machines connect, without a login. Default:
+    /// 127.0.0.1.
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<IpAddr>,
-    /// Address that Kafka clients are told to connect to. Repeatable: each further one opens the port that it names.
+    /// Address that Kafka clients are told to connect to. Repeatable: each further one opens the
+    /// port that it names.
     #[arg(
         long,
         alias = "advertised-listeners",
@@ -65,25 +69,31 @@ pub(crate) struct Arguments {
     /// Port for Kafka clients. 0 uses any free port. Default: 9092, or the next free port.
     #[arg(long, value_name = "PORT")]
     kafka_port: Option<u16>,
-    /// Port for health checks and metrics. 0 uses any free port. Default: 9644, or the next free port.
+    /// Port for health checks and metrics. 0 uses any free port. Default: 9644, or the next free
+    /// port.
     #[arg(long, value_name = "PORT")]
     admin_port: Option<u16>,
     /// Port for the schema registry. 0 uses any free port. Default: 8081, or the next free port.
     #[arg(long, value_name = "PORT")]
     registry_port: Option<u16>,
-    /// Port for Kafka Connect's REST API. 0 uses any free port. Default: 8083, or the next free port.
+    /// Port for Kafka Connect's REST API. 0 uses any free port. Default: 8083, or the next free
+    /// port.
     #[arg(long, value_name = "PORT")]
     connect_port: Option<u16>,
-    /// Port for SQL, with ksqlDB's REST interface. 0 uses any free port. Default: 8088, or the next free port.
+    /// Port for SQL, with ksqlDB's REST interface. 0 uses any free port. Default: 8088, or the next
+    /// free port.
     #[arg(long, value_name = "PORT")]
     sql_port: Option<u16>,
-    /// Port for psql and other clients of PostgreSQL. 0 uses any free port. Default: 15432, or the next free port.
+    /// Port for psql and other clients of PostgreSQL. 0 uses any free port. Default: 15432, or the
+    /// next free port.
     #[arg(long, value_name = "PORT")]
     postgres_port: Option<u16>,
-    /// Port for the console in a browser. 0 uses any free port. Default: 8080, or the next free port.
+    /// Port for the console in a browser. 0 uses any free port. Default: 8080, or the next free
+    /// port.
     #[arg(long, value_name = "PORT")]
     console_port: Option<u16>,
-    /// Setting of the broker, of SQL if it begins with `ksql.`, `mainstem.sql.` or `mainstem.postgres.`, or of the Connect worker behind `connect.`. Repeatable.
+    /// Setting of the broker, of SQL if it begins with `ksql.`, `mainstem.sql.` or
+    /// `mainstem.postgres.`, or of the Connect worker behind `connect.`. Repeatable.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = crate::text::key_value)]
     overrides: Vec<(String, String)>,
     /// Print log lines on the terminal instead of writing them to a file in the data directory.
@@ -122,7 +132,8 @@ pub(super) fn run_in_container(
 
     let overrides = Overrides::split(&Vec::from_iter(settings)).map_err(|failure| {
         failure.next_step(
-            "correct or remove its variable; the whole platform takes its addresses from MAINSTEM_ADVERTISE",
+            "correct or remove its variable; the whole platform takes its addresses from \
+             MAINSTEM_ADVERTISE",
         )
     })?;
     serve(&arguments, overrides, &DataDir::kept(data_dir)?)
@@ -250,7 +261,8 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
     })
 }
 
-/// Commands find a registry by the address that it names in its group, so that must be one which they can reach.
+/// Commands find a registry by the address that it names in its group, so that must be one which
+/// they can reach.
 fn registry_settings(
     kafka: SocketAddr,
     network: &Network<'_>,
@@ -268,8 +280,8 @@ fn registry_settings(
     ]))
 }
 
-/// Turns the features of transactions and groups on in a directory of an earlier release. There is no other node to wait for.
-/// If one of them is on, the developer has chosen the levels.
+/// Turns the features of transactions and groups on in a directory of an earlier release. There is
+/// no other node to wait for. If one of them is on, the developer has chosen the levels.
 async fn turn_on_new_features(kafka: SocketAddr) {
     let raised = async {
         let address = Address {
@@ -311,7 +323,8 @@ async fn turn_on_new_features(kafka: SocketAddr) {
             );
         }
         Err(error) => note!(
-            "warning: cannot turn on the features of transactions and groups: {}; `mainstem doctor` says how",
+            "warning: cannot turn on the features of transactions and groups: {}; `mainstem \
+             doctor` says how",
             terminal::with_causes(&error)
         ),
     }

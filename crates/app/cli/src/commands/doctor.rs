@@ -22,17 +22,19 @@ use tokio::time::{Instant, timeout_at};
 
 /// How much longer the command waits for the parts that do not decide its exit code.
 const EXTRA_WAIT: Duration = Duration::from_secs(2);
-/// How long it waits for them all if the brokers are broken. Their requests would run into one timeout after another.
+/// How long it waits for them all if the brokers are broken. Their requests would run into one
+/// timeout after another.
 const OUTAGE_WAIT: Duration = Duration::from_secs(5);
 const ADMIN_PORT: u16 = 9644;
 
 /// Find problems in a cluster, and show how to solve them.
 ///
-/// It checks brokers, disks, replicas, the controllers, features, transactions, groups, connectors, queries, the registry
-/// and mirrors. If a group is rebalancing, it waits 6 seconds to see whether the group is stuck.
+/// It checks brokers, disks, replicas, the controllers, features, transactions, groups, connectors,
+/// queries, the registry and mirrors. If a group is rebalancing, it waits 6 seconds to see whether
+/// the group is stuck.
 ///
-/// The exit code is 1 if something is broken in the brokers, the groups, or a part whose server is on the command line.
-/// With `--parts all`, every part counts. Warnings and notes do not.
+/// The exit code is 1 if something is broken in the brokers, the groups, or a part whose server is
+/// on the command line. With `--parts all`, every part counts. Warnings and notes do not.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem doctor
@@ -41,7 +43,8 @@ const ADMIN_PORT: u16 = 9644;
   mainstem doctor --bundle --broker-metrics localhost:9644
   mainstem doctor -o ndjson | grep '\"severity\":\"broken\"'")]
 pub(crate) struct Arguments {
-    /// Also write a new file for support, with findings, settings, replicas, lags and metrics. It has no secrets and no records.
+    /// Also write a new file for support, with findings, settings, replicas, lags and metrics. It
+    /// has no secrets and no records.
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "mainstem-bundle.json")]
     bundle: Option<PathBuf>,
     /// Admin port of a broker whose metrics go into the bundle. Repeatable.
@@ -80,7 +83,8 @@ impl Arguments {
         Part::ALL.iter().copied().filter(is_checked).collect()
     }
 
-    /// Returns the parts that decide the exit code. The probe of a broker must not fail for somebody's connector.
+    /// Returns the parts that decide the exit code. The probe of a broker must not fail for
+    /// somebody's connector.
     fn required_parts(&self) -> Vec<Part> {
         match self.parts.is_empty() {
             true => [Part::Brokers, Part::Groups]
@@ -134,7 +138,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 
     if parts.contains(&Part::Brokers) && !health.counts.contains_key("topics") {
-        // A cluster that does not list its topics ends the command with the exit code of that error.
+        // A cluster that does not list its topics ends the command with the exit code of that
+        // error.
         cluster.all_topics().await?;
     }
     arguments.verdict(&health)
@@ -203,7 +208,8 @@ fn write_bundle(path: &Path, bundle: &serde_json::Value) -> Result<(), Failure> 
     Ok(())
 }
 
-/// Returns the text for people: a paragraph for each finding, and a summary. Sentences would not fit into columns.
+/// Returns the text for people: a paragraph for each finding, and a summary. Sentences would not
+/// fit into columns.
 fn report(
     findings: &[Finding],
     [brokers, topics, groups]: [usize; 3],
@@ -261,10 +267,12 @@ mod tests {
         let findings = [Finding {
             severity: Severity::Broken,
             subject: "broker 1".to_owned(),
-            what: "advertises the address kafka:9092, which does not work from here: cannot connect to kafka:9092: \
-                   Connection refused"
+            what: "advertises the address kafka:9092, which does not work from here: cannot \
+                 connect to kafka:9092: Connection refused"
                 .to_owned(),
-            next_step: "correct `advertised.listeners` of the broker, or make the address reachable".to_owned(),
+            next_step:
+                "correct `advertised.listeners` of the broker, or make the address reachable"
+                    .to_owned(),
         }];
 
         let expected = [

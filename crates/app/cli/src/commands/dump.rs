@@ -1,7 +1,7 @@
 //! `mainstem dump`: shows the files of a log, without a server.
 //!
-//! The name of a file says its kind. The files are only read, and not locked. Where a file is damaged, the command
-//! prints the position and the reason, and continues with the next file.
+//! The name of a file says its kind. The files are only read, and not locked. Where a file is
+//! damaged, the command prints the position and the reason, and continues with the next file.
 mod log;
 mod rows;
 
@@ -28,8 +28,8 @@ pub(crate) struct Arguments {
     /// Files to show.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Show the records of segments instead of their batches. Transaction markers and the records of `__consumer_offsets`,
-    /// `__transaction_state` and `__share_group_state` are decoded.
+    /// Show the records of segments instead of their batches. Transaction markers and the records
+    /// of `__consumer_offsets`, `__transaction_state` and `__share_group_state` are decoded.
     #[arg(short, long)]
     records: bool,
     #[command(flatten)]

@@ -53,8 +53,9 @@ pub(crate) enum Command {
     List(List),
     /// Show the members, offsets and lag of groups.
     ///
-    /// The time lag is the age of the oldest record that the group has not processed. It needs the right to read the topics.
-    /// The offset of a share group is that of its first record that is not finished. A streams group also shows its tasks.
+    /// The time lag is the age of the oldest record that the group has not processed. It needs the
+    /// right to read the topics. The offset of a share group is that of its first record that is
+    /// not finished. A streams group also shows its tasks.
     #[command(before_help = "Examples:
   mainstem group describe billing
   mainstem group describe billing shipping -o json")]
@@ -66,7 +67,8 @@ pub(crate) enum Command {
     Offsets(Offsets),
     /// Change the committed offsets of a group.
     ///
-    /// The command first shows the new offsets. Then it changes them if you agree, or if you use --execute.
+    /// The command first shows the new offsets. Then it changes them if you agree, or if you use
+    /// --execute.
     #[command(
         before_help = "Examples:
   mainstem group reset billing --to-earliest             # shows, then asks
@@ -74,7 +76,8 @@ pub(crate) enum Command {
   mainstem group reset billing --by-duration PT1H --execute
   mainstem group offsets billing -o ndjson > saved       # saves the offsets
   mainstem group reset billing --from-file saved         # restores them",
-        override_usage = "mainstem group reset [OPTIONS] <GROUP> <--to-...|--by-duration SPAN|--shift-by N|--from-file FILE>"
+        override_usage = "mainstem group reset [OPTIONS] <GROUP> <--to-...|--by-duration SPAN|--shift-by \
+             N|--from-file FILE>"
     )]
     Reset(Box<reset::Reset>),
     /// Delete the committed offsets of a group for some topics or partitions.
@@ -339,8 +342,8 @@ impl Document for GroupDocument {
     }
 }
 
-/// Returns the lag of the whole group. Nobody knows the lag of a partition without a committed offset: it depends on
-/// where the consumer will begin.
+/// Returns the lag of the whole group. Nobody knows the lag of a partition without a committed
+/// offset: it depends on where the consumer will begin.
 fn total_lag(partitions: &[Partition]) -> String {
     let lags: Vec<i64> = partitions
         .iter()
@@ -522,7 +525,8 @@ fn warn_beyond_end(group: &str, lags: &BTreeMap<TopicPartition, Count>) {
     if let Some((at, _)) = lags.iter().find(|(_, lag)| lag.records < 0) {
         let group = terminal::visible(group);
         note!(
-            "warning: the offset of group `{group}` is beyond the end of {at}; `mainstem doctor` says what to do"
+            "warning: the offset of group `{group}` is beyond the end of {at}; `mainstem doctor` \
+             says what to do"
         );
     }
 }
@@ -657,7 +661,8 @@ async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Parti
     Ok(known.into_iter().map(partition).collect())
 }
 
-/// Returns the log end offsets of all partitions that have a leader. A deleted topic can still have committed offsets.
+/// Returns the log end offsets of all partitions that have a leader. A deleted topic can still have
+/// committed offsets.
 async fn log_ends<'a>(
     admin: &Admin,
     partitions: impl Iterator<Item = &'a TopicPartition>,

@@ -12,7 +12,8 @@ use config::Properties;
 use node::mirror::Settings;
 use std::path::PathBuf;
 
-/// What `--from` and `--to` stand for: a move, in which topics keep their names and nothing is written to the source.
+/// What `--from` and `--to` stand for: a move, in which topics keep their names and nothing is
+/// written to the source.
 const MOVE: [(&str, &str); 17] = [
     ("mainstem.move", "true"),
     ("clusters", "old,new"),
@@ -41,8 +42,9 @@ const EXCLUDED: [(&str, &str); 2] = [("topics", "__.*"), ("groups", "console-con
 
 /// Copy topics and the offsets of groups from another cluster.
 ///
-/// With --from and --to, topics keep their names, each record is copied exactly once, and groups go on in the new cluster
-/// where they stopped in the old one. With a file, it is Kafka's MirrorMaker 2. It runs until it is stopped.
+/// With --from and --to, topics keep their names, each record is copied exactly once, and groups go
+/// on in the new cluster where they stopped in the old one. With a file, it is Kafka's
+/// MirrorMaker 2. It runs until it is stopped.
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -58,7 +60,8 @@ pub(crate) struct Arguments {
     command: Option<Command>,
     #[command(flatten)]
     flows: FlowArguments,
-    /// Do not start if the comparison of the clusters finds a conflict, such as records in a topic of the target.
+    /// Do not start if the comparison of the clusters finds a conflict, such as records in a topic
+    /// of the target.
     #[arg(long)]
     strict: bool,
     /// Go on behind the gap that has stopped the mirror before.
@@ -70,7 +73,8 @@ pub(crate) struct Arguments {
 enum Command {
     /// Say whether it is safe to cut over, by records, offsets of groups, settings and ACLs.
     ///
-    /// Give it the arguments of the mirror, which need not run. The exit code is 0 only if it is safe.
+    /// Give it the arguments of the mirror, which need not run. The exit code is 0 only if it is
+    /// safe.
     #[command(before_help = "Examples:
   mainstem mirror status --from old:9092 --to new:9092
   mainstem mirror status mm2.properties -o json")]
@@ -82,8 +86,8 @@ enum Command {
     },
     /// Copy the settings and ACLs that `status` lists as unfinished.
     ///
-    /// They wait because they could hinder the mirror, or let others write to its topics. All records must be copied, and the
-    /// mirror must be stopped.
+    /// They wait because they could hinder the mirror, or let others write to its topics. All
+    /// records must be copied, and the mirror must be stopped.
     #[command(before_help = "Examples:
   mainstem mirror finish --from old:9092 --to new:9092")]
     Finish(FlowArguments),
@@ -91,7 +95,8 @@ enum Command {
 
 #[derive(Debug, Args)]
 struct FlowArguments {
-    /// File with the settings of MirrorMaker 2. With --from, the clusters have the aliases `old` and `new` there.
+    /// File with the settings of MirrorMaker 2. With --from, the clusters have the aliases `old`
+    /// and `new` there.
     #[arg(value_name = "FILE", required_unless_present = "from")]
     file: Option<PathBuf>,
     /// Bootstrap servers of the cluster to copy.

@@ -1,4 +1,5 @@
-//! `mainstem module`: stores the WebAssembly modules that functions call, through a SQL server or a Connect worker.
+//! `mainstem module`: stores the WebAssembly modules that functions call, through a SQL server or a
+//! Connect worker.
 use super::rest;
 use crate::{
     failure::{Exit, Failure},
@@ -59,7 +60,8 @@ pub(crate) enum Command {
 
 #[derive(Debug, Args)]
 pub(crate) struct ServerArguments {
-    /// URL of a SQL server or a Connect worker. Default: `$MAINSTEM_SQL_URL`, then `http://localhost:8088`.
+    /// URL of a SQL server or a Connect worker. Default: `$MAINSTEM_SQL_URL`, then
+    /// `http://localhost:8088`.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
     #[command(flatten)]

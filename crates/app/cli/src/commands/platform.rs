@@ -22,13 +22,15 @@ const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Other parts")]
 pub(crate) struct PlatformArguments {
-    /// REST API of a Connect cluster. Repeatable. Default: `$MAINSTEM_CONNECT_URL`, then the workers that the cluster knows.
+    /// REST API of a Connect cluster. Repeatable. Default: `$MAINSTEM_CONNECT_URL`, then the
+    /// workers that the cluster knows.
     #[arg(long, value_name = "URL")]
     connect: Vec<String>,
     /// SQL server. Repeatable. Default: `$MAINSTEM_SQL_URL`, then that of `mainstem dev`.
     #[arg(long, value_name = "URL")]
     sql: Vec<String>,
-    /// Schema registry. Repeatable. Default: `$MAINSTEM_REGISTRY_URL`, then the profile, then the one that the cluster knows.
+    /// Schema registry. Repeatable. Default: `$MAINSTEM_REGISTRY_URL`, then the profile, then the
+    /// one that the cluster knows.
     #[arg(long, value_name = "URL")]
     registry: Vec<String>,
     #[command(flatten)]
@@ -140,7 +142,8 @@ impl PlatformArguments {
                     .await
                     .map_err(std::io::Error::from)?;
                 servers.push(match opened {
-                    // A setting that was meant for other commands must not prevent the check of the brokers.
+                    // A setting that was meant for other commands must not prevent the check of the
+                    // brokers.
                     Err(failure) if typed.is_empty() => {
                         let name = of_profile
                             .map_or(variable, |_| schema_registry::URL)
@@ -186,7 +189,8 @@ impl Endpoint for BadSetting {
     }
 }
 
-/// Returns the certificates and the password of a registry under the names that a Kafka client has for them.
+/// Returns the certificates and the password of a registry under the names that a Kafka client has
+/// for them.
 fn client_settings(registry: &config::Properties) -> config::Properties {
     let mut settings = config::Properties::new();
     for (key, value) in registry {

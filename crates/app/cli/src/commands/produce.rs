@@ -112,13 +112,15 @@ pub(crate) struct Arguments {
     /// Send null instead of an empty value. In a compacted topic, that deletes the key.
     #[arg(short = 'Z', long)]
     tombstone: bool,
-    /// Partition of every record. Default: chosen by the key. Records without a key are spread evenly.
+    /// Partition of every record. Default: chosen by the key. Records without a key are spread
+    /// evenly.
     #[arg(short, long, value_name = "N")]
     partition: Option<i32>,
     /// Compression of the records. Default: none.
     #[arg(short = 'z', long, value_enum)]
     compression: Option<Method>,
-    /// Replicas that must acknowledge a record: none (0), the leader (1), or all that are in sync. Default: all.
+    /// Replicas that must acknowledge a record: none (0), the leader (1), or all that are in sync.
+    /// Default: all.
     #[arg(long, value_enum)]
     acks: Option<Acknowledgement>,
     #[command(flatten)]
@@ -194,8 +196,9 @@ const NEARBY_CONNECT_TIME: Duration = Duration::from_millis(5);
 
 /// Returns the size of a batch and of the buffer, depending on how long it took to connect.
 ///
-/// With a near broker, small sizes are fastest, because the bytes stay in the processor's cache. With a distant one,
-/// larger requests are faster, because the number of requests in flight is limited.
+/// With a near broker, small sizes are fastest, because the bytes stay in the processor's cache.
+/// With a distant one, larger requests are faster, because the number of requests in flight is
+/// limited.
 fn sizes(connected_in: Duration) -> (usize, usize) {
     if connected_in < NEARBY_CONNECT_TIME {
         (128 << 10, 3 << 20)
@@ -272,7 +275,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             "twice"
         };
         format!(
-            "waiting up to {} s until the brokers have acknowledged all records; press Ctrl-C {times} to give them up",
+            "waiting up to {} s until the brokers have acknowledged all records; press Ctrl-C \
+             {times} to give them up",
             delivery_timeout.as_secs()
         )
     };

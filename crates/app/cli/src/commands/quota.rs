@@ -32,8 +32,9 @@ const DEFAULT: &str = "<default>";
 pub(crate) enum Command {
     /// Set quotas.
     ///
-    /// Users and client ids can have `producer_byte_rate`, `consumer_byte_rate`, `request_percentage` and `controller_mutation_rate`.
-    /// Addresses can have `connection_creation_rate`. Rates are per second.
+    /// Users and client ids can have `producer_byte_rate`, `consumer_byte_rate`,
+    /// `request_percentage` and `controller_mutation_rate`. Addresses can have
+    /// `connection_creation_rate`. Rates are per second.
     #[command(before_help = "Examples:
   mainstem quota set --user shop producer_byte_rate=1048576
   mainstem quota set --default-user request_percentage=50

@@ -19,8 +19,8 @@ pub(crate) enum Command {
 
 /// Run a schema registry with Confluent's REST API.
 ///
-/// Settings come from the file, from environment variables such as SCHEMA_REGISTRY_HOST_NAME, and from --override. A later
-/// source wins over an earlier one.
+/// Settings come from the file, from environment variables such as SCHEMA_REGISTRY_HOST_NAME, and
+/// from --override. A later source wins over an earlier one.
 ///
 /// Servers with the same `schema.registry.group.id` elect the one that writes.
 #[derive(Debug, Args)]

@@ -1,5 +1,5 @@
-//! What the commands that call a REST API share: the choice of its URL, the login, the certificates, and the exit
-//! codes of failed requests.
+//! What the commands that call a REST API share: the choice of its URL, the login, the
+//! certificates, and the exit codes of failed requests.
 mod token;
 
 use crate::{
@@ -21,13 +21,16 @@ const TOKEN_VARIABLE: &str = "MAINSTEM_HTTP_TOKEN";
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LoginArguments {
-    /// User to log in as, with the password in `$MAINSTEM_HTTP_PASSWORD`. Default: the bearer token in `$MAINSTEM_HTTP_TOKEN`.
+    /// User to log in as, with the password in `$MAINSTEM_HTTP_PASSWORD`. Default: the bearer token
+    /// in `$MAINSTEM_HTTP_TOKEN`.
     #[arg(long, value_name = "NAME[:PASSWORD]")]
     user: Option<String>,
-    /// File with the certificate of the server's issuer. Default: the issuers that the operating system trusts.
+    /// File with the certificate of the server's issuer. Default: the issuers that the operating
+    /// system trusts.
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
-    /// Settings of a Kafka client, whose `ssl.*` and whose user and password are used for the server.
+    /// Settings of a Kafka client, whose `ssl.*` and whose user and password are used for the
+    /// server.
     #[arg(long, value_name = "FILE")]
     client_config: Option<PathBuf>,
 }
@@ -85,7 +88,8 @@ impl LoginArguments {
         Ok(properties)
     }
 
-    /// `--user` wins over a login that the caller has, and that wins over the file and the environment.
+    /// `--user` wins over a login that the caller has, and that wins over the file and the
+    /// environment.
     fn credentials(
         &self,
         file: &config::Properties,
@@ -136,7 +140,8 @@ impl Server {
         Self::with_defaults(url, login, config::Properties::new())
     }
 
-    /// Like [`Self::new`], with the trust store and the login of the profile where it [applies](http_login::applies).
+    /// Like [`Self::new`], with the trust store and the login of the profile where it
+    /// [applies](http_login::applies).
     pub(super) fn with_profile(url: Url, login: LoginArguments) -> Result<Self, Failure> {
         let profile = url
             .is_https()
@@ -220,7 +225,8 @@ pub(super) fn refusal(status: u64, message: &str) -> Failure {
     }
 }
 
-/// Returns the URL from the command line, or else from the environment variable, or else the default port on this machine.
+/// Returns the URL from the command line, or else from the environment variable, or else the
+/// default port on this machine.
 pub(super) fn url(
     argument: Option<String>,
     variable: &str,
@@ -242,8 +248,8 @@ pub(super) fn url(
     })
 }
 
-/// Returns the failure for a request without a usable response. `server` names the kind of server, and `how_to_start` is the
-/// next step if none is there.
+/// Returns the failure for a request without a usable response. `server` names the kind of server,
+/// and `how_to_start` is the next step if none is there.
 pub(super) fn failure(error: &web::Error, server: &str, how_to_start: &str) -> Failure {
     match error.kind() {
         ErrorKind::Connect | ErrorKind::NoResponse | ErrorKind::Tls => {}
@@ -261,11 +267,14 @@ pub(super) fn failure(error: &web::Error, server: &str, how_to_start: &str) -> F
         .map_or_else(|| format!("it {reason}"), str::to_owned);
     let next_step = match error.kind() {
         ErrorKind::Tls => {
-            "check the scheme of the address; --ca-file or SSL_CERT_FILE names a file of trusted certificates"
+            "check the scheme of the address; --ca-file or SSL_CERT_FILE names a file of trusted \
+             certificates"
                 .to_owned()
         }
         ErrorKind::NoResponse => {
-            format!("the request may have been carried out; if this is no such server, {how_to_start}")
+            format!(
+                "the request may have been carried out; if this is no such server, {how_to_start}"
+            )
         }
         _ => how_to_start.to_owned(),
     };

@@ -12,7 +12,8 @@ use terminal::{byte_size, counted};
 
 /// Format the empty log directories of a node from a restore point.
 ///
-/// Run it on every node of the new cluster, with that node's settings and the same other options. Then start the nodes.
+/// Run it on every node of the new cluster, with that node's settings and the same other options.
+/// Then start the nodes.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem restore -c drill.properties --from s3://backups/kafka --at 2h
@@ -21,7 +22,8 @@ use terminal::{byte_size, counted};
 pub(crate) struct Arguments {
     #[command(flatten)]
     point: PointArguments,
-    /// Comma-separated ids of all new brokers. Replicas go to neighbours in this list. Default: this node alone.
+    /// Comma-separated ids of all new brokers. Replicas go to neighbours in this list. Default:
+    /// this node alone.
     #[arg(long, value_name = "IDS", value_delimiter = ',', requires = "name")]
     brokers: Vec<i32>,
     /// A name that no earlier restore had. Default for a single node: a random one.
@@ -30,7 +32,8 @@ pub(crate) struct Arguments {
     /// Replication factor of all topics. Default: that of each topic, up to the number of brokers.
     #[arg(long, value_name = "N")]
     replication_factor: Option<usize>,
-    /// Replace the old cluster: fence it from the bucket, and continue its timeline. Without this, its objects are only read.
+    /// Replace the old cluster: fence it from the bucket, and continue its timeline. Without this,
+    /// its objects are only read.
     #[arg(long)]
     adopt: bool,
     /// Leave out the records of damaged objects. Transactions among them can be torn.
@@ -93,7 +96,8 @@ impl Arguments {
         if self.skip_tiered && self.adopt {
             let failure = Failure::new(
                 Exit::Usage,
-                "--skip-tiered with --adopt would delete the tiered records if their store came back",
+                "--skip-tiered with --adopt would delete the tiered records if their store came \
+                 back",
             );
             return Err(failure.next_step("restore without --adopt"));
         }
@@ -107,7 +111,8 @@ impl Arguments {
                 "these settings are for a cluster of several nodes",
             );
             return Err(failure.next_step(
-                "give all of them the same --brokers and --name, such as `--brokers 1,2,3 --name march`",
+                "give all of them the same --brokers and --name, such as `--brokers 1,2,3 --name \
+                 march`",
             ));
         }
 

@@ -2,8 +2,8 @@
 use crate::{failure::Failure, output};
 use client::{Error, admin::Each};
 
-/// Descriptions of several resources, such as the topics of `topic describe`. Those that exist are printed even if others do
-/// not.
+/// Descriptions of several resources, such as the topics of `topic describe`. Those that exist are
+/// printed even if others do not.
 pub(super) struct Descriptions<T> {
     documents: Vec<T>,
     failures: Vec<Failure>,
@@ -40,7 +40,8 @@ impl<T: output::Document> Descriptions<T> {
     }
 }
 
-/// Prints the result for each key, in the words of `describe`. The exit code is that of the first failure.
+/// Prints the result for each key, in the words of `describe`. The exit code is that of the first
+/// failure.
 pub(super) fn print_each<K, V>(
     results: Each<K, V>,
     describe: impl Fn(&K, Result<V, Error>) -> Result<String, Failure>,

@@ -1,7 +1,8 @@
 //! Recognises a command's own success in the error of a request that was sent twice.
 //!
-//! If a response is lost, the client sends the request again, and the cluster then says that the topic exists, or that the group does
-//! not. That error is the command's own doing only if a response was lost, and the change was still to be made before the request.
+//! If a response is lost, the client sends the request again, and the cluster then says that the
+//! topic exists, or that the group does not. That error is the command's own doing only if a
+//! response was lost, and the change was still to be made before the request.
 use base::CollectOrdered;
 use client::{
     Admin, Error, ErrorCode,
@@ -26,7 +27,8 @@ impl<'a> Before<'a> {
         }
     }
 
-    /// Whether the error has the code that the cluster gives when the change is made already, and this command has made it.
+    /// Whether the error has the code that the cluster gives when the change is made already, and
+    /// this command has made it.
     pub(super) fn is_own_success(
         &self,
         name: &str,
@@ -39,7 +41,8 @@ impl<'a> Before<'a> {
     }
 }
 
-/// Returns the number of partitions of each topic, or `None` if it does not exist. Topics that cannot be described are left out.
+/// Returns the number of partitions of each topic, or `None` if it does not exist. Topics that
+/// cannot be described are left out.
 pub(super) async fn partition_counts(
     admin: &Admin,
     names: &[String],

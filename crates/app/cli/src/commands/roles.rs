@@ -17,8 +17,9 @@ use std::{
 };
 use terminal::{EndSignals, REPEAT_WINDOW, with_causes};
 
-/// Calls `start`, which adds roles to a node and returns the text to print when they are ready. The first SIGINT, SIGTERM or
-/// SIGHUP stops the roles. A second one ends the process at once, with the failure that `aborted` returns.
+/// Calls `start`, which adds roles to a node and returns the text to print when they are ready. The
+/// first SIGINT, SIGTERM or SIGHUP stops the roles. A second one ends the process at once, with the
+/// failure that `aborted` returns.
 pub(super) fn run(
     aborted: fn() -> Failure,
     start: impl AsyncFnOnce(&mut Node) -> Result<String, Failure>,
@@ -35,7 +36,8 @@ pub(super) fn run(
     })
 }
 
-/// Runs a role that only responds to requests. `start` adds it to the node, and returns the line that says where it listens.
+/// Runs a role that only responds to requests. `start` adds it to the node, and returns the line
+/// that says where it listens.
 pub(super) fn serve(start: impl FnOnce(&mut Node) -> Result<String, Error>) -> Result<(), Failure> {
     start_logging(None)?;
     run(server_aborted, async move |node| {
@@ -121,7 +123,8 @@ pub(super) fn listen_for_signals() -> Result<EndSignals, Failure> {
         .map_err(|error| Failure::new(Exit::Other, format!("cannot listen for signals: {error}")))
 }
 
-/// Waits for a second signal. One that comes right after the first belongs to it: see [`REPEAT_WINDOW`].
+/// Waits for a second signal. One that comes right after the first belongs to it: see
+/// [`REPEAT_WINDOW`].
 pub(super) async fn second_signal(signals: &mut EndSignals) {
     let begun = Instant::now();
     while begun.elapsed() < REPEAT_WINDOW {
@@ -202,7 +205,8 @@ impl From<Error> for Failure {
     }
 }
 
-/// `other_directory` is the next step for an error of the log directory: it says how to choose another one.
+/// `other_directory` is the next step for an error of the log directory: it says how to choose
+/// another one.
 pub(super) fn failure(error: Error, other_directory: &str) -> Failure {
     let (exit, next_step) = match error {
         Error::Cluster(error) => return error.into(),
@@ -250,7 +254,8 @@ pub(super) fn failure(error: Error, other_directory: &str) -> Failure {
     }
 }
 
-/// What to do if the server cannot listen on an address. Those in `listeners` begin with a name, and that of the admin port does not.
+/// What to do if the server cannot listen on an address. Those in `listeners` begin with a name,
+/// and that of the admin port does not.
 fn other_address(address: &str, error: ErrorKind) -> &'static str {
     match (address.contains("://"), error) {
         (true, ErrorKind::AddrInUse) => {
@@ -259,7 +264,8 @@ fn other_address(address: &str, error: ErrorKind) -> &'static str {
         (true, ErrorKind::PermissionDenied) => "choose a port above 1023",
         (true, _) => "change `listeners`",
         (false, ErrorKind::AddrInUse) => {
-            "stop the program that uses this address, or choose another port in `mainstem.admin.listener`"
+            "stop the program that uses this address, or choose another port in \
+             `mainstem.admin.listener`"
         }
         (false, ErrorKind::PermissionDenied) => {
             "choose a port above 1023 in `mainstem.admin.listener`"

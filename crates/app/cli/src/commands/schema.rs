@@ -45,8 +45,8 @@ pub(crate) enum Command {
     Get(Get),
     /// Register a schema as the next version of a subject.
     ///
-    /// Files that it imports are registered first, each under its name in the import. A schema that the subject has
-    /// already gets no new version.
+    /// Files that it imports are registered first, each under its name in the import. A schema that
+    /// the subject has already gets no new version.
     #[command(
         aliases = ["create", "add"],
         before_help = "Examples:
@@ -89,8 +89,8 @@ pub(crate) enum Command {
 
 #[derive(Debug, Args)]
 struct RegistryArguments {
-    /// URL of the schema registry. Default: `$MAINSTEM_REGISTRY_URL`, then `schema.registry.url` of the profile, then the
-    /// registry of the cluster.
+    /// URL of the schema registry. Default: `$MAINSTEM_REGISTRY_URL`, then `schema.registry.url` of
+    /// the profile, then the registry of the cluster.
     #[arg(long, alias = "url", value_name = "URL")]
     registry: Option<String>,
     #[command(flatten)]
@@ -178,8 +178,8 @@ pub(crate) struct Diff {
     /// Subject of the schemas.
     #[arg(add = ArgValueCompleter::new(completion::subjects))]
     subject: String,
-    /// The old and the new schema, each a version or a file. One version is compared with the latest, and one file is the
-    /// new schema.
+    /// The old and the new schema, each a version or a file. One version is compared with the
+    /// latest, and one file is the new schema.
     #[arg(value_name = "VERSION|FILE", num_args = 0..=2)]
     sides: Vec<String>,
     #[command(flatten)]
@@ -220,7 +220,8 @@ pub(crate) struct Delete {
     /// Delete only this version: a number, or `latest`.
     #[arg(long, value_name = "N", value_parser = version)]
     version: Option<String>,
-    /// Delete for good. Records with these schemas can no longer be read, unless another subject has them.
+    /// Delete for good. Records with these schemas can no longer be read, unless another subject
+    /// has them.
     #[arg(long)]
     permanent: bool,
     /// Delete without asking.

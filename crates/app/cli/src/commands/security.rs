@@ -1,7 +1,8 @@
 //! `mainstem security`: makes all that a secured cluster needs for its first start.
 //!
-//! Clients log in with SCRAM over TLS. Nodes have ports of their own, where they know each other by certificates of the cluster's own
-//! authority. So a node needs no user to start, and no password of a node can leak.
+//! Clients log in with SCRAM over TLS. Nodes have ports of their own, where they know each other by
+//! certificates of the cluster's own authority. So a node needs no user to start, and no password
+//! of a node can leak.
 mod authority;
 mod nodes;
 mod servers;
@@ -40,11 +41,13 @@ const ADMIN_SETTINGS: &str = "admin.properties";
   mainstem security init secure
   mainstem security init secure --node host-1 --node host-2 --node host-3")]
 pub(crate) enum Command {
-    /// Make a certificate authority, an administrator, and a folder for each node and server of a new cluster.
+    /// Make a certificate authority, an administrator, and a folder for each node and server of a
+    /// new cluster.
     ///
-    /// A node's folder has its settings, its certificate and its formatted log directory. Clients log in with SCRAM over TLS, and may
-    /// do nothing until an ACL allows it. The registry, Connect, SQL and the console get users, ACLs, certificates and settings.
-    /// Only you can read the files.
+    /// A node's folder has its settings, its certificate and its formatted log directory. Clients
+    /// log in with SCRAM over TLS, and may do nothing until an ACL allows it. The registry,
+    /// Connect, SQL and the console get users, ACLs, certificates and settings. Only you can read
+    /// the files.
     #[command(before_help = "Examples:
   mainstem security init secure
   mainstem security init secure --node host-1 --node host-2 --node host-3
@@ -52,7 +55,8 @@ pub(crate) enum Command {
     Init(Init),
     /// Make a certificate with the authority of `security init`: to renew one, or for another node.
     ///
-    /// The file has the key and the certificate, and is replaced in one step. Whoever has the certificate of a node may do everything.
+    /// The file has the key and the certificate, and is replaced in one step. Whoever has the
+    /// certificate of a node may do everything.
     #[command(before_help = "Examples:
   mainstem security issue secure host-1 --file secure/node-1/node.pem
   mainstem security issue secure connect.example.com --http --file connect.pem")]
@@ -64,15 +68,16 @@ pub(crate) struct Init {
     /// New or empty directory for the files.
     #[arg(value_name = "DIR")]
     folder: PathBuf,
-    /// Host name or IP address of a node, as clients and other nodes reach it. Repeatable. Clients use PORT, by default 9092, and nodes
-    /// the next two ports.
+    /// Host name or IP address of a node, as clients and other nodes reach it. Repeatable. Clients
+    /// use PORT, by default 9092, and nodes the next two ports.
     #[arg(long = "node", value_name = "HOST[:PORT]", default_value = "localhost", value_parser = Node::parse)]
     nodes: Vec<Node>,
-    /// Host of the registry, Connect, SQL and the console. Default: that of the first node. The console uses PORT, by default 8080, and
-    /// the others that plus 1, 3 and 8.
+    /// Host of the registry, Connect, SQL and the console. Default: that of the first node. The
+    /// console uses PORT, by default 8080, and the others that plus 1, 3 and 8.
     #[arg(long, value_name = "HOST[:PORT]", value_parser = Node::parse_servers)]
     servers: Option<Node>,
-    /// Where each node will have its folder on its own machine, and the servers theirs below it. Default: where it is made.
+    /// Where each node will have its folder on its own machine, and the servers theirs below it.
+    /// Default: where it is made.
     #[arg(long, value_name = "DIR")]
     node_dir: Option<PathBuf>,
     /// Name of the first administrator.

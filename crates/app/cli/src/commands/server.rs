@@ -14,10 +14,11 @@ use std::{io, net::SocketAddr, path::PathBuf, thread};
 
 /// Run a server with Kafka's settings.
 ///
-/// Settings come from the file, from environment variables such as KAFKA_LOG_DIRS, and from --override. A later source wins
-/// over an earlier one.
+/// Settings come from the file, from environment variables such as KAFKA_LOG_DIRS, and from
+/// --override. A later source wins over an earlier one.
 ///
-/// The server formats an empty log directory itself. The variable CLUSTER_ID can set the id of the new cluster.
+/// The server formats an empty log directory itself. The variable CLUSTER_ID can set the id of the
+/// new cluster.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem server server.properties
@@ -29,7 +30,8 @@ pub(crate) struct Arguments {
     /// Setting that wins over the file. Repeatable.
     #[arg(long = "override", value_name = "KEY=VALUE", value_parser = key_value)]
     overrides: Vec<(String, String)>,
-    /// Stop when standard input is closed. So the server does not outlive the program that started it.
+    /// Stop when standard input is closed. So the server does not outlive the program that started
+    /// it.
     #[arg(long, hide = true)]
     stop_with_stdin: bool,
 }
@@ -68,7 +70,8 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
 pub(super) struct Options {
     /// The id with which empty folders are formatted.
     pub(super) cluster_id: Option<String>,
-    /// Whether it starts without its admin port if that is in use. Containers can share the network of their machine.
+    /// Whether it starts without its admin port if that is in use. Containers can share the network
+    /// of their machine.
     pub(super) is_admin_port_optional: bool,
 }
 
@@ -80,7 +83,8 @@ pub(super) fn serve(config: ServerConfig, options: &Options) -> Result<(), Failu
         && let Some(other) = settings.format(cluster_id)?
     {
         note!(
-            "warning: CLUSTER_ID is {cluster_id}, but the data belongs to cluster {other}; the server uses {other}"
+            "warning: CLUSTER_ID is {cluster_id}, but the data belongs to cluster {other}; the \
+             server uses {other}"
         );
     }
 
@@ -106,7 +110,8 @@ async fn start(
                 && source.kind() == io::ErrorKind::AddrInUse =>
         {
             note!(
-                "warning: {address} is in use, so there are no metrics; KAFKA_MAINSTEM_ADMIN_LISTENER chooses another address"
+                "warning: {address} is in use, so there are no metrics; \
+                 KAFKA_MAINSTEM_ADMIN_LISTENER chooses another address"
             );
             Ok(node::broker::start(node::broker::Settings::review(parse(properties)?)?).await?)
         }
@@ -121,7 +126,8 @@ pub(super) fn warn_of_settings(config: &ServerConfig) {
     roles::warn(&of_unknown_listeners(config));
 }
 
-/// Returns a warning for each setting of a listener that does not exist. A typo there can leave the real one unprotected.
+/// Returns a warning for each setting of a listener that does not exist. A typo there can leave the
+/// real one unprotected.
 fn of_unknown_listeners(config: &ServerConfig) -> Vec<String> {
     let warning = |key: &String| {
         let (name, _) = key.strip_prefix("listener.name.")?.split_once('.')?;
@@ -148,8 +154,8 @@ fn without_effect(keys: &WithoutEffect) -> Option<String> {
     (!lists.is_empty()).then(|| lists.join("; "))
 }
 
-/// Merges the sources. An unknown key in a file may be for another version of Kafka, so it is a warning. On the command
-/// line it is an error.
+/// Merges the sources. An unknown key in a file may be for another version of Kafka, so it is a
+/// warning. On the command line it is an error.
 pub(super) fn server_config(
     mut properties: Properties,
     environment: impl IntoIterator<Item = (String, String)>,
@@ -189,7 +195,8 @@ impl Banner {
         }
     }
 
-    /// The first line is the one that most tools wait for, because some read no other. The others wait for the last one.
+    /// The first line is the one that most tools wait for, because some read no other. The others
+    /// wait for the last one.
     fn lines(&self, addresses: &[(String, SocketAddr)], now: &Zoned) -> String {
         let time = now.strftime("%Y-%m-%d %H:%M:%S,%3f");
         let addresses = joined(
@@ -229,8 +236,8 @@ impl Banner {
 fn ready_line(node_id: i32, now: &Zoned) -> String {
     let time = now.strftime("%Y-%m-%d %H:%M:%S,%3f");
     format!(
-        "[{time}] INFO [BrokerLifecycleManager id={node_id}] The broker has been unfenced. Transitioning from RECOVERY to \
-         RUNNING. (kafka.server.BrokerLifecycleManager)"
+        "[{time}] INFO [BrokerLifecycleManager id={node_id}] The broker has been unfenced. \
+         Transitioning from RECOVERY to RUNNING. (kafka.server.BrokerLifecycleManager)"
     )
 }
 
@@ -245,8 +252,9 @@ mod tests {
         let now = Timestamp::from_millisecond(1_700_000_000_123)
             .unwrap()
             .to_zoned(TimeZone::UTC);
-        let expected = "[2023-11-14 22:13:20,123] INFO [BrokerLifecycleManager id=1] The broker has been unfenced. \
-                        Transitioning from RECOVERY to RUNNING. (kafka.server.BrokerLifecycleManager)";
+        let expected = "[2023-11-14 22:13:20,123] INFO [BrokerLifecycleManager id=1] The broker has been \
+             unfenced. Transitioning from RECOVERY to RUNNING. \
+             (kafka.server.BrokerLifecycleManager)";
         assert_eq!(ready_line(1, &now), expected);
     }
 
@@ -269,9 +277,11 @@ mod tests {
         assert_eq!(
             lines[1..],
             [
-                "[2023-11-14 22:13:20,123] INFO Listening on PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093 (mainstem.server)",
+                "[2023-11-14 22:13:20,123] INFO Listening on \
+                 PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093 (mainstem.server)",
                 "[2023-11-14 22:13:20,123] INFO Data is in /a,/b (mainstem.server)",
-                "[2023-11-14 22:13:20,123] INFO [KafkaRaftServer nodeId=1] Kafka Server started (kafka.server.KafkaRaftServer)",
+                "[2023-11-14 22:13:20,123] INFO [KafkaRaftServer nodeId=1] Kafka Server started \
+                 (kafka.server.KafkaRaftServer)",
             ]
         );
     }

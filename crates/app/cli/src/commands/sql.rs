@@ -1,4 +1,5 @@
-//! `mainstem sql`: a prompt for SQL, the server that runs its queries, and tests for files of statements.
+//! `mainstem sql`: a prompt for SQL, the server that runs its queries, and tests for files of
+//! statements.
 mod api;
 mod output;
 mod prompt;
@@ -17,7 +18,8 @@ use std::{
 
 /// Query topics in SQL, with ksqlDB's statements.
 ///
-/// Without a statement it opens a prompt. Tab completes, and Ctrl-C ends a query but not the prompt.
+/// Without a statement it opens a prompt. Tab completes, and Ctrl-C ends a query but not the
+/// prompt.
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -63,7 +65,8 @@ pub(crate) struct ClientArguments {
     /// Variable for the statements, which write it as `${NAME}`. Repeatable.
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = crate::text::key_value)]
     define: Vec<(String, String)>,
-    /// URL of the server, with http:// or https://. Default: `$MAINSTEM_SQL_URL`, then `http://localhost:8088`.
+    /// URL of the server, with http:// or https://. Default: `$MAINSTEM_SQL_URL`, then
+    /// `http://localhost:8088`.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
     #[command(flatten)]

@@ -58,7 +58,8 @@ pub(crate) struct Format {
     /// Succeed if the directories are already formatted for this cluster and node.
     #[arg(short = 'g', long)]
     ignore_formatted: bool,
-    /// First user of a new cluster, as `SCRAM-SHA-512=[name=NAME,password=PASSWORD]`. Repeatable. All controllers need the same.
+    /// First user of a new cluster, as `SCRAM-SHA-512=[name=NAME,password=PASSWORD]`. Repeatable.
+    /// All controllers need the same.
     #[arg(short = 'S', long, value_name = "CREDENTIAL", conflicts_with_all = ["folders", "node_id"])]
     add_scram: Vec<String>,
 }

@@ -31,8 +31,8 @@ pub(crate) enum Command {
     Describe(Describe),
     /// Make an application start over: delete its internal topics, and move its input offsets.
     ///
-    /// The command first shows the changes. Then it makes them if you agree, or if you use --execute. All instances
-    /// must have stopped. Output topics stay as they are.
+    /// The command first shows the changes. Then it makes them if you agree, or if you use
+    /// --execute. All instances must have stopped. Output topics stay as they are.
     #[command(before_help = "Examples:
   mainstem streams reset billing                  # shows, then asks
   mainstem streams reset billing --to-datetime 7d --execute")]
@@ -64,11 +64,12 @@ pub(crate) struct ResetArguments {
     /// Start at the end of the inputs, not at their first records.
     #[arg(long)]
     to_latest: bool,
-    /// Start at the first record at this time or later: 2026-11-22T10:00:00Z, 2026-11-22, milliseconds since 1970, or
-    /// how long ago, such as 24h or 7d.
+    /// Start at the first record at this time or later: 2026-11-22T10:00:00Z, 2026-11-22,
+    /// milliseconds since 1970, or how long ago, such as 24h or 7d.
     #[arg(long, value_name = "TIME", value_parser = times::time, conflicts_with = "to_latest")]
     to_datetime: Option<i64>,
-    /// Remove the members of stopped instances from the group, without waiting for their session timeout.
+    /// Remove the members of stopped instances from the group, without waiting for their session
+    /// timeout.
     #[arg(long)]
     force: bool,
     /// Reset without asking.
@@ -147,7 +148,8 @@ async fn reset(arguments: ResetArguments) -> Result<(), Failure> {
     {
         if let Some(other) = &topic.other_owner {
             note!(
-                "warning: `{}` stays, because it could belong to `{other}`; if it does not, name it with --internal-topic",
+                "warning: `{}` stays, because it could belong to `{other}`; if it does not, name \
+                 it with --internal-topic",
                 topic.topic
             );
         }
@@ -266,7 +268,8 @@ impl From<Error> for Failure {
             Error::Client(error) => error.into(),
             Error::Offsets(error) => error.into(),
             Error::Running { .. } => Self::new(Exit::Other, error.to_string()).next_step(
-                "stop all instances; if they were killed, wait for their session timeout, or use --force",
+                "stop all instances; if they were killed, wait for their session timeout, or use \
+                 --force",
             ),
             _ => Self::new(Exit::Usage, error.to_string())
                 .next_step("`mainstem streams describe` lists its topics"),

@@ -22,8 +22,9 @@ use std::{io, path::PathBuf, time::Duration};
 pub(crate) enum Command {
     /// Create a token.
     ///
-    /// A client logs in with SCRAM, with the id as its name, the secret as its password, and `tokenauth=true`. The token expires after the
-    /// brokers' `delegation.token.expiry.time.ms` unless it is renewed.
+    /// A client logs in with SCRAM, with the id as its name, the secret as its password, and
+    /// `tokenauth=true`. The token expires after the brokers' `delegation.token.expiry.time.ms`
+    /// unless it is renewed.
     #[command(before_help = "Examples:
   mainstem token create
   mainstem token create --owner shop --renewer admin --file job.properties")]
@@ -50,7 +51,8 @@ pub(crate) struct Create {
     /// Another user that may renew and end it, such as you. Repeatable.
     #[arg(long = "renewer", value_name = "USER", value_parser = principal)]
     renewers: Vec<Principal>,
-    /// Time after which no renewal helps, such as 2h. Default and limit: the brokers' `delegation.token.max.lifetime.ms`.
+    /// Time after which no renewal helps, such as 2h. Default and limit: the brokers'
+    /// `delegation.token.max.lifetime.ms`.
     #[arg(long, value_name = "SPAN", value_parser = period)]
     max_lifetime: Option<Duration>,
     /// Write client settings with the token to this new file, and do not print the secret.

@@ -1,6 +1,7 @@
 //! `mainstem top`: a live view of brokers, topics and groups.
 //!
-//! [`inspect::top`] computes the metrics, and [`view`] the lines on the screen. This module controls the terminal.
+//! [`inspect::top`] computes the metrics, and [`view`] the lines on the screen. This module
+//! controls the terminal.
 mod view;
 
 use super::platform::PlatformArguments;
@@ -69,7 +70,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 .iter()
                 .any(|it| it.finding.subject == "metadata quorum");
 
-        // Dead brokers then stay the leaders of their partitions, and each request for them runs into its timeout.
+        // Dead brokers then stay the leaders of their partitions, and each request for them runs
+        // into its timeout.
         let max_wait = if lacks_controller {
             HEALTH_WAIT
         } else {
@@ -101,7 +103,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 
         match reason? {
             CloseReason::Quit => return Ok(()),
-            // Ctrl-Z: the process stops here, and continues when the shell brings it to the foreground.
+            // Ctrl-Z: the process stops here, and continues when the shell brings it to the
+            // foreground.
             CloseReason::Suspend => host::process::suspend()
                 .map_err(|error| Failure::new(Exit::Other, format!("cannot stop: {error}")))?,
         }
@@ -155,7 +158,8 @@ async fn watch(
     let mut suspend = listen(Signal::Suspend)?;
     let [mut next_sample, mut next_check] = [tokio::time::Instant::now(); 2];
 
-    // At most one request for a sample, in a task of its own, so that keys work while it waits for a broker.
+    // At most one request for a sample, in a task of its own, so that keys work while it waits for
+    // a broker.
     let mut samples = JoinSet::new();
     let mut sampler = Sampler::default();
     loop {
@@ -231,8 +235,8 @@ fn paint(lines: &[String]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The second screen of the terminal, where each key is read at once. When this is dropped, the terminal is as it was
-/// before.
+/// The second screen of the terminal, where each key is read at once. When this is dropped, the
+/// terminal is as it was before.
 struct Screen {
     _mode: RawMode,
 }

@@ -87,7 +87,8 @@ pub(crate) struct Create {
     /// Number of partitions. Default: the broker's `num.partitions`.
     #[arg(short, long, value_name = "N", allow_negative_numbers = true, value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// Replication factor: the number of replicas of each partition. Default: the broker's `default.replication.factor`.
+    /// Replication factor: the number of replicas of each partition. Default: the broker's
+    /// `default.replication.factor`.
     #[arg(short, long, value_name = "N", allow_negative_numbers = true, value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// Setting of the topics. Repeatable.
@@ -99,7 +100,8 @@ pub(crate) struct Create {
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Include the internal topics of the cluster. Without this, a wide table also hides those of SQL, Connect and the registry.
+    /// Include the internal topics of the cluster. Without this, a wide table also hides those of
+    /// SQL, Connect and the registry.
     #[arg(long)]
     internal: bool,
     #[command(flatten)]

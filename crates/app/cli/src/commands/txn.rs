@@ -41,8 +41,8 @@ pub(crate) enum Command {
     Abort(Abort),
     /// List transactions that hang.
     ///
-    /// A hanging transaction is open, and no coordinator will end it. Consumers with isolation.level=read_committed
-    /// cannot read past it. `mainstem txn abort` ends it.
+    /// A hanging transaction is open, and no coordinator will end it. Consumers with
+    /// isolation.level=read_committed cannot read past it. `mainstem txn abort` ends it.
     #[command(before_help = "Examples:
   mainstem txn find-hanging
   mainstem txn find-hanging --topic orders --older-than 1h")]
@@ -83,7 +83,8 @@ pub(crate) struct Abort {
     /// Partition in which a transaction hangs.
     #[arg(long, value_name = "TOPIC:N", value_parser = partition, requires = "start_offset")]
     partition: Option<TopicPartition>,
-    /// First offset of the hanging transaction, as `find-hanging` shows it. A transaction that its coordinator knows is refused.
+    /// First offset of the hanging transaction, as `find-hanging` shows it. A transaction that its
+    /// coordinator knows is refused.
     #[arg(long, value_name = "N", requires = "partition")]
     start_offset: Option<i64>,
     #[command(flatten)]
@@ -302,7 +303,8 @@ async fn fence(admin: &Admin, id: &str) -> Result<(), Failure> {
         }
         state => {
             format!(
-                "fenced the producer of `{id}`; it had no open transaction, and was in state {state}"
+                "fenced the producer of `{id}`; it had no open transaction, and was in state \
+                 {state}"
             )
         }
     })

@@ -31,14 +31,16 @@ const MAX_PASSWORD_BYTES: u64 = 4096;
 pub(crate) enum Command {
     /// Create a user with a random password.
     ///
-    /// The password is printed, or written to a settings file. The cluster keeps only a hash of it. `mainstem acl allow` gives the user rights.
+    /// The password is printed, or written to a settings file. The cluster keeps only a hash of it.
+    /// `mainstem acl allow` gives the user rights.
     #[command(before_help = "Examples:
   mainstem user create shop --file shop.properties
   mainstem user create alice --password-stdin < password.txt")]
     Create(SetPassword),
     /// Give a user a new password.
     ///
-    /// The old password ends for all mechanisms. Connections that are open stay until they must log in again.
+    /// The old password ends for all mechanisms. Connections that are open stay until they must log
+    /// in again.
     #[command(before_help = "Examples:
   mainstem user alter shop --file shop-2.properties")]
     Alter(SetPassword),
@@ -48,7 +50,8 @@ pub(crate) enum Command {
     List(ListArguments),
     /// Delete a user's passwords.
     ///
-    /// Connections that are open stay until they must log in again. `mainstem acl delete USER` takes their rights at once.
+    /// Connections that are open stay until they must log in again. `mainstem acl delete USER`
+    /// takes their rights at once.
     #[command(before_help = "Examples:
   mainstem user delete shop")]
     Delete(Delete),

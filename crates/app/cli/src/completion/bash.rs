@@ -1,7 +1,8 @@
 //! Completion for bash.
 //!
-//! Bash splits words at `:` and `=`, replaces only the last part of a word, and needs other escapes inside of quotes.
-//! So the script passes the whole command line up to the cursor, with the part that bash will replace.
+//! Bash splits words at `:` and `=`, replaces only the last part of a word, and needs other escapes
+//! inside of quotes. So the script passes the whole command line up to the cursor, with the part
+//! that bash will replace.
 use super::engine::completions;
 use clap::Command;
 use clap_complete::env::EnvCompleter;
@@ -116,8 +117,8 @@ fn unquoted(raw: &[&str]) -> impl Iterator<Item = String> {
     raw.iter().map(|word| completed::unquoted(word))
 }
 
-/// Splits a line at its spaces. Returns the words with their quotes, and the quote that is still open at the end. The last word
-/// is empty if the line ends with a space.
+/// Splits a line at its spaces. Returns the words with their quotes, and the quote that is still
+/// open at the end. The last word is empty if the line ends with a space.
 fn split(line: &str) -> (Vec<&str>, Option<char>) {
     let mut words = Vec::new();
     let mut start = 0;
@@ -140,7 +141,8 @@ fn split(line: &str) -> (Vec<&str>, Option<char>) {
     (words, quote)
 }
 
-/// Returns what bash must put in place of `replaced`, the end of the typed word, so that the word becomes `text`.
+/// Returns what bash must put in place of `replaced`, the end of the typed word, so that the word
+/// becomes `text`.
 fn in_place(text: &str, typed: &str, replaced: &str) -> Option<String> {
     let kept = typed.strip_suffix(replaced).unwrap_or_default();
     let rest = text.strip_prefix(completed::unquoted(kept).as_str())?;

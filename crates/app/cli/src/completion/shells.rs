@@ -1,7 +1,7 @@
 //! Writes completions for each shell, with the quotes that it needs.
 //!
-//! Bash and PowerShell put a completion on the command line as it is, so a name like `a;b` must be quoted here. Zsh and
-//! fish quote names themselves.
+//! Bash and PowerShell put a completion on the command line as it is, so a name like `a;b` must be
+//! quoted here. Zsh and fish quote names themselves.
 use super::{
     bash::Bash,
     engine::{Completion, completions},

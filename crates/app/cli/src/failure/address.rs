@@ -1,7 +1,7 @@
 //! Error messages about an address where no broker answers as it should.
 //!
-//! The next step depends on where the address comes from. One that was typed may be a typo. One that a broker advertises
-//! may be wrong in the broker's settings.
+//! The next step depends on where the address comes from. One that was typed may be a typo. One
+//! that a broker advertises may be wrong in the broker's settings.
 use client::{Error, tls};
 use std::{fmt::Write as _, time::Duration};
 
@@ -35,8 +35,8 @@ pub(super) fn diagnosis(error: &Error, bootstrap_state: &BootstrapState) -> Opti
             _ => "a bootstrap server",
         };
         format!(
-            "{bootstrap} answered, and says that a broker is at {address}: start that broker, correct its \
-             `advertised.listeners`, or make that address work from here"
+            "{bootstrap} answered, and says that a broker is at {address}: start that broker, \
+             correct its `advertised.listeners`, or make that address work from here"
         )
     } else {
         if let [_, _, ..] = bootstrap_state.addresses.as_slice()
@@ -53,7 +53,8 @@ pub(super) fn diagnosis(error: &Error, bootstrap_state: &BootstrapState) -> Opti
     Some(Diagnosis { what, next_step })
 }
 
-const CHECK_TLS: &str = "check that it is a Kafka port, and whether it needs TLS (-X security.protocol=SSL or SASL_SSL)";
+const CHECK_TLS: &str = "check that it is a Kafka port, and whether it needs TLS (-X security.protocol=SSL or \
+     SASL_SSL)";
 const CHECK_BROKER: &str = "check that the broker is still running";
 const CHECK_PORT: &str = "use the port of a Kafka listener";
 
@@ -75,8 +76,8 @@ fn at_address(error: &Error, is_connected: bool) -> Option<(&str, String, &'stat
         }
         Error::ConnectTimeout { address, after } => {
             let what = format!("{address} did not answer within {}", seconds(*after));
-            let step = "check that a broker runs there and that no firewall is in the way, give a slow broker more \
-                        time with -X socket.connection.setup.timeout.ms=10000";
+            let step = "check that a broker runs there and that no firewall is in the way, give a slow \
+                 broker more time with -X socket.connection.setup.timeout.ms=10000";
             (address, what, step)
         }
         Error::Disconnected { address } | Error::ConnectionLost { address, .. } => (
@@ -240,8 +241,8 @@ mod tests {
                 refused("kafka:9092"),
                 bootstrap_state("a:1", true),
                 "cannot connect to kafka:9092: Connection refused",
-                "a:1 answered, and says that a broker is at kafka:9092: start that broker, correct its \
-                 `advertised.listeners`",
+                "a:1 answered, and says that a broker is at kafka:9092: start that broker, \
+                 correct its `advertised.listeners`",
             ),
             (
                 Error::GaveUp {

@@ -48,8 +48,8 @@ const ALIASES: [(&str, &str); 3] = [
 const DEFAULT_PASSWORD: &str = "bitnami";
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 
-/// Whether the variables were written for Bitnami's image. People copy single ones into files for other images, and those
-/// must not get its default users.
+/// Whether the variables were written for Bitnami's image. People copy single ones into files for
+/// other images, and those must not get its default users.
 pub(super) fn is_meant(variables: &Variables) -> bool {
     let names = [
         "KAFKA_CERTIFICATE_PASSWORD",
@@ -194,7 +194,8 @@ struct User {
     password: String,
 }
 
-/// Adds the login modules of the listeners with SASL. Returns the first SCRAM credentials, as `--add-scram` takes them.
+/// Adds the login modules of the listeners with SASL. Returns the first SCRAM credentials, as
+/// `--add-scram` takes them.
 pub(super) fn add_sasl(
     variables: &mut Variables,
     folder: &ConfigFolder,
@@ -309,7 +310,8 @@ fn node_user(variables: &mut Variables, prefix: &str, default_name: &str) -> Res
     })
 }
 
-/// Returns the module of a mechanism with passwords. `own` is the user as which this node connects to the listener of others.
+/// Returns the module of a mechanism with passwords. `own` is the user as which this node connects
+/// to the listener of others.
 fn login_module(mechanism: &str, own: Option<&User>, users: &[&User]) -> Option<String> {
     let option = |key: &str, value: &str| {
         format!(

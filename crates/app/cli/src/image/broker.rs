@@ -34,7 +34,8 @@ pub(crate) fn mounted_file(variables: &Variables) -> Option<PathBuf> {
     files.into_iter().find(|file| file.exists())
 }
 
-/// Adds the variables, and what the images derive from them, to the settings of a file. Also returns how to format the folders.
+/// Adds the variables, and what the images derive from them, to the settings of a file. Also
+/// returns how to format the folders.
 pub(crate) fn settings(
     variables: &mut Variables,
     file: Properties,
@@ -117,8 +118,8 @@ fn add_variables_except(variables: &mut Variables, settings: &mut Properties, ex
     read_secret_files(variables, settings);
 }
 
-/// Replaces the names of files by Kafka's settings, also those for one listener. A missing password is only a warning here,
-/// because a broker without TLS does not need it.
+/// Replaces the names of files by Kafka's settings, also those for one listener. A missing password
+/// is only a warning here, because a broker without TLS does not need it.
 fn read_secret_files(variables: &mut Variables, settings: &mut Properties) {
     for (suffix, replacement) in SECRET_FILES {
         for (key, name) in Vec::from_iter(settings.extract_if(.., |key, _| key.ends_with(suffix))) {

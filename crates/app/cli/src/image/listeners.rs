@@ -1,4 +1,5 @@
-//! Fills in the listeners that the images, or releases of Kafka with ZooKeeper, let people leave out.
+//! Fills in the listeners that the images, or releases of Kafka with ZooKeeper, let people leave
+//! out.
 use super::variables::set_default;
 use config::{Properties, ProtocolMap, SecurityProtocol, Value, Voters};
 
@@ -43,7 +44,8 @@ pub(super) fn complete(settings: &mut Properties, is_bitnami: bool) {
     restore_names_in_keys(settings, &names);
 }
 
-/// Returns the name and the protocol of each listener that this node serves, or at which it reaches the controllers.
+/// Returns the name and the protocol of each listener that this node serves, or at which it reaches
+/// the controllers.
 pub(super) fn protocols(settings: &Properties) -> Vec<(String, SecurityProtocol)> {
     let map = protocol_map(settings);
     let names = names(settings)
@@ -98,7 +100,8 @@ fn protocol_map(settings: &Properties) -> ProtocolMap {
         .unwrap_or_default()
 }
 
-/// Turns the settings that Kafka 3 removed into listeners. Beside `advertised.listeners` they never had an effect.
+/// Turns the settings that Kafka 3 removed into listeners. Beside `advertised.listeners` they never
+/// had an effect.
 fn replace_host_and_port(settings: &mut Properties) {
     if settings.contains_key(ADVERTISED) {
         return;
@@ -114,8 +117,8 @@ fn replace_host_and_port(settings: &mut Properties) {
 
 /// Listens on the advertised ports, as Apache's and Confluent's images do.
 ///
-/// Those need `process.roles` or `zookeeper.connect`. Elsewhere a single plaintext listener stays on port 9092, because its
-/// advertised port is one that the container's engine maps to that.
+/// Those need `process.roles` or `zookeeper.connect`. Elsewhere a single plaintext listener stays
+/// on port 9092, because its advertised port is one that the container's engine maps to that.
 fn derive_from_advertised(settings: &mut Properties, is_bitnami: bool) {
     let on_all_addresses =
         |listener: &str| match (listener.split_once("://"), listener.rsplit_once(':')) {
@@ -132,8 +135,8 @@ fn derive_from_advertised(settings: &mut Properties, is_bitnami: bool) {
     }
 }
 
-/// Gives a voter a listener on its port in `controller.quorum.voters`, so that this one setting can replace ZooKeeper.
-/// Brokers that protect their own traffic get no plaintext port in this way.
+/// Gives a voter a listener on its port in `controller.quorum.voters`, so that this one setting can
+/// replace ZooKeeper. Brokers that protect their own traffic get no plaintext port in this way.
 fn add_controller_listener(settings: &mut Properties) {
     let voters = settings
         .get("controller.quorum.voters")
@@ -168,8 +171,9 @@ fn add_controller_listener(settings: &mut Properties) {
     }
 }
 
-/// Advertises the address that this node has among the initial controllers, each of which is `ID@HOST:PORT:DIRECTORY`.
-/// Otherwise it would announce the container's host name, which changes with each new container.
+/// Advertises the address that this node has among the initial controllers, each of which is
+/// `ID@HOST:PORT:DIRECTORY`. Otherwise it would announce the container's host name, which changes
+/// with each new container.
 pub(super) fn advertise_controller(settings: &mut Properties, controllers: &str) {
     let id = format!("{}@", node_id(settings));
     let own = controllers

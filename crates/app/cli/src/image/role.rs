@@ -34,7 +34,8 @@ impl Role {
             .filter_map(|role| Some((*role, role.evidence(variables)?)))
             .collect();
 
-        // A stray variable of another role does not count beside one that says where the brokers are.
+        // A stray variable of another role does not count beside one that says where the brokers
+        // are.
         if found.iter().any(|(_, name)| is_decisive(name)) {
             found.retain(|(_, name)| is_decisive(name));
         }
@@ -75,7 +76,8 @@ impl Role {
         })
     }
 
-    /// Returns the name of a variable that is a setting of this role, a decisive one if there is any.
+    /// Returns the name of a variable that is a setting of this role, a decisive one if there is
+    /// any.
     fn evidence(self, variables: &Variables) -> Option<String> {
         let names = variables.setting_names(self.prefix()).into_iter();
         names

@@ -1,4 +1,5 @@
-//! The settings of Confluent's images for the schema registry, Kafka Connect and ksqlDB. They listen on all addresses.
+//! The settings of Confluent's images for the schema registry, Kafka Connect and ksqlDB. They
+//! listen on all addresses.
 use super::variables::{Variables, set_default};
 use config::Properties;
 
@@ -44,7 +45,8 @@ pub(crate) fn connect(variables: &mut Variables, prefix: &str) -> Properties {
     settings
 }
 
-/// Returns the settings of the worker that ksqlDB's image runs beside its server, if the variables ask for one.
+/// Returns the settings of the worker that ksqlDB's image runs beside its server, if the variables
+/// ask for one.
 pub(crate) fn connect_beside_sql(variables: &mut Variables) -> Option<Properties> {
     variables.get("KSQL_CONNECT_GROUP_ID")?;
     Some(connect(variables, "KSQL_CONNECT_"))

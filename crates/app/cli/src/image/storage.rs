@@ -23,11 +23,12 @@ const OTHER_FOLDERS: [&str; 5] = [
     "/tmp/kafka-logs",
     "/kafka/kafka-logs",
 ];
-/// The id that Apache's image uses without `CLUSTER_ID`. Several controllers cannot each choose their own.
+/// The id that Apache's image uses without `CLUSTER_ID`. Several controllers cannot each choose
+/// their own.
 const SHARED_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
-/// Returns the folder that has data, or else the one that is in a volume. So a volume for another image is not left empty
-/// while the records go away with the container.
+/// Returns the folder that has data, or else the one that is in a volume. So a volume for another
+/// image is not left empty while the records go away with the container.
 pub(crate) fn data_folder() -> &'static str {
     let with_data = [OWN_FOLDER]
         .into_iter()
@@ -50,12 +51,14 @@ pub(super) fn folder_in_volume(mut volumes: Vec<String>) -> &'static str {
         .unwrap_or(OWN_FOLDER)
 }
 
-/// Whether a broker has used this folder by itself. The whole platform also has a file for the address of its registry.
+/// Whether a broker has used this folder by itself. The whole platform also has a file for the
+/// address of its registry.
 pub(crate) fn is_of_broker_alone(folder: &Path) -> bool {
     is_formatted(folder) && !folder.join(URL_FILE).exists()
 }
 
-/// Marks a new folder as the platform's before it is formatted, because the container can be killed during its first start.
+/// Marks a new folder as the platform's before it is formatted, because the container can be killed
+/// during its first start.
 pub(crate) fn mark_for_platform(folder: &Path) -> io::Result<()> {
     if is_formatted(folder) {
         return Ok(());
@@ -95,7 +98,8 @@ impl NewCluster {
         Ok(cluster)
     }
 
-    /// Formats the new folders of a controller that needs more than an id. Returns the id that the server must have, if any.
+    /// Formats the new folders of a controller that needs more than an id. Returns the id that the
+    /// server must have, if any.
     pub(crate) fn prepare(self, config: &ServerConfig) -> Result<Option<String>, Failure> {
         if !config.node.process_roles.controller || is_formatted(&config.metadata_log_dir()) {
             return Ok(self.id);
@@ -107,7 +111,8 @@ impl NewCluster {
             .or_else(|| has_others.then(|| SHARED_CLUSTER_ID.to_owned()));
         let joins = !has_others && config.other_controllers(broker::is_this_machine).is_some();
 
-        // A server that will refuse its settings or its folders says so itself, and nothing is written for it.
+        // A server that will refuse its settings or its folders says so itself, and nothing is
+        // written for it.
         let is_refused = broker::missing_feature(config).is_some()
             || broker::check_empty_folders(config).is_err()
             || (joins && id.is_none());
@@ -117,7 +122,8 @@ impl NewCluster {
 
         if joins {
             note!(
-                "warning: this controller waits for a running cluster; the controllers of a new one need KAFKA_INITIAL_CONTROLLERS"
+                "warning: this controller waits for a running cluster; the controllers of a new \
+                 one need KAFKA_INITIAL_CONTROLLERS"
             );
         }
 
@@ -149,7 +155,8 @@ impl NewCluster {
     }
 }
 
-/// Runs `kafka-storage format`. Its options and its output have credentials, so they stay out of the process list and the log.
+/// Runs `kafka-storage format`. Its options and its output have credentials, so they stay out of
+/// the process list and the log.
 fn run_format(settings: &Properties, options: &[String]) -> io::Result<Output> {
     let mut config = NamedTempFile::new()?;
     let mut arguments = NamedTempFile::new()?;

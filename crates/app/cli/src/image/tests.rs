@@ -86,7 +86,8 @@ fn listeners_are_derived_as_each_image_does() {
         "listeners=PLAINTEXT://:9092 advertised.listeners=PLAINTEXT://a:1",
     );
     check(
-        "KAFKA_LISTENERS=PLAINTEXT://:1,SASL_SSL://:2 KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG=x",
+        "KAFKA_LISTENERS=PLAINTEXT://:1,SASL_SSL://:2 \
+         KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG=x",
         "listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config=x",
     );
 }
@@ -120,7 +121,8 @@ fn brokers_that_met_in_zookeeper_need_one_more_line() {
 #[test]
 fn an_initial_controller_keeps_its_address() {
     check(
-        "KAFKA_LISTENERS=PLAINTEXT://:1,CONTROLLER://:2 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://:1 KAFKA_INITIAL_CONTROLLERS=11@a:2:x,1@b:2:y",
+        "KAFKA_LISTENERS=PLAINTEXT://:1,CONTROLLER://:2 \
+         KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://:1 KAFKA_INITIAL_CONTROLLERS=11@a:2:x,1@b:2:y",
         "advertised.listeners=PLAINTEXT://:1,CONTROLLER://b:2",
     );
 }
@@ -132,13 +134,15 @@ fn key_stores_and_passwords_come_from_files() {
     let path = file.path().display();
     check(
         &format!("KAFKA_SSL_KEYSTORE_FILENAME=a.jks KAFKA_SSL_KEY_CREDENTIALS={path}"),
-        "ssl.keystore.location=/etc/kafka/secrets/a.jks ssl.key.password=secret ssl.key.credentials=",
+        "ssl.keystore.location=/etc/kafka/secrets/a.jks ssl.key.password=secret \
+         ssl.key.credentials=",
     );
     check(
         &format!(
             "KAFKA_CFG_LISTENERS=PLAINTEXT://:1,SSL://:2 KAFKA_CERTIFICATE_PASSWORD_FILE={path}"
         ),
-        "ssl.keystore.location=/bitnami/kafka/config/certs/kafka.keystore.jks ssl.keystore.password=secret ssl.client.auth=required",
+        "ssl.keystore.location=/bitnami/kafka/config/certs/kafka.keystore.jks \
+         ssl.keystore.password=secret ssl.client.auth=required",
     );
 }
 

@@ -44,7 +44,8 @@ impl Variables {
         }
     }
 
-    /// Returns a value without using it up. An empty one counts as none, as in the scripts of the images.
+    /// Returns a value without using it up. An empty one counts as none, as in the scripts of the
+    /// images.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.unused
             .get(name)
@@ -59,7 +60,8 @@ impl Variables {
             .filter(|value| !value.trim().is_empty())
     }
 
-    /// Uses a variable up if it has the value that Mainstem's own image gives it. Returns whether it had.
+    /// Uses a variable up if it has the value that Mainstem's own image gives it. Returns whether
+    /// it had.
     pub(crate) fn take_default(&mut self, name: &str, default: &str) -> bool {
         self.get(name) == Some(default) && self.take(name).is_some()
     }
@@ -151,7 +153,8 @@ impl Variables {
     }
 }
 
-/// Returns the key of the setting that a variable stands for. All roles spell their keys as the broker does.
+/// Returns the key of the setting that a variable stands for. All roles spell their keys as the
+/// broker does.
 fn key_of(prefix: &str, name: &str, value: &str) -> Option<String> {
     let rest = name.strip_prefix(prefix)?;
     // `SCHEMA_REGISTRY_URL` and the like are for clients.
@@ -170,12 +173,14 @@ fn key_of(prefix: &str, name: &str, value: &str) -> Option<String> {
         .next()
 }
 
-/// Whether Kubernetes has set this variable for a Service. `config` knows the forms, for Services named `kafka-...`.
+/// Whether Kubernetes has set this variable for a Service. `config` knows the forms, for Services
+/// named `kafka-...`.
 fn is_service_link(name: &str, value: &str) -> bool {
     config::from_environment([(format!("KAFKA_ANY_{name}"), value)]).is_empty()
 }
 
-/// The images paste values into a `.properties` file, so people write login modules and certificates with its escapes.
+/// The images paste values into a `.properties` file, so people write login modules and
+/// certificates with its escapes.
 fn without_escapes(key: &str, value: &str) -> String {
     if value.contains("-----BEGIN") {
         value.replace("\\\n", "\n").replace("\\n", "\n")

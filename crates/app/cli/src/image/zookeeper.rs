@@ -1,4 +1,5 @@
-//! Settings from the time of ZooKeeper. One broker needs none, but several find each other only through it.
+//! Settings from the time of ZooKeeper. One broker needs none, but several find each other only
+//! through it.
 use super::variables::Variables;
 use crate::failure::{Exit, Failure};
 use config::Properties;
@@ -9,11 +10,12 @@ const OLD_AUTHORIZERS: [&str; 2] = [
 ];
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
-const ADD_VOTERS: &str = "add the same line to each broker, with the id and the host name of all, and start them with empty \
-                          volumes: `KAFKA_CONTROLLER_QUORUM_VOTERS=1@HOST1:9099,2@HOST2:9099,...`";
-/// Until the ACLs are loaded, only super users are served, and the controllers need each other to load them.
-const ADD_SUPER_USER: &str = "; with an authorizer, also add the brokers' principal to `KAFKA_SUPER_USERS`: without TLS or SASL \
-                              that is `User:ANONYMOUS`, which lets every client without a login pass the ACLs";
+const ADD_VOTERS: &str = "add the same line to each broker, with the id and the host name of all, and start them with \
+     empty volumes: `KAFKA_CONTROLLER_QUORUM_VOTERS=1@HOST1:9099,2@HOST2:9099,...`";
+/// Until the ACLs are loaded, only super users are served, and the controllers need each other to
+/// load them.
+const ADD_SUPER_USER: &str = "; with an authorizer, also add the brokers' principal to `KAFKA_SUPER_USERS`: without TLS \
+     or SASL that is `User:ANONYMOUS`, which lets every client without a login pass the ACLs";
 
 /// Replaces the values that only work with ZooKeeper.
 pub(super) fn replace_values(variables: &mut Variables, settings: &mut Properties) {
@@ -29,8 +31,8 @@ pub(super) fn replace_values(variables: &mut Variables, settings: &mut Propertie
     settings.retain(|key, value| key != "broker.id" || value.trim() != "-1");
 }
 
-/// Refuses to found a cluster of one broker if there seem to be others. Clients would spread their records over several
-/// clusters, and not notice. Call it before the listeners are completed.
+/// Refuses to found a cluster of one broker if there seem to be others. Clients would spread their
+/// records over several clusters, and not notice. Call it before the listeners are completed.
 pub(super) fn check_alone(
     variables: &mut Variables,
     settings: &Properties,
@@ -43,13 +45,15 @@ pub(super) fn check_alone(
 
     let Some(sign) = sign_of_others(settings, is_bitnami) else {
         variables.warn(format!(
-            "without ZooKeeper, this broker is a cluster by itself; if there are others, {ADD_VOTERS}"
+            "without ZooKeeper, this broker is a cluster by itself; if there are others, \
+             {ADD_VOTERS}"
         ));
         return Ok(());
     };
 
     let what = format!(
-        "this seems to be one of several brokers that find each other through ZooKeeper, because {sign}"
+        "this seems to be one of several brokers that find each other through ZooKeeper, because \
+         {sign}"
     );
     let super_user = if has("authorizer.class.name") {
         ADD_SUPER_USER
@@ -57,7 +61,8 @@ pub(super) fn check_alone(
         ""
     };
     let next_step = format!(
-        "{ADD_VOTERS}{super_user}; if it is the only broker, add `KAFKA_PROCESS_ROLES=broker,controller`"
+        "{ADD_VOTERS}{super_user}; if it is the only broker, add \
+         `KAFKA_PROCESS_ROLES=broker,controller`"
     );
     Err(Failure::new(Exit::Usage, what).next_step(next_step))
 }

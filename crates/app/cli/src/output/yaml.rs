@@ -1,5 +1,5 @@
-//! Writes YAML in block style. A string is quoted as in JSON, which YAML 1.2 reads too, if it has special characters or
-//! could be read as another type.
+//! Writes YAML in block style. A string is quoted as in JSON, which YAML 1.2 reads too, if it has
+//! special characters or could be read as another type.
 use serde_json::Value;
 
 pub(super) fn render(value: &Value) -> String {

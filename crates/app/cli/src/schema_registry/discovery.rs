@@ -1,9 +1,10 @@
 //! Finds the schema registry of a cluster.
 //!
-//! The servers of a registry elect their leader in a group, and each names its address there. So a command finds the
-//! registry of `mainstem dev` on any port, and never takes that of another cluster, whose ids mean other schemas.
-//! That registry joins the group with its first schema. Until then, a file in its data directory has the address.
-//! Connect and SQL of `mainstem dev` have such a file too.
+//! The servers of a registry elect their leader in a group, and each names its address there. So a
+//! command finds the registry of `mainstem dev` on any port, and never takes that of another
+//! cluster, whose ids mean other schemas. That registry joins the group with its first schema.
+//! Until then, a file in its data directory has the address. Connect and SQL of `mainstem dev` have
+//! such a file too.
 use crate::failure::{Exit, Failure};
 use client::{Admin, Cluster, Config};
 use inspect::health::{Part, ServerGroup};
@@ -15,7 +16,8 @@ use web::{Method, Url};
 
 const GROUP: &str = "schema-registry";
 pub(crate) const URL_FILE: &str = "registry.url";
-/// How long to wait for brokers, and for the end of an election, during which the members have no addresses.
+/// How long to wait for brokers, and for the end of an election, during which the members have no
+/// addresses.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -38,10 +40,12 @@ pub(crate) fn announce(data_dir: &Path, part: Part, address: SocketAddr) -> Resu
     })
 }
 
-/// Returns the comma-separated URLs of the registry's servers. If the group has none and there is a `candidate`, returns
-/// the announced address or else the candidate, if the server there says that it belongs to this cluster.
+/// Returns the comma-separated URLs of the registry's servers. If the group has none and there is a
+/// `candidate`, returns the announced address or else the candidate, if the server there says that
+/// it belongs to this cluster.
 ///
-/// It blocks, and has a thread and a connection of its own, so the caller may be in the middle of a batch.
+/// It blocks, and has a thread and a connection of its own, so the caller may be in the middle of a
+/// batch.
 pub(crate) fn discover(config: Config, candidate: Option<&str>) -> Result<Option<String>, Failure> {
     let search = async || {
         let cluster = Cluster::connect(config).await?;
@@ -80,7 +84,8 @@ pub(crate) fn discover(config: Config, candidate: Option<&str>) -> Result<Option
     })?
 }
 
-/// Asks all brokers, because asking for the coordinator would make a cluster without groups create its offsets topic.
+/// Asks all brokers, because asking for the coordinator would make a cluster without groups create
+/// its offsets topic.
 pub(crate) async fn members(cluster: &Cluster) -> Option<String> {
     loop {
         let mut responses = JoinSet::new();

@@ -1,4 +1,5 @@
-//! What goes wrong around a command: no broker, a wrong one, broken records, a full disk, an impatient user.
+//! What goes wrong around a command: no broker, a wrong one, broken records, a full disk, an
+//! impatient user.
 use crate::{
     fake::{Broker, listen, says, silent},
     node::{CommandOutput, Dev, binary, finish, reset_hang_up_for_children, send, wait},
@@ -43,7 +44,8 @@ fn nowhere() -> String {
     format!("127.0.0.1:{}", testkit::free_port())
 }
 
-/// No name server is asked for a name whose first part is this long: the answer is the same everywhere.
+/// No name server is asked for a name whose first part is this long: the answer is the same
+/// everywhere.
 fn no_such_host() -> String {
     format!("{}.invalid:9092", "x".repeat(64))
 }
@@ -128,7 +130,8 @@ fn an_address_that_is_no_broker_says_why() {
     let dev = Dev::ephemeral();
     dev.run("topic list -X security.protocol=SSL")
         .failed(3, &[&dev.kafka, "TLS"]);
-    let sasl = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=a -X sasl.password=b";
+    let sasl = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=a -X \
+         sasl.password=b";
     dev.run(&format!("topic list {sasl}"))
         .failed(3, &[&dev.kafka, "does not ask for SASL"]);
 

@@ -1,4 +1,5 @@
-//! `mainstem container` with the variables of other images, and `mainstem dev` behind another address.
+//! `mainstem container` with the variables of other images, and `mainstem dev` behind another
+//! address.
 use crate::node::{CommandOutput, binary, finish};
 use serde_json::Value;
 use std::{
@@ -67,8 +68,8 @@ fn the_users_of_bitnamis_image_log_in_also_after_a_restart() {
         let _broker = Server::start("container", &variables, "Kafka Server started");
         let produce = |user: &str, password: &str| {
             run(&format!(
-                "produce t a -b 127.0.0.1:{port} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism={mechanism} \
-                 -X sasl.username={user} -X sasl.password={password}"
+                "produce t a -b 127.0.0.1:{port} -X security.protocol=SASL_PLAINTEXT -X \
+                 sasl.mechanism={mechanism} -X sasl.username={user} -X sasl.password={password}"
             ))
         };
         produce("bob", "t\"w=o").ok();
@@ -96,7 +97,8 @@ fn each_of_confluents_images_is_replaced() {
         (
             "CONNECT",
             format!(
-                "CONNECT_BOOTSTRAP_SERVERS={kafka} CONNECT_OFFSET_STORAGE_FILE_FILENAME={folder}/offsets"
+                "CONNECT_BOOTSTRAP_SERVERS={kafka} \
+                 CONNECT_OFFSET_STORAGE_FILE_FILENAME={folder}/offsets"
             ),
             "connect list --url",
         ),

@@ -258,7 +258,8 @@ fn a_share_group_is_described_reset_and_deleted() {
 fn a_consumer_group_is_described_reset_and_deleted() {
     let dev = start();
     dev.run_with("produce t", b"a\nb\nc\n").ok();
-    let arguments = "--topic t --group new --from-beginning --max-messages 3 --command-property group.protocol=consumer";
+    let arguments = "--topic t --group new --from-beginning --max-messages 3 --command-property \
+         group.protocol=consumer";
     assert_eq!(tool(&dev, "console-consumer", arguments), "a\nb\nc\n");
     expect_position(&dev, "new", 3, 0);
     let described = dev.run("group describe new -o json").json();

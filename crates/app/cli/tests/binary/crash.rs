@@ -154,7 +154,8 @@ fn check(dev: &Dev, acknowledged: &AckCounts) {
     wire.find_coordinator(GROUP);
     let count = |counter: &AtomicI64| counter.load(Ordering::Relaxed);
 
-    // What was in flight may be there or not, and the producer here sends it again without saying so.
+    // What was in flight may be there or not, and the producer here sends it again without saying
+    // so.
     let mut values: Vec<i64> = wire
         .read("t", 0, 0)
         .iter()
@@ -198,7 +199,8 @@ fn check(dev: &Dev, acknowledged: &AckCounts) {
     );
 }
 
-/// A kill tears nothing that was acknowledged. So a bad byte in it is damage, and a start would forget topics.
+/// A kill tears nothing that was acknowledged. So a bad byte in it is damage, and a start would
+/// forget topics.
 #[test]
 fn damage_after_a_kill_is_refused_with_file_and_byte() {
     let folder = tempfile::tempdir().unwrap();

@@ -67,7 +67,8 @@ fn keeps_its_data() {
     );
 }
 
-/// Loggers are listed with their levels, and write what the level says from the moment it is set (KIP-412).
+/// Loggers are listed with their levels, and write what the level says from the moment it is set
+/// (KIP-412).
 #[test]
 fn log_levels_change_while_it_runs() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,5 +1,5 @@
-//! Ports that are no sound broker: some say nothing, some speak another language, one is a broker whose log or whose
-//! answers are wrong.
+//! Ports that are no sound broker: some say nothing, some speak another language, one is a broker
+//! whose log or whose answers are wrong.
 use bytes::Bytes;
 use protocol::{
     ApiKey, ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse, ErrorCode,

@@ -79,7 +79,8 @@ fn a_group_shows_its_lag() {
     assert_eq!(row[..5], ["t", "0", "3", "5", "2"]);
     dev.run("topic delete t").ok();
 
-    // The offsets of a deleted topic go with it, or stay without an end; either way the group can be shown.
+    // The offsets of a deleted topic go with it, or stay without an end; either way the group can
+    // be shown.
     dev.run("group describe readers").ok();
 }
 

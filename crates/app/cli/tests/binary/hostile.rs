@@ -1,4 +1,5 @@
-//! Names and records that somebody chose to do harm, wherever a person's terminal or shell meets them.
+//! Names and records that somebody chose to do harm, wherever a person's terminal or shell meets
+//! them.
 use crate::node::{CommandOutput, Dev, binary, finish};
 use std::{fs, path::Path, process::Command};
 
@@ -95,7 +96,8 @@ fn what_the_doctor_advises_can_be_copied() {
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
 }
 
-/// The script in bash itself. What it offers is put on the command line as it is, so it must mean the name there.
+/// The script in bash itself. What it offers is put on the command line as it is, so it must mean
+/// the name there.
 #[test]
 fn a_completed_name_runs_nothing() {
     let dev = with_groups();

@@ -32,7 +32,8 @@ fn respond_once(listener: &TcpListener, config: ServerConfig, json: &str) -> io:
     Ok(head.lines().next().unwrap_or_default().to_owned())
 }
 
-/// Runs a command against a server with a new certificate. Returns its output, and the request line if one arrived.
+/// Runs a command against a server with a new certificate. Returns its output, and the request line
+/// if one arrived.
 fn run(words: &[&str], json: &'static str, is_trusted: bool) -> (CommandOutput, Option<String>) {
     let certificate = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let own = certificate();

@@ -1,4 +1,5 @@
-//! `mainstem mirror` between two brokers. The suite `mirror` has Apache Kafka as the source, and kills.
+//! `mainstem mirror` between two brokers. The suite `mirror` has Apache Kafka as the source, and
+//! kills.
 use crate::node::{Dev, binary, finish, send, wait};
 use rustix::process::Signal;
 use std::process::{Child, Command, Stdio};

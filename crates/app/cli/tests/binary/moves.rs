@@ -1,4 +1,5 @@
-//! The steps of `docs/broker/moving-data.md`: a cluster grows, restarts and shrinks while clients write and read.
+//! The steps of `docs/broker/moving-data.md`: a cluster grows, restarts and shrinks while clients
+//! write and read.
 use crate::node::{CommandOutput, Dev, binary, finish, send, wait};
 use client::{Cluster, Producer, producer};
 use rustix::process::Signal;
@@ -177,7 +178,8 @@ impl Drop for Nodes {
     }
 }
 
-/// Writes the numbers from 0 on to the topic `t`, each to the next partition, and fails if one is not acknowledged.
+/// Writes the numbers from 0 on to the topic `t`, each to the next partition, and fails if one is
+/// not acknowledged.
 struct Load {
     is_over: Arc<AtomicBool>,
     written: Arc<AtomicUsize>,

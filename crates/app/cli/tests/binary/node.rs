@@ -205,8 +205,9 @@ pub(crate) fn send(signal: Signal, child: &Child) {
     kill_process(Pid::from_child(child), signal).unwrap();
 }
 
-/// Gives SIGHUP its default action in all processes that start from now on, even if these tests run under `nohup`. A child
-/// inherits an ignored signal, but not a handler, so this process installs one.
+/// Gives SIGHUP its default action in all processes that start from now on, even if these tests run
+/// under `nohup`. A child inherits an ignored signal, but not a handler, so this process installs
+/// one.
 pub(crate) fn reset_hang_up_for_children() {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_io()

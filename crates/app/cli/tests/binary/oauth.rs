@@ -110,7 +110,8 @@ impl Platform {
         );
     }
 
-    /// Starts a server whose REST API asks for a login, and returns the options with which a command calls it.
+    /// Starts a server whose REST API asks for a login, and returns the options with which a
+    /// command calls it.
     fn serve_rest(&mut self, line: &str, prefix: &str, more: &str) -> String {
         let url = format!("http://127.0.0.1:{}", free_port());
         let client = self.client(prefix);
@@ -222,7 +223,11 @@ fn sql_logs_in_and_a_session_names_no_endpoint() {
         platform.write("run.sql", statements);
         platform.run(&format!("sql -f run.sql {server}"))
     };
-    run("CREATE STREAM a (v STRING) WITH (kafka_topic='orders', format='KAFKA'); CREATE STREAM b AS SELECT * FROM a;").ok();
+    run(
+        "CREATE STREAM a (v STRING) WITH (kafka_topic='orders', format='KAFKA'); CREATE STREAM b \
+         AS SELECT * FROM a;",
+    )
+    .ok();
     platform.wait_for("consume B -e", "first");
 
     for prefix in ["", "ksql.streams.producer."] {

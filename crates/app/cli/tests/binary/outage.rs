@@ -67,7 +67,8 @@ fn a_command_with_an_end_does_not_wait_for_ever() {
     let dev = Dev::ephemeral();
     dev.run("topic create t").ok();
 
-    // More than the client reads ahead, so that it still needs the broker when the first line is read.
+    // More than the client reads ahead, so that it still needs the broker when the first line is
+    // read.
     let line = [vec![b'x'; 9999], b"\n".to_vec()].concat();
     dev.run_with("produce t", &line.repeat(4000)).ok();
     let limit = "-X default.api.timeout.ms=4000";
@@ -161,7 +162,8 @@ fn an_interrupted_produce_says_what_it_waits_for() {
     let mut said = errors(&mut child);
     let mut input = child.stdin.take().unwrap();
 
-    // More than a pipe holds twice, so the lines of the first read are in the producer before the signal.
+    // More than a pipe holds twice, so the lines of the first read are in the producer before the
+    // signal.
     for _ in 0..30_000 {
         input.write_all(b"line\n").unwrap();
     }

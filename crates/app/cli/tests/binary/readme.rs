@@ -1,4 +1,5 @@
-//! The commands of the README and of the tutorial print what these pages show, and need nothing but this program.
+//! The commands of the README and of the tutorial print what these pages show, and need nothing but
+//! this program.
 use crate::node::{Dev, finish};
 use std::{
     fs,

@@ -159,7 +159,8 @@ fn records_are_written_from_json_and_shown_as_json() {
         ("id.json", r#"{"type":"integer"}"#),
         (
             "shop/order.proto",
-            "syntax = \"proto3\"; import \"shop/item.proto\"; message Other {} message Order { int32 id = 1; Item item = 2; }",
+            "syntax = \"proto3\"; import \"shop/item.proto\"; message Other {} message Order { \
+             int32 id = 1; Item item = 2; }",
         ),
         (
             "shop/item.proto",
@@ -258,7 +259,8 @@ fn other_bytes_and_a_missing_registry_change_no_record() {
     shop.run_with("produce counts --schema long.avsc", b"5\n20000\n")
         .ok();
     assert_eq!(shop.dev.run("consume counts -e").text(), "5\n20000\n");
-    // A number of 64 bits that is also a record of the schema 1, an unknown id, a wrong rest, and a short one.
+    // A number of 64 bits that is also a record of the schema 1, an unknown id, a wrong rest, and a
+    // short one.
     let values: [&[u8]; 4] = [
         b"\0\0\0\0\x01\xc0\xb8\x02",
         b"\0\0\0\0\x63abcd",
@@ -284,7 +286,8 @@ fn other_bytes_and_a_missing_registry_change_no_record() {
         "{read:?}"
     );
     assert_eq!(read.ok(), b"\0\0\0\0\x01\x0a\n");
-    // With a registry of its own choice, the command fails, and the group commits nothing that was not written.
+    // With a registry of its own choice, the command fails, and the group commits nothing that was
+    // not written.
     let read = shop.dev.run(&format!(
         "consume counts -e -g readers --registry {away} -X schema.registry.max.retries=0"
     ));

@@ -68,9 +68,10 @@ impl Site {
     fn start(&mut self, count: usize) {
         for id in 1..=count {
             let mut server = self.command(&format!(
-                "server secure/node-{id}/server.properties --override mainstem.admin.listener=127.0.0.1:0 \
-                 --override offsets.topic.num.partitions=1 --override transaction.state.log.num.partitions=1 \
-                 --override group.initial.rebalance.delay.ms=0"
+                "server secure/node-{id}/server.properties --override \
+                 mainstem.admin.listener=127.0.0.1:0 --override offsets.topic.num.partitions=1 \
+                 --override transaction.state.log.num.partitions=1 --override \
+                 group.initial.rebalance.delay.ms=0"
             ));
             let log = fs::File::create(self.folder.path().join(format!("node-{id}.log"))).unwrap();
             self.nodes
@@ -308,8 +309,8 @@ fn three_nodes_know_each_other_and_the_same_users() {
         .next()
         .unwrap();
     let tls = format!(
-        "topic list -b {brokers} --profile tls -X security.protocol=SSL -X ssl.truststore.type=PEM \
-         -X ssl.truststore.location=secure/ca.pem"
+        "topic list -b {brokers} --profile tls -X security.protocol=SSL -X \
+         ssl.truststore.type=PEM -X ssl.truststore.location=secure/ca.pem"
     );
     site.run(&format!("profile create tls -b {brokers}")).ok();
     assert_ne!(site.run(&tls).code, Some(0));
@@ -331,12 +332,17 @@ fn a_formatted_directory_has_its_first_user() {
     site.run(&format!("security init secure --node {}", node_address()))
         .ok();
     fs::remove_dir_all(site.folder.path().join("secure/node-1/data")).unwrap();
-    site.run("storage format -c secure/node-1/server.properties --add-scram SCRAM-SHA-512=[name=admin,password=own]").ok();
+    site.run(
+        "storage format -c secure/node-1/server.properties --add-scram \
+         SCRAM-SHA-512=[name=admin,password=own]",
+    )
+    .ok();
     site.start(1);
     site.run("profile create old --file secure/admin.properties")
         .ok();
     site.run("user list --profile old").failed(4, &[]);
-    let login = "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=admin password=own;";
+    let login = "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
+         username=admin password=own;";
     let mut command = site.command("user list -o name --profile old");
     command.args(["-X", login]);
     assert_eq!(finish(command, b"").text(), "admin\n");
@@ -365,7 +371,8 @@ fn a_jaas_file_is_found_in_the_heap_options_of_kafka() {
     ));
     site.start(1);
 
-    let login = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=eve -X sasl.password=own";
+    let login = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=eve -X \
+         sasl.password=own";
     site.run(&format!("topic list -b {address} {login}")).ok();
 }
 
@@ -405,7 +412,8 @@ fn not_even_the_administrator_changes_the_audit_topic_and_a_kill_is_a_gap() {
         .find_map(|line| line.strip_prefix("bootstrap.servers="))
         .unwrap();
     site.run(&format!(
-        "kafka-delete-records --bootstrap-server {bootstrap} --command-config secure/admin.properties --offset-json-file offsets.json"
+        "kafka-delete-records --bootstrap-server {bootstrap} --command-config \
+         secure/admin.properties --offset-json-file offsets.json"
     ));
     assert_eq!(entries(&site, "DeleteRecords")[0]["event"], "denial");
     site.run("config set topic __mainstem-audit leader.replication.throttled.replicas=*")
@@ -592,7 +600,8 @@ fn only_a_listed_certificate_speaks_for_other_users() {
     );
 
     // `User:a` in `Group:b`.
-    let user = "-X security.protocol=SASL_SSL -X sasl.mechanism=PLAIN -X sasl.password=- -X sasl.username=certificate:VXNlcjph.R3JvdXA6Yg";
+    let user = "-X security.protocol=SASL_SSL -X sasl.mechanism=PLAIN -X sasl.password=- -X \
+         sasl.username=certificate:VXNlcjph.R3JvdXA6Yg";
     site.run(&format!("topic create b-1 -b {brokers} {tls} {user}"))
         .ok();
     site.run(&format!("topic create c-1 -b {brokers} {tls} {user}"))

@@ -2,7 +2,8 @@
 use crate::node::{CommandOutput, binary, finish};
 use std::net::TcpListener;
 
-/// Runs a command whose port is in use. So it ends with exit code 1 if it gets as far as opening the port.
+/// Runs a command whose port is in use. So it ends with exit code 1 if it gets as far as opening
+/// the port.
 fn start_on_a_busy_port(command: &str, settings: &[&str]) -> CommandOutput {
     let busy = TcpListener::bind("127.0.0.1:0").unwrap();
     let log_dir = tempfile::tempdir().unwrap();

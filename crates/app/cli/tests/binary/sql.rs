@@ -312,7 +312,11 @@ fn the_default_json_of_connect_is_understood() {
 
     dev.run(r#"produce outbox {"schema":null,"payload":{"id":1,"payload":"sent"}}"#)
         .ok();
-    sql.run("CREATE STREAM nested (id INT, payload STRUCT<payload STRING>) WITH (KAFKA_TOPIC='outbox', VALUE_FORMAT='JSON');").ok();
+    sql.run(
+        "CREATE STREAM nested (id INT, payload STRUCT<payload STRING>) WITH \
+         (KAFKA_TOPIC='outbox', VALUE_FORMAT='JSON');",
+    )
+    .ok();
     for query in [
         "SELECT payload AS p FROM outbox;",
         "SELECT payload->payload AS p FROM nested;",

@@ -1,4 +1,5 @@
-//! `mainstem streams` and `kafka-streams-application-reset`, on the topics and offsets that an application leaves.
+//! `mainstem streams` and `kafka-streams-application-reset`, on the topics and offsets that an
+//! application leaves.
 use crate::node::{CommandOutput, Dev, binary, finish};
 use client::{
     Cluster,
@@ -13,7 +14,8 @@ use testkit::{TIMEOUT, TestBroker};
 fn applications() -> Dev {
     let dev = Dev::ephemeral();
     dev.run(
-        "topic create orders shop-totals shop-sums-changelog shop-by-city-repartition shop-eu-sums-changelog",
+        "topic create orders shop-totals shop-sums-changelog shop-by-city-repartition \
+         shop-eu-sums-changelog",
     )
     .ok();
     dev.run_with("produce orders", b"a\nb\nc\n").ok();

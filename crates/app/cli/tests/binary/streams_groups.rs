@@ -1,5 +1,5 @@
-//! `kafka-streams-groups` on a group with a member, and after the member has left. The expected output is what Kafka's
-//! tool prints for such a group.
+//! `kafka-streams-groups` on a group with a member, and after the member has left. The expected
+//! output is what Kafka's tool prints for such a group.
 use crate::node::Dev;
 use protocol::{
     OffsetCommitRequest, StreamsGroupHeartbeatRequest,

@@ -105,7 +105,8 @@ fn a_list_comes_at_once() {
         begun.elapsed()
     };
 
-    // Loading a debug build takes most of that time by itself. The suite `health` holds a release build to the whole bound.
+    // Loading a debug build takes most of that time by itself. The suite `health` holds a release
+    // build to the whole bound.
     let start = (0..10).map(|_| took("topic list --help")).min().unwrap();
     for line in ["topic list", "topic list --wide"] {
         assert!(

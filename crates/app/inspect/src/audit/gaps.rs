@@ -1,7 +1,8 @@
 //! Pure: finds lost and repeated entries by their numbers.
 //!
-//! An event with the number `n` covers the range from `n - 1` to `n`, and a marker only the point `n`. Ranges that touch are merged,
-//! so a run without a loss is one range, in whichever order its entries come.
+//! An event with the number `n` covers the range from `n - 1` to `n`, and a marker only the point
+//! `n`. Ranges that touch are merged, so a run without a loss is one range, in whichever order its
+//! entries come.
 use super::{Entry, SILENCE_MS};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -83,7 +84,8 @@ impl Runs {
             let kind = entry.text("kind");
             let time = time(time_ms);
             let message = format!(
-                "{server} left out {count} of its `{kind}` events before {time}, because there were too many"
+                "{server} left out {count} of its `{kind}` events before {time}, because there \
+                 were too many"
             );
             self.reported.push(Gap {
                 from_ms: time_ms - SILENCE_MS,
@@ -112,7 +114,8 @@ impl Runs {
                 let from = time(from_ms);
                 let to = time(to_ms);
                 let message = format!(
-                    "entries {first} to {last} of {server} are missing between {from} and {to}; its log has them with run={id}"
+                    "entries {first} to {last} of {server} are missing between {from} and {to}; \
+                     its log has them with run={id}"
                 );
                 gaps.push(Gap {
                     from_ms,
@@ -168,7 +171,8 @@ impl Runs {
         let number = last.end;
         let time = time(last.to_ms);
         let message = format!(
-            "{server} went silent after entry {number} at {time}; its log may have more with run={id}"
+            "{server} went silent after entry {number} at {time}; its log may have more with \
+             run={id}"
         );
         Some(Gap {
             from_ms: last.to_ms,

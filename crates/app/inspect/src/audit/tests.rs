@@ -1,7 +1,8 @@
 use super::*;
 use serde_json::json;
 
-/// Scans entries of one server, a millisecond apart. `a3` is the change number 3 of the run `a`, and `a3stop` a marker.
+/// Scans entries of one server, a millisecond apart. `a3` is the change number 3 of the run `a`,
+/// and `a3stop` a marker.
 fn scan(search: &Search, entries: &str, now_ms: i64) -> (Vec<i64>, Vec<Option<i64>>) {
     let mut scan = Scan::new(search);
     for (time, text) in (0..).zip(entries.split_whitespace()) {

@@ -1,15 +1,16 @@
 //! Pure: which records of a partition of a dead letter queue have been replayed.
 //!
-//! All records before the committed offset have. The offset's metadata names the later ones, and the batch in flight. It
-//! is empty or `sending up to END` as long as only whole queues are replayed, and JSON otherwise. These forms are stored, so
-//! they must not change.
+//! All records before the committed offset have. The offset's metadata names the later ones, and
+//! the batch in flight. It is empty or `sending up to END` as long as only whole queues are
+//! replayed, and JSON otherwise. These forms are stored, so they must not change.
 use super::{Error, InDoubt};
 use client::{TopicPartition, admin::CommittedOffset};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Range};
 
 const IN_FLIGHT_PREFIX: &str = "sending up to ";
-/// Brokers keep 4 KiB of metadata by default, and the replay that shortens the list needs room, too.
+/// Brokers keep 4 KiB of metadata by default, and the replay that shortens the list needs room,
+/// too.
 pub(super) const MAX_SINGLE_RECORDS: usize = 200;
 
 /// Which records of a range of offsets a replay takes.
@@ -32,7 +33,8 @@ pub(super) struct Progress {
     /// Offsets of records that were replayed singly.
     records: Vec<i64>,
     in_flight: Option<(Scope, i64, i64)>,
-    /// Whether the metadata is damaged, or of a later version. Plain text of a tool that has set the offset is neither.
+    /// Whether the metadata is damaged, or of a later version. Plain text of a tool that has set
+    /// the offset is neither.
     #[serde(skip)]
     pub(super) is_unreadable: bool,
 }

@@ -33,7 +33,8 @@ pub enum RecordError {
     AlreadyReplayed(TopicPartition, i64),
     /// The committed offset has no room to remember another record.
     #[error(
-        "{MAX_SINGLE_RECORDS} records of {0} were replayed ahead of older ones; replay or delete the older ones first"
+        "{MAX_SINGLE_RECORDS} records of {0} were replayed ahead of older ones; replay or delete \
+         the older ones first"
     )]
     TooMany(TopicPartition),
     /// A failure that each replay can have.

@@ -18,9 +18,11 @@ use std::{
     time::Duration,
 };
 
-/// A group counts as stuck if it has the same state and epoch after this time. Members send a heartbeat every 5 s by default.
+/// A group counts as stuck if it has the same state and epoch after this time. Members send a
+/// heartbeat every 5 s by default.
 pub(crate) const REBALANCE_TIME: Duration = Duration::from_secs(6);
-/// A transaction with a newer record is not checked. Its coordinator may be moving to another broker.
+/// A transaction with a newer record is not checked. Its coordinator may be moving to another
+/// broker.
 const MIN_HANGING_AGE_MS: i64 = 60_000;
 /// The time for telling records from markers, for all groups together.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -100,8 +102,8 @@ impl ClusterState {
         Ok(())
     }
 
-    /// Fetches log start offsets, committed offsets and end offsets in this order. All of them grow, so an offset that is in
-    /// range never appears to be outside.
+    /// Fetches log start offsets, committed offsets and end offsets in this order. All of them
+    /// grow, so an offset that is in range never appears to be outside.
     async fn fetch_groups(&mut self, admin: &Admin, counter: &mut Counter) -> Result<(), Error> {
         let listed = admin.list_groups(&GroupFilter::default()).await?;
         listed

@@ -5,7 +5,8 @@ use client::admin::{GroupState, TransactionState};
 use std::time::Duration;
 use terminal::{counted, word};
 
-/// A transaction that is open for longer is reported. Producers ask for a timeout of one minute by default.
+/// A transaction that is open for longer is reported. Producers ask for a timeout of one minute by
+/// default.
 pub(super) const LONG_TRANSACTION: Duration = Duration::from_secs(300);
 
 /// The level of a new cluster. What needs a later one says so when it is used.
@@ -33,7 +34,8 @@ const FEATURES: [(&str, &str); 4] = [
     ),
     (
         "transaction.version",
-        "transactions use the older protocol, in which a delayed request can end the next transaction",
+        "transactions use the older protocol, in which a delayed request can end the next \
+         transaction",
     ),
 ];
 
@@ -43,7 +45,8 @@ pub(super) fn transactions(state: &ClusterState, findings: &mut Vec<Finding>) {
         let index = hanging.partition;
         let offset = hanging.start_offset;
         let what = format!(
-            "has a hanging transaction of producer {}, so consumers with isolation.level=read_committed stop at offset {offset}",
+            "has a hanging transaction of producer {}, so consumers with \
+             isolation.level=read_committed stop at offset {offset}",
             hanging.producer_id
         );
         let at = format!("{topic}:{index}");
@@ -73,10 +76,12 @@ pub(super) fn transactions(state: &ClusterState, findings: &mut Vec<Finding>) {
             _ if age < LONG_TRANSACTION => continue,
             TransactionState::Ongoing => (
                 format!(
-                    "is open for {minutes}, and consumers with isolation.level=read_committed wait for it in {partitions}"
+                    "is open for {minutes}, and consumers with isolation.level=read_committed \
+                     wait for it in {partitions}"
                 ),
                 format!(
-                    "check its producer; it is aborted {} s after its start, or at once by `mainstem txn abort {id}`",
+                    "check its producer; it is aborted {} s after its start, or at once by \
+                     `mainstem txn abort {id}`",
                     transaction.timeout.as_secs()
                 ),
             ),
@@ -85,10 +90,12 @@ pub(super) fn transactions(state: &ClusterState, findings: &mut Vec<Finding>) {
             {
                 (
                     format!(
-                        "began {minutes} ago and is decided, but its markers are missing in {partitions}"
+                        "began {minutes} ago and is decided, but its markers are missing in \
+                         {partitions}"
                     ),
                     format!(
-                        "`mainstem txn describe {id}` lists the partitions; each needs a leader and enough replicas in sync"
+                        "`mainstem txn describe {id}` lists the partitions; each needs a leader \
+                         and enough replicas in sync"
                     ),
                 )
             }
@@ -110,7 +117,9 @@ pub(super) fn stuck_groups(state: &ClusterState, findings: &mut Vec<Finding>) {
         let id = word(&group.id);
         if group.state == GroupState::NotReady {
             let next_step = match group.missing_topics.as_slice() {
-                [] => "see the log of the application: it names the topics that are missing or have the wrong number of partitions".to_owned(),
+                [] => "see the log of the application: it names the topics that are missing or \
+                     have the wrong number of partitions"
+                    .to_owned(),
                 topics => format!("create these topics: {}", topics.join(", ")),
             };
             add(
@@ -139,7 +148,8 @@ pub(super) fn stuck_groups(state: &ClusterState, findings: &mut Vec<Finding>) {
         };
 
         let next_step = format!(
-            "if it lasts, look for a member that does not poll; `mainstem group describe {id}` lists the members"
+            "if it lasts, look for a member that does not poll; `mainstem group describe {id}` \
+             lists the members"
         );
         add(findings, Severity::Note, subject, what, next_step);
     }
@@ -147,7 +157,8 @@ pub(super) fn stuck_groups(state: &ClusterState, findings: &mut Vec<Finding>) {
 
 pub(super) fn features(state: &ClusterState, findings: &mut Vec<Finding>) {
     for broker in &state.outdated_brokers {
-        let what = "runs an earlier release than other brokers, so transactions and the newer kinds of groups can be off in the whole cluster";
+        let what = "runs an earlier release than other brokers, so transactions and the newer kinds of \
+             groups can be off in the whole cluster";
         add(
             findings,
             Severity::Warning,
@@ -183,7 +194,8 @@ pub(super) fn features(state: &ClusterState, findings: &mut Vec<Finding>) {
         };
 
         let next_step = format!(
-            "when all nodes run this release, and none will go back, run `mainstem kafka-features --bootstrap-server {} upgrade --feature {}={max}`",
+            "when all nodes run this release, and none will go back, run `mainstem \
+             kafka-features --bootstrap-server {} upgrade --feature {}={max}`",
             word(address),
             word(name)
         );

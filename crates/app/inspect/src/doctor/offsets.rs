@@ -1,5 +1,5 @@
-//! Pure: the rules about committed offsets. The advice depends on who owns a group, because its offsets can be all that
-//! keeps records from being processed twice.
+//! Pure: the rules about committed offsets. The advice depends on who owns a group, because its
+//! offsets can be all that keeps records from being processed twice.
 use super::{ClusterState, Finding, Severity, rules::add, state::GroupLag};
 use crate::dead_letters;
 use terminal::{counted, word};
@@ -16,7 +16,8 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
         .iter()
         .any(|topic| topic.name.starts_with("mm2-status."));
 
-    // The group of replays never has members, and its lag is the dead letters that nobody has replayed.
+    // The group of replays never has members, and its lag is the dead letters that nobody has
+    // replayed.
     for group in state
         .groups
         .iter()
@@ -35,17 +36,20 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
                     .map(|at| format!("--topic={}:{} ", at.topic, at.partition))
                     .collect();
                 format!(
-                    "stop its consumers, and run `mainstem group reset {topics}--to-earliest --execute {id}`; {effect}"
+                    "stop its consumers, and run `mainstem group reset {topics}--to-earliest \
+                     --execute {id}`; {effect}"
                 )
             }
         };
 
         if let Some((at, excess)) = group.beyond_end.first() {
             let what = format!(
-                "has committed an offset beyond the end of the log, so it will skip records or reset: by {excess} in {}-{}",
+                "has committed an offset beyond the end of the log, so it will skip records or \
+                 reset: by {excess} in {}-{}",
                 at.topic, at.partition
             );
-            let effect = "that skips nothing, but repeats what a restored log has kept; if you know where the log was cut, use --to-offset";
+            let effect = "that skips nothing, but repeats what a restored log has kept; if you know where \
+                 the log was cut, use --to-offset";
             let next_step = reset(&mut group.beyond_end.iter().map(|(at, _)| at), effect);
             add(findings, Severity::Warning, &subject, what, next_step);
         }
@@ -91,7 +95,8 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
                 None => (
                     Severity::Warning,
                     format!(
-                        "start its consumers; only if they will never return, run `mainstem group delete {id}`"
+                        "start its consumers; only if they will never return, run `mainstem \
+                         group delete {id}`"
                     ),
                 ),
             };

@@ -1,4 +1,5 @@
-//! Pure: finds offline and under-replicated partitions. A lost broker affects all its partitions, so many become one finding.
+//! Pure: finds offline and under-replicated partitions. A lost broker affects all its partitions,
+//! so many become one finding.
 use super::{Finding, Severity};
 use base::NodeId;
 use client::{Partition, Topic};
@@ -156,14 +157,16 @@ impl<'a> ReplicaCheck<'a> {
 
         let first = match down.is_empty() {
             true => format!(
-                "these brokers run, so look for offline log directories and errors in their logs: {}",
+                "these brokers run, so look for offline log directories and errors in their \
+                 logs: {}",
                 ids(running)
             ),
             false => format!("start these brokers again: {}", ids(down)),
         };
         format!(
-            "{first}; if the disks are lost, let another replica lead, which loses what only they had: mainstem kafka-leader-election \
-             --bootstrap-server {} --election-type unclean {partitions}",
+            "{first}; if the disks are lost, let another replica lead, which loses what only \
+             they had: mainstem kafka-leader-election --bootstrap-server {} --election-type \
+             unclean {partitions}",
             word(address)
         )
     }
@@ -188,8 +191,8 @@ impl<'a> ReplicaCheck<'a> {
         let start = (!down.is_empty()).then(|| format!("start these brokers again: {}", ids(down)));
         let wait = (!behind.is_empty()).then(|| {
             format!(
-                "these brokers run and are behind: {}; if they do not catch up, see their logs, and check that they can reach the listener \
-                 of these leaders: {}",
+                "these brokers run and are behind: {}; if they do not catch up, see their logs, \
+                 and check that they can reach the listener of these leaders: {}",
                 ids(behind),
                 ids(leaders)
             )

@@ -11,7 +11,8 @@ use terminal::{byte_size, counted, with_causes, word};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// Returns all findings, the most urgent first. `describe` words the error of a broker that cannot be reached.
+/// Returns all findings, the most urgent first. `describe` words the error of a broker that cannot
+/// be reached.
 pub fn diagnose(state: &ClusterState, describe: fn(&Error) -> String) -> Vec<Finding> {
     let mut findings = Area::ALL
         .map(|area| diagnose_area(state, area, describe))
@@ -102,7 +103,9 @@ fn brokers(state: &ClusterState, describe: fn(&Error) -> String, findings: &mut 
         let subject = format!("broker {}", broker.id);
         if broker.fenced {
             let next_step = format!(
-                "start the broker, or see its log for why it cannot reach the controller; if it is gone for good, `mainstem cluster decommission {}` makes new replicas for it and removes it",
+                "start the broker, or see its log for why it cannot reach the controller; if it \
+                 is gone for good, `mainstem cluster decommission {}` makes new replicas for it \
+                 and removes it",
                 broker.id
             );
             add(
@@ -117,7 +120,8 @@ fn brokers(state: &ClusterState, describe: fn(&Error) -> String, findings: &mut 
                 "advertises the address {}, which does not work from here: {reason}",
                 broker.address
             );
-            let next_step = "start the broker if it is down; otherwise correct its `advertised.listeners`, or make the address reachable";
+            let next_step = "start the broker if it is down; otherwise correct its `advertised.listeners`, \
+                 or make the address reachable";
             add(findings, Severity::Broken, subject, what, next_step);
         }
     }
@@ -133,7 +137,8 @@ fn marks(state: &ClusterState, findings: &mut Vec<Finding>) {
             Mark::Draining => (
                 "is draining, so it gets no new replicas",
                 format!(
-                    "run `mainstem cluster decommission {id}` to finish, or add `--cancel` to keep the broker"
+                    "run `mainstem cluster decommission {id}` to finish, or add `--cancel` to \
+                     keep the broker"
                 ),
             ),
         };
@@ -171,7 +176,8 @@ fn topics(state: &ClusterState, findings: &mut Vec<Finding>) {
                 "run `mainstem config set topic {} unclean.leader.election.enable=false`",
                 word(&topic.name)
             );
-            let what = "can lose acknowledged records, because a replica that is behind may become the leader";
+            let what = "can lose acknowledged records, because a replica that is behind may become the \
+                 leader";
             add(findings, Severity::Warning, subject, what, next_step);
         }
     }
@@ -201,7 +207,8 @@ fn replication(
     min_isr: Option<usize>,
     findings: &mut Vec<Finding>,
 ) {
-    /// So many replicas let a topic take writes while one broker is down, and still have two copies of them.
+    /// So many replicas let a topic take writes while one broker is down, and still have two copies
+    /// of them.
     const SAFE_REPLICAS: usize = 3;
     let counts = topic
         .partitions
@@ -221,17 +228,20 @@ fn replication(
 
     if let Some((_, users)) = internal.filter(|_| replicas < SAFE_REPLICAS.min(brokers)) {
         let what = format!(
-            "has {has} in a cluster of {brokers} brokers, so the loss of one broker can stop {users}"
+            "has {has} in a cluster of {brokers} brokers, so the loss of one broker can stop \
+             {users}"
         );
         add(findings, Severity::Warning, subject, what, replicate);
     } else if let Some(min_isr) = min_isr.filter(|min_isr| *min_isr > replicas) {
         let what = format!(
-            "has min.insync.replicas={min_isr} but {has}: newer brokers cap it at the replication factor, older ones refuse `acks=all`"
+            "has min.insync.replicas={min_isr} but {has}: newer brokers cap it at the \
+             replication factor, older ones refuse `acks=all`"
         );
         let next_step = match min_isr <= brokers {
             true => replicate,
             false => format!(
-                "add brokers and replicas; if fewer copies are enough, run `mainstem config set topic {name} min.insync.replicas={replicas}`"
+                "add brokers and replicas; if fewer copies are enough, run `mainstem config set \
+                 topic {name} min.insync.replicas={replicas}`"
             ),
         };
         add(findings, Severity::Warning, subject, what, next_step);
@@ -300,7 +310,8 @@ fn log_dirs(state: &ClusterState, findings: &mut Vec<Finding>) {
                 _ => continue,
             };
             let what = format!("has {percent} % of its disk free: {}", byte_size(usable.0));
-            let next_step = "use a larger disk; or lower retention.ms or retention.bytes of large topics, which deletes their oldest records";
+            let next_step = "use a larger disk; or lower retention.ms or retention.bytes of large topics, \
+                 which deletes their oldest records";
             add(findings, severity, subject, what, next_step);
         }
     }
@@ -315,7 +326,8 @@ fn compaction(state: &ClusterState, findings: &mut Vec<Finding>) {
         && policy != "compact"
     {
         let what = format!(
-            "has cleanup.policy={policy}, so committed offsets of consumer groups are deleted by age"
+            "has cleanup.policy={policy}, so committed offsets of consumer groups are deleted by \
+             age"
         );
         let next_step = "run `mainstem config set topic __consumer_offsets cleanup.policy=compact`";
         add(
@@ -361,7 +373,8 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
             findings,
             Severity::Broken,
             "metadata quorum",
-            "has no leader, so topics and settings cannot be changed, and no partition gets a new leader",
+            "has no leader, so topics and settings cannot be changed, and no partition gets a \
+             new leader",
             next_step,
         );
     }
@@ -374,7 +387,8 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
         .find(|voter| voter.id == leader)
         .and_then(|voter| voter.log_end_offset);
 
-    // The leader remembers a broker that was removed for some minutes. Nothing depends on it, or on a controller that does not vote.
+    // The leader remembers a broker that was removed for some minutes. Nothing depends on it, or on
+    // a controller that does not vote.
     let observers = quorum.observers.iter().filter(|observer| {
         state
             .brokers

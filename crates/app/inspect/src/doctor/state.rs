@@ -17,8 +17,8 @@ use std::{
 };
 use tokio::sync::Mutex;
 
-/// The responses of a cluster that [`diagnose`](super::diagnose) examines. A part is empty if the brokers do not support
-/// its request or refuse it.
+/// The responses of a cluster that [`diagnose`](super::diagnose) examines. A part is empty if the
+/// brokers do not support its request or refuse it.
 #[derive(Debug, Default)]
 pub struct ClusterState {
     pub(super) brokers: Vec<BrokerState>,
@@ -37,7 +37,8 @@ pub struct ClusterState {
     pub(super) outdated_brokers: Vec<i32>,
     pub(super) log_dirs: Vec<(i32, Result<Vec<LogDir>, Error>)>,
     pub(super) quorum: Option<Quorum>,
-    /// Whether the brokers support the request for the quorum, and no leading controller responded to it.
+    /// Whether the brokers support the request for the quorum, and no leading controller responded
+    /// to it.
     pub(super) is_quorum_silent: bool,
     pub(super) features: Option<Features>,
     pub(super) now_ms: i64,
@@ -146,7 +147,8 @@ impl ClusterState {
         }
     }
 
-    /// Counts what an area has. Without a controller the metadata stays as it was, so only brokers that respond count.
+    /// Counts what an area has. Without a controller the metadata stays as it was, so only brokers
+    /// that respond count.
     pub(crate) fn counts(&self, area: Area) -> BTreeMap<&'static str, usize> {
         let running = self.running_brokers();
         let runs = |id: &&NodeId| running.contains_key(*id);
@@ -192,7 +194,8 @@ impl ClusterState {
         self.groups.len()
     }
 
-    /// Whether the cluster is known to have no leading controller. Brokers that end are not fenced then.
+    /// Whether the cluster is known to have no leading controller. Brokers that end are not fenced
+    /// then.
     pub(super) fn lacks_controller(&self) -> bool {
         self.is_quorum_silent
             || self
@@ -253,7 +256,8 @@ pub(super) struct GroupLag {
     pub(super) beyond_end: Vec<(TopicPartition, i64)>,
     /// The partitions whose committed offset is before the start of the log, and by how much.
     pub(super) before_start: Vec<(TopicPartition, i64)>,
-    /// Whether state elsewhere depends on the offsets. Sinks and Streams applications commit metadata with them.
+    /// Whether state elsewhere depends on the offsets. Sinks and Streams applications commit
+    /// metadata with them.
     pub(super) has_application_state: bool,
 }
 

@@ -218,7 +218,8 @@ fn reporting(replicas: &[i32], line: &str) -> ClusterState {
     }
 }
 
-/// Checks the next step for a topic in a cluster of three brokers, of which those in `down` are fenced.
+/// Checks the next step for a topic in a cluster of three brokers, of which those in `down` are
+/// fenced.
 #[track_caller]
 fn check_advice(topic: Arc<Topic>, down: &[i32], expected: &str, wrong: &str) {
     let settings = [("min.insync.replicas".to_owned(), "2".to_owned())].into();

@@ -19,7 +19,8 @@ pub(super) async fn run(
     };
     let mut cluster = cluster.clone();
 
-    // Topics that are created meanwhile can get replicas on these brokers, so one plan may not be enough.
+    // Topics that are created meanwhile can get replicas on these brokers, so one plan may not be
+    // enough.
     loop {
         mark(runner, &cluster, &brokers, DRAINING, ON).await?;
         let offline = refuse(&plan.obstacles);
@@ -27,8 +28,8 @@ pub(super) async fn run(
         offline?;
         cluster = runner.cluster().await?;
         if !has_replicas(&cluster) {
-            // On Apache Kafka, marks outlast a registration, and only a registered broker can remove them.
-            // A later broker of this id must not have them.
+            // On Apache Kafka, marks outlast a registration, and only a registered broker can
+            // remove them. A later broker of this id must not have them.
             for name in [MAINTENANCE, FORMER_ORDERS, DRAINING] {
                 mark(runner, &cluster, &brokers, name, None).await?;
             }

@@ -50,7 +50,8 @@ impl Observer {
     }
 
     async fn read_partitions(&self, cluster: &mut Cluster) -> Result<(), Error> {
-        // The metadata does not say which replicas come and go. A reassignment may begin or end while it is read.
+        // The metadata does not say which replicas come and go. A reassignment may begin or end
+        // while it is read.
         let mut reassignments = self.admin.list_reassignments(None).await?;
         let topics = self.admin.list_topics().await?;
         reassignments.extend(self.admin.list_reassignments(None).await?);
@@ -169,7 +170,8 @@ impl Observer {
             is_following || quorum.leader == Some(voter.id)
         };
 
-        // A node of both roles that has just been stopped was heard of a moment ago. Its broker shows that it is gone.
+        // A node of both roles that has just been stopped was heard of a moment ago. Its broker
+        // shows that it is gone.
         let is_running = |id: &NodeId| {
             cluster.brokers.get(id).is_none_or(|broker| broker.is_alive)
                 || quorum.leader == Some(*id)
@@ -236,7 +238,8 @@ fn responded<T>(
     }
 }
 
-/// Returns the volumes of the directories that can take replicas. Directories with equal figures are on one volume.
+/// Returns the volumes of the directories that can take replicas. Directories with equal figures
+/// are on one volume.
 fn disks(directories: &[LogDir]) -> Vec<Disk> {
     let usable: Vec<&LogDir> = directories
         .iter()

@@ -1,4 +1,5 @@
-//! Sends the requests of an [`Execution`], and outlasts brokers and controllers that restart meanwhile.
+//! Sends the requests of an [`Execution`], and outlasts brokers and controllers that restart
+//! meanwhile.
 use super::{
     Error, Event, Listener, Options, is_deleted, is_transient, observer::Observer,
     throttles::Throttles,
@@ -14,7 +15,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The shortest and the longest pause between two descriptions of the cluster, unless a description takes longer.
+/// The shortest and the longest pause between two descriptions of the cluster, unless a description
+/// takes longer.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_INTERVAL: Duration = Duration::from_millis(500);
 /// After this time without progress, the operator is told that the throttle may be too low.
@@ -80,7 +82,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Reports the reasons that are new, and pauses. The pauses grow, and leave a large cluster most of its time.
+    /// Reports the reasons that are new, and pauses. The pauses grow, and leave a large cluster
+    /// most of its time.
     pub(super) async fn wait(&mut self, reasons: impl IntoIterator<Item = String>) {
         let reasons: BTreeSet<String> = reasons.into_iter().collect_set();
         for reason in reasons.difference(&self.reasons) {
@@ -91,7 +94,8 @@ impl<'a> Runner<'a> {
         self.interval = (self.interval * 2).min(MAX_INTERVAL);
     }
 
-    /// Sets or removes a setting that marks a broker. While it does not respond, tries again until the timeout.
+    /// Sets or removes a setting that marks a broker. While it does not respond, tries again until
+    /// the timeout.
     pub(super) async fn mark(
         &mut self,
         broker: NodeId,
@@ -131,7 +135,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Makes the cluster forget a broker. While the controllers do not respond, tries again until the timeout.
+    /// Makes the cluster forget a broker. While the controllers do not respond, tries again until
+    /// the timeout.
     pub(super) async fn unregister(&mut self, broker: NodeId) -> Result<(), Error> {
         let start = Instant::now();
         loop {
@@ -181,7 +186,8 @@ impl<'a> Runner<'a> {
 
             if stalled >= SLOW && reasons.is_empty() {
                 reasons.push(
-                    "the new replicas do not catch up; producers may write faster than the throttle allows"
+                    "the new replicas do not catch up; producers may write faster than the \
+                     throttle allows"
                         .to_owned(),
                 );
             }
@@ -267,8 +273,8 @@ impl<'a> Runner<'a> {
 
 /// Cancels reassignments, and returns their number. Their partitions keep the former replicas.
 ///
-/// Without `brokers`, it cancels all. Otherwise it cancels those that empty these brokers, and lets the brokers take replicas again.
-/// The throttles are removed if no reassignment is left.
+/// Without `brokers`, it cancels all. Otherwise it cancels those that empty these brokers, and lets
+/// the brokers take replicas again. The throttles are removed if no reassignment is left.
 pub async fn cancel(admin: &Admin, brokers: &BTreeSet<NodeId>) -> Result<usize, Error> {
     let observer = Observer::new(admin);
     let mut cluster = observer.cluster().await?;

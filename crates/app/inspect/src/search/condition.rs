@@ -1,8 +1,9 @@
 //! A `WHERE` condition over records that have no declared columns.
 //!
-//! The SQL engine compiles an expression for columns of known types, but each record has its own. So the condition is split
-//! at `AND`, `OR` and `NOT`, and each part is compiled once for each combination of types that it meets. A part that does
-//! not fit a record is unknown there, and is counted, so that a search does not come back empty without a reason.
+//! The SQL engine compiles an expression for columns of known types, but each record has its own.
+//! So the condition is split at `AND`, `OR` and `NOT`, and each part is compiled once for each
+//! combination of types that it meets. A part that does not fit a record is unknown there, and is
+//! counted, so that a search does not come back empty without a reason.
 mod reference;
 #[cfg(test)]
 mod tests;
@@ -96,7 +97,8 @@ impl Outcome {
     }
 }
 
-/// What a filter may build for one record. It is less than in a query, because many searches run at the same time.
+/// What a filter may build for one record. It is less than in a query, because many searches run at
+/// the same time.
 const BUDGET_BYTES: usize = 32 << 20;
 
 /// The SQL server's setting does not apply to a filter.
@@ -148,8 +150,9 @@ impl Condition {
         self.matches_either(subject, &mut || None)
     }
 
-    /// Like [`Self::matches`], for a record whose key and value can be decoded in a second form, such as with dates as
-    /// numbers. A comparison uses that form if its names and types fit there better.
+    /// Like [`Self::matches`], for a record whose key and value can be decoded in a second form,
+    /// such as with dates as numbers. A comparison uses that form if its names and types fit there
+    /// better.
     pub fn matches_either<'a>(
         &mut self,
         subject: &Subject<'_>,
@@ -186,7 +189,8 @@ impl Condition {
         result == Some(true)
     }
 
-    /// Returns sentences on the names that no record had, and on the records that could not be judged.
+    /// Returns sentences on the names that no record had, and on the records that could not be
+    /// judged.
     pub fn notes(&self) -> Vec<String> {
         let references = self
             .parts
@@ -240,12 +244,18 @@ fn parse_expression(text: &str) -> Result<Expression> {
     let statements = text::parse(&format!("SELECT * FROM t WHERE {text}\n;")).map_err(|error| {
         // The position is one in the statement, and the list of expected words is long.
         let message = error.message.lines().next().unwrap_or_default();
-        let message =
-            message.strip_prefix("line ").and_then(|it| it.split_once(": ")).map_or(message, |it| it.1);
-        let message = message.split(" expecting").next().unwrap_or(message).replace("';'", "the end");
+        let message = message
+            .strip_prefix("line ")
+            .and_then(|it| it.split_once(": "))
+            .map_or(message, |it| it.1);
+        let message = message
+            .split(" expecting")
+            .next()
+            .unwrap_or(message)
+            .replace("';'", "the end");
         InvalidCondition(format!(
-            "the filter is not a SQL condition such as `amount > 100 AND city = 'Paris'`: {message}; write a \
-             field that is named like a word of SQL as `value.size`"
+            "the filter is not a SQL condition such as `amount > 100 AND city = 'Paris'`: \
+             {message}; write a field that is named like a word of SQL as `value.size`"
         ))
     })?;
 

@@ -1,4 +1,5 @@
-//! Pure: turns keys, values and headers into text, and recognises the formats that need no registry.
+//! Pure: turns keys, values and headers into text, and recognises the formats that need no
+//! registry.
 use schema::{KEY_SCHEMA_ID_HEADER, SchemaId, VALUE_SCHEMA_ID_HEADER};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
@@ -71,7 +72,8 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Reads what Connect's `JsonConverter` writes with schemas. The text is the payload, with readable decimals and dates.
+    /// Reads what Connect's `JsonConverter` writes with schemas. The text is the payload, with
+    /// readable decimals and dates.
     pub fn connect_json(bytes: &[u8]) -> Option<Self> {
         let payload = Envelope::parse(bytes)?.payload().ok()?;
         Some(Self {
@@ -80,7 +82,8 @@ impl<'a> Field<'a> {
         })
     }
 
-    /// Whether this is the key that somebody looks for. A string in JSON matches with and without its quotes.
+    /// Whether this is the key that somebody looks for. A string in JSON matches with and without
+    /// its quotes.
     pub fn is_key(&self, wanted: &str) -> bool {
         let is_quoted =
             || matches!(Json::parse(&self.text), Ok(Json::String(text)) if text == wanted);
@@ -125,7 +128,8 @@ impl<'a> Field<'a> {
         })
     }
 
-    /// Recognises bytes without a schema. Numbers are a guess, so only values that are usual for them count.
+    /// Recognises bytes without a schema. Numbers are a guess, so only values that are usual for
+    /// them count.
     pub fn plain(bytes: &'a [u8]) -> Self {
         let is_control = |byte: &u8| *byte < 0x20 && !matches!(byte, b'\t' | b'\n' | b'\r' | 0x1b);
         if let Some(text) = str::from_utf8(bytes)

@@ -274,10 +274,11 @@ async fn a_broker_in_maintenance_leads_nothing_until_the_end() {
         .propose(Operation::EnterMaintenance(NodeId(3)), options())
         .await
         .unwrap();
-    let expected = "it is not safe to stop node 3: partition t-0 would have 1 of 3 replicas in sync, and needs 2 \
-                    (min.insync.replicas) (and 2 more risks)";
+    let expected = "it is not safe to stop node 3: partition t-0 would have 1 of 3 replicas in sync, and \
+         needs 2 (min.insync.replicas) (and 2 more risks)";
     check_refusal(second.check_stop(NodeId(3)).await, expected);
-    let expected = "it is not safe to stop node 100: only 0 of 1 controllers would be left, which is no majority";
+    let expected = "it is not safe to stop node 100: only 0 of 1 controllers would be left, which is no \
+         majority";
     check_refusal(
         nodes
             .run(Operation::EnterMaintenance(NodeId(CONTROLLER)))

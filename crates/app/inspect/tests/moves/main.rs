@@ -1,4 +1,5 @@
-//! Moves of replicas and leaders on real brokers: those of an operator, and those that the cluster makes by itself.
+//! Moves of replicas and leaders on real brokers: those of an operator, and those that the cluster
+//! makes by itself.
 #![allow(clippy::unwrap_used)]
 
 mod automatic;

@@ -111,8 +111,7 @@ mod tests {
                 true,
             ),
             (
-                "org.apache.kafka.server.log.remote.metadata.storage.serialization.RemoteLogMetadataSerde\
-                 $RemoteLogMetadataFormatter",
+                "org.apache.kafka.server.log.remote.metadata.storage.serialization.RemoteLogMetadataSerde$RemoteLogMetadataFormatter",
                 true,
             ),
             ("OffsetsMessageFormatter", false),

@@ -85,7 +85,8 @@ pub(crate) fn rename(args: &mut Arguments, renamed: &[(&'static str, &'static st
     for (old, new) in renamed {
         if args.renamed(old, new) {
             tell!(
-                "Option --{old} is deprecated and will be removed in a future version. Use --{new} instead."
+                "Option --{old} is deprecated and will be removed in a future version. Use \
+                 --{new} instead."
             );
         }
     }
@@ -108,7 +109,8 @@ pub(crate) fn formatter_of(args: &mut Arguments) -> Result<Formatter, Stop> {
         .map_err(|unknown| args.usage_error(unknown))
 }
 
-/// Returns the group that `--group` and the properties agree on. `file_option` is for the message if they differ.
+/// Returns the group that `--group` and the properties agree on. `file_option` is for the message
+/// if they differ.
 pub(crate) fn group_id(
     args: &Arguments,
     in_properties: [Option<&String>; 2],
@@ -118,8 +120,9 @@ pub(crate) fn group_id(
     let groups: BTreeSet<&str> = in_properties.chain(args.get("group")?).collect_set();
     if groups.len() > 1 {
         return Err(args.usage_error(format!(
-            "The group ids provided in different places (directly using '--group', via '--consumer-property', or via \
-             '--{file_option}') do not match. Detected group ids: '{}'",
+            "The group ids provided in different places (directly using '--group', via \
+             '--consumer-property', or via '--{file_option}') do not match. Detected group ids: \
+             '{}'",
             join(groups, "', '")
         )));
     }

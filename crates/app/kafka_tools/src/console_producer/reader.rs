@@ -179,7 +179,8 @@ impl LineReader {
         if self.is_null(key) {
             let marker = self.null_marker.as_deref().unwrap_or_default();
             return Err(format!(
-                "Header keys should not be equal to the null marker '{marker}' as they can't be null"
+                "Header keys should not be equal to the null marker '{marker}' as they can't be \
+                 null"
             ));
         }
 

@@ -2,13 +2,14 @@
 use regex::Regex;
 use std::str::FromStr;
 
-/// Milliseconds since 1970 of `YYYY-MM-DDTHH:mm:SS.sss`, in UTC where no zone is given. As with Java's
-/// `SimpleDateFormat` a number may have any count of digits, and text after the zone is ignored.
+/// Milliseconds since 1970 of `YYYY-MM-DDTHH:mm:SS.sss`, in UTC where no zone is given. As with
+/// Java's `SimpleDateFormat` a number may have any count of digits, and text after the zone is
+/// ignored.
 pub(crate) fn date_time(text: &str) -> Result<i64, String> {
     let Some((_, time)) = text.split_once('T').filter(|(_, time)| !time.is_empty()) else {
         return Err(
-            "java.text.ParseException: Error parsing timestamp. It does not contain a 'T' according to \
-                    ISO8601 format"
+            "java.text.ParseException: Error parsing timestamp. It does not contain a 'T' \
+             according to ISO8601 format"
                 .to_owned(),
         );
     };

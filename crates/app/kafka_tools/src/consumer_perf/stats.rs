@@ -9,8 +9,8 @@ pub(super) fn header(is_detailed: bool) -> String {
         "start.time, end.time"
     };
     format!(
-        "{first}, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, \
-         fetch.MB.sec, fetch.nMsg.sec"
+        "{first}, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, \
+         rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec"
     )
 }
 

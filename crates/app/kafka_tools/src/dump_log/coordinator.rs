@@ -1,4 +1,5 @@
-//! The records of coordinators: a key that says what the record is, and a value that begins with its version.
+//! The records of coordinators: a key that says what the record is, and a value that begins with
+//! its version.
 use super::json;
 use protocol::layout::{Kind, Layout};
 use serde_json::Value;

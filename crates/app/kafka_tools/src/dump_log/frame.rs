@@ -1,13 +1,16 @@
-//! The frame around a record that says itself what it is: those of the cluster's metadata and of tiered storage.
+//! The frame around a record that says itself what it is: those of the cluster's metadata and of
+//! tiered storage.
 //!
-//! What is wrong with one is reported in the words of Kafka's tool, because they are part of its output.
+//! What is wrong with one is reported in the words of Kafka's tool, because they are part of its
+//! output.
 use protocol::layout::Layout;
 use wire::{DecodeError, Reader};
 
 /// The only version that is read.
 const VERSION: i16 = 1;
 
-/// Reads a record of one of the kinds; `body` takes what follows the frame, in the version that is given to it.
+/// Reads a record of one of the kinds; `body` takes what follows the frame, in the version that is
+/// given to it.
 pub(super) fn read<T>(
     value: Option<&[u8]>,
     kinds: &'static [Layout],
@@ -18,24 +21,30 @@ pub(super) fn read<T>(
         VERSION => {}
         0 => {
             return Err(
-                "Could not deserialize metadata record with frame version 0. Note that upgrades from the \
-                        preview release of KRaft in 2.8 to newer versions are not supported."
+                "Could not deserialize metadata record with frame version 0. Note that upgrades \
+                 from the preview release of KRaft in 2.8 to newer versions are not supported."
                     .to_owned(),
             );
         }
         other => {
             return Err(format!(
-                "Could not deserialize metadata record due to unknown frame version {other}(only frame version \
-                 {VERSION} is supported)"
+                "Could not deserialize metadata record due to unknown frame version {other}(only \
+                 frame version {VERSION} is supported)"
             ));
         }
     }
 
     let kind = number(&mut reader, "type")?;
     let version = number(&mut reader, "version")?;
-    let layout = kinds.iter().find(|layout| layout.number == Some(kind)).ok_or_else(|| {
-        format!("org.apache.kafka.common.errors.UnsupportedVersionException: Unknown metadata id {kind}")
-    })?;
+    let layout = kinds
+        .iter()
+        .find(|layout| layout.number == Some(kind))
+        .ok_or_else(|| {
+            format!(
+                "org.apache.kafka.common.errors.UnsupportedVersionException: Unknown metadata id \
+             {kind}"
+            )
+        })?;
     let read = body(layout, &mut reader, version);
     let read = read.map_err(|_| format!("Failed to deserialize record with type {kind}"))?;
     match reader.remaining() {
@@ -59,8 +68,8 @@ mod tests {
     /// What Kafka's tool says of the same bytes.
     #[test]
     fn what_is_wrong_is_said_as_kafka_says_it() {
-        let unknown = "Could not deserialize metadata record due to unknown frame version 2(only frame version 1 is \
-                       supported)";
+        let unknown = "Could not deserialize metadata record due to unknown frame version 2(only frame \
+             version 1 is supported)";
         for (value, expected) in [
             (&[1, 20, 0][..], Ok((20, 0))),
             (&[1, 0x94, 0, 3], Ok((20, 3))),
@@ -81,7 +90,8 @@ mod tests {
             (
                 &[1, 99, 0],
                 Err(
-                    "org.apache.kafka.common.errors.UnsupportedVersionException: Unknown metadata id 99",
+                    "org.apache.kafka.common.errors.UnsupportedVersionException: Unknown \
+                     metadata id 99",
                 ),
             ),
             (

@@ -1,4 +1,5 @@
-//! Stored messages as Kafka's tools print them: JSON with the fields of the version, a tagged one only where it is set.
+//! Stored messages as Kafka's tools print them: JSON with the fields of the version, a tagged one
+//! only where it is set.
 use base::TopicId;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use protocol::layout::{Base, Field, Initial, Layout};

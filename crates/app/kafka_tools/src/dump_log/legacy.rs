@@ -1,10 +1,11 @@
-//! Messages of the formats v0 and v1, as Kafka wrote them before 0.11: each is a batch of its own, and a compressed one
-//! wraps others.
+//! Messages of the formats v0 and v1, as Kafka wrote them before 0.11: each is a batch of its own,
+//! and a compressed one wraps others.
 //!
-//! Only the fields that are always there are read at first. What is wrong with the others is an error only when they are read,
-//! as Kafka's tool has printed the rest by then.
+//! Only the fields that are always there are read at first. What is wrong with the others is an
+//! error only when they are read, as Kafka's tool has printed the rest by then.
 //!
-//! Sources: KIP-31 (offsets within a wrapper), KIP-32 (timestamps), KIP-57 (the checksum of LZ4's header).
+//! Sources: KIP-31 (offsets within a wrapper), KIP-32 (timestamps), KIP-57 (the checksum of LZ4's
+//! header).
 use bytes::{Buf, Bytes};
 use crc_fast::CrcAlgorithm::Crc32IsoHdlc;
 use records::{Compression, DEFAULT_INFLATED_LIMIT, LOG_OVERHEAD};
@@ -160,13 +161,15 @@ impl Message {
             "Found invalid compressed record set with no inner records".to_owned()
         })?;
 
-        // Those of v1 are counted from the first; a wrapper at 0 is one that no broker has given an offset.
+        // Those of v1 are counted from the first; a wrapper at 0 is one that no broker has given an
+        // offset.
         let base_offset = match (self.magic, self.offset) {
             (0, _) | (_, 0) => 0,
             (_, wrapper) if wrapper < last => {
                 return Err(format!(
-                    "Found invalid wrapper offset in compressed v1 message set, wrapper offset '{wrapper}' is less \
-                     than the last inner message offset '{last}' and it is not zero."
+                    "Found invalid wrapper offset in compressed v1 message set, wrapper offset \
+                     '{wrapper}' is less than the last inner message offset '{last}' and it is \
+                     not zero."
                 ));
             }
             (_, wrapper) => wrapper.wrapping_sub(last),

@@ -1,4 +1,5 @@
-//! A log in every message format, taken in as Kafka's tool does: what is cut off is the end, a size that cannot be fails.
+//! A log in every message format, taken in as Kafka's tool does: what is cut off is the end, a size
+//! that cannot be fails.
 use super::{
     super::Stop,
     legacy::{self, Message},
@@ -76,7 +77,8 @@ impl Log {
             Ok(len) if len >= legacy::MIN_LEN => len,
             _ => {
                 return Err(Stop::Failed(format!(
-                    "Found record size {size} smaller than minimum record overhead ({}) in file {}.",
+                    "Found record size {size} smaller than minimum record overhead ({}) in file \
+                     {}.",
                     legacy::MIN_LEN,
                     self.path.display()
                 )));

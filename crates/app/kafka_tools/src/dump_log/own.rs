@@ -75,7 +75,8 @@ impl InternalTopic {
 
         let key = key.ok_or_else(|| {
             Stop::Failed(format!(
-                "Failed to decode message at offset {offset} using the specified decoder (message had a missing key)"
+                "Failed to decode message at offset {offset} using the specified decoder \
+                 (message had a missing key)"
             ))
         })?;
         Ok(match of_coordinator(layouts, key, value) {
@@ -123,7 +124,8 @@ fn metadata(value: Option<&[u8]>) -> Result<String, String> {
     })
 }
 
-/// What the metadata quorum notes, after the name that Kafka's tool gives it; `None` for other control records.
+/// What the metadata quorum notes, after the name that Kafka's tool gives it; `None` for other
+/// control records.
 pub(super) fn control(kind: ControlType, value: &[u8]) -> Option<Result<String, DecodeError>> {
     let (head, name) = match kind {
         ControlType::LeaderChange => ("LeaderChange:", "LeaderChangeMessage"),

@@ -1,4 +1,5 @@
-//! The records of `__remote_log_metadata`, as Java prints the objects that Kafka makes of them (KIP-405).
+//! The records of `__remote_log_metadata`, as Java prints the objects that Kafka makes of them
+//! (KIP-405).
 //!
 //! Kafka refuses some that can be read, as no segment is like that; they are shown with its reason.
 use super::frame;
@@ -49,13 +50,15 @@ fn segment(record: &RemoteLogSegmentMetadataRecord) -> Result<String, String> {
     let end = record.end_offset;
     if start < 0 {
         return Err(format!(
-            "Unexpected start offset = {start}. StartOffset for a remote segment cannot be negative"
+            "Unexpected start offset = {start}. StartOffset for a remote segment cannot be \
+             negative"
         ));
     }
 
     if end < start {
         return Err(format!(
-            "Unexpected end offset = {end}. EndOffset for a remote segment cannot be less than startOffset = {start}"
+            "Unexpected end offset = {end}. EndOffset for a remote segment cannot be less than \
+             startOffset = {start}"
         ));
     }
 
@@ -270,16 +273,17 @@ mod tests {
 
     #[test]
     fn a_segment() {
-        let before = "RemoteLogSegmentMetadata{remoteLogSegmentId=RemoteLogSegmentId{topicIdPartition=\
-                      AAAAAAAAEAAAAAAAAAAAAA:t-3, id=_____________________w}, startOffset=5, endOffset=9, brokerId=1, \
-                      maxTimestampMs=-1, eventTimestampMs=1700000000000, segmentLeaderEpochs={0=0, 2=8}, \
-                      segmentSizeInBytes=100, ";
+        let before = "RemoteLogSegmentMetadata{remoteLogSegmentId=RemoteLogSegmentId{topicIdPartition=AAAAAAAAEAAAAAAAAAAAAA:t-3, \
+             id=_____________________w}, startOffset=5, endOffset=9, brokerId=1, \
+             maxTimestampMs=-1, eventTimestampMs=1700000000000, segmentLeaderEpochs={0=0, 2=8}, \
+             segmentSizeInBytes=100, ";
         let mut record = segment();
         let rest = "customMetadata=Optional.empty, state=COPY_SEGMENT_STARTED, txnIdxEmpty=false}";
         check(&record, Ok(&format!("{before}{rest}")));
         record.custom_metadata = Some(vec![1, 2].into());
         (record.remote_log_segment_state, record.txn_index_empty) = (3, true);
-        let rest = "customMetadata=Optional[CustomMetadata{2 bytes}], state=DELETE_SEGMENT_FINISHED, txnIdxEmpty=true}";
+        let rest = "customMetadata=Optional[CustomMetadata{2 bytes}], state=DELETE_SEGMENT_FINISHED, \
+             txnIdxEmpty=true}";
         check(&record, Ok(&format!("{before}{rest}")));
     }
 
@@ -292,7 +296,8 @@ mod tests {
         };
         let negative =
             "Unexpected start offset = -1. StartOffset for a remote segment cannot be negative";
-        let before = "Unexpected end offset = 4. EndOffset for a remote segment cannot be less than startOffset = 5";
+        let before = "Unexpected end offset = 4. EndOffset for a remote segment cannot be less than \
+             startOffset = 5";
         let no_epochs = "segmentLeaderEpochs can not be null or empty";
 
         for (record, reason) in [
@@ -332,9 +337,9 @@ mod tests {
             remote_log_segment_state: 1,
         };
 
-        let expected = "RemoteLogSegmentMetadataUpdate{remoteLogSegmentId=RemoteLogSegmentId{topicIdPartition=\
-                        AAAAAAAAEAAAAAAAAAAAAA:t-3, id=_____________________w}, customMetadata=\
-                        Optional[CustomMetadata{0 bytes}], state=COPY_SEGMENT_FINISHED, eventTimestampMs=7, brokerId=1}";
+        let expected = "RemoteLogSegmentMetadataUpdate{remoteLogSegmentId=RemoteLogSegmentId{topicIdPartition=AAAAAAAAEAAAAAAAAAAAAA:t-3, \
+             id=_____________________w}, customMetadata=Optional[CustomMetadata{0 bytes}], \
+             state=COPY_SEGMENT_FINISHED, eventTimestampMs=7, brokerId=1}";
         check(&record, Ok(expected));
         record.remote_log_segment_state = 9;
         check(&record, Err("state can not be null"));
@@ -362,8 +367,8 @@ mod tests {
             record.remote_partition_delete_state = state;
             let expected = expected.map(|state| {
                 format!(
-                    "RemotePartitionDeleteMetadata{{topicPartition=AAAAAAAAEAAAAAAAAAAAAA:t-3, state={state}, \
-                     eventTimestampMs=7, brokerId=1}}"
+                    "RemotePartitionDeleteMetadata{{topicPartition=AAAAAAAAEAAAAAAAAAAAAA:t-3, \
+                     state={state}, eventTimestampMs=7, brokerId=1}}"
                 )
             });
             check(&record, expected.as_deref().map_err(|reason| *reason));
@@ -384,9 +389,9 @@ mod tests {
             ..Default::default()
         };
 
-        let expected = "RemoteLogSegmentMetadataSnapshot{segmentId=_____________________w, startOffset=-1, endOffset=-2, \
-                        maxTimestampMs=0, segmentLeaderEpochs={4=6}, segmentSizeInBytes=0, \
-                        customMetadata=Optional.empty, state=DELETE_SEGMENT_STARTED, txnIdxEmpty=false}";
+        let expected = "RemoteLogSegmentMetadataSnapshot{segmentId=_____________________w, startOffset=-1, \
+             endOffset=-2, maxTimestampMs=0, segmentLeaderEpochs={4=6}, segmentSizeInBytes=0, \
+             customMetadata=Optional.empty, state=DELETE_SEGMENT_STARTED, txnIdxEmpty=false}";
         check(&record, Ok(expected));
         record.segment_leader_epochs.clear();
         check(&record, Err("segmentLeaderEpochs can not be null or empty"));
@@ -403,7 +408,8 @@ mod tests {
             ),
             (
                 b"text",
-                "Could not deserialize metadata record due to unknown frame version 116(only frame version 1 is supported)",
+                "Could not deserialize metadata record due to unknown frame version 116(only \
+                 frame version 1 is supported)",
             ),
             (
                 &[1, 4, 0],

@@ -1,4 +1,5 @@
-//! Reads a new voter's id, directory id and endpoints from its settings and its metadata directory (KIP-853).
+//! Reads a new voter's id, directory id and endpoints from its settings and its metadata directory
+//! (KIP-853).
 use crate::{Stop, client::Pairs, storage};
 use ::client::{
     Address,
@@ -174,11 +175,13 @@ mod tests {
         for (settings, expected) in [
             (
                 base.clone(),
-                "controller 3 with directory id tqAvxsiXSJSvjZzzSjyDbQ and endpoints: B://[::1]:9094, A://a.example:19093",
+                "controller 3 with directory id tqAvxsiXSJSvjZzzSjyDbQ and endpoints: \
+                 B://[::1]:9094, A://a.example:19093",
             ),
             (
                 without("advertised") + "\ncontroller.listener.names=A",
-                "controller 3 with directory id tqAvxsiXSJSvjZzzSjyDbQ and endpoints: A://localhost:9093",
+                "controller 3 with directory id tqAvxsiXSJSvjZzzSjyDbQ and endpoints: \
+                 A://localhost:9093",
             ),
             (
                 without("node.id"),

@@ -1,4 +1,5 @@
-//! What the test measured, by window and in all. Time is an argument, in milliseconds since the start.
+//! What the test measured, by window and in all. Time is an argument, in milliseconds since the
+//! start.
 
 /// Maximum number of latency samples for percentiles. They are evenly spread.
 const MAX_SAMPLES: u64 = 500_000;
@@ -65,7 +66,8 @@ impl Stats {
         self.is_silent = true;
     }
 
-    /// Adds an acknowledged record. Returns the lines to print: the start of the steady state, and a completed window.
+    /// Adds an acknowledged record. Returns the lines to print: the start of the steady state, and
+    /// a completed window.
     pub(super) fn record(&mut self, now_ms: u64, latency_ms: u32, bytes: u64) -> Vec<String> {
         if self.all.count.is_multiple_of(self.sampling.max(1)) {
             self.latencies.push(latency_ms);
@@ -92,8 +94,8 @@ impl Stats {
     fn window_line(&self, now_ms: u64) -> String {
         let (records, mib, mean) = self.window.rates(now_ms - self.window_start_ms);
         format!(
-            "{} records sent, {records:.1} records/sec ({mib:.2} MB/sec), {mean:.1} ms avg latency, {:.1} ms max \
-             latency.",
+            "{} records sent, {records:.1} records/sec ({mib:.2} MB/sec), {mean:.1} ms avg \
+             latency, {:.1} ms max latency.",
             self.window.count,
             f64::from(self.window.max_latency)
         )
@@ -108,8 +110,9 @@ impl Stats {
         };
         let [p50, p95, p99, p999] = [0.5, 0.95, 0.99, 0.999].map(at);
         format!(
-            "{}{} records sent, {records:.6} records/sec ({mib:.2} MB/sec), {mean:.2} ms avg latency, {:.2} ms max \
-             latency, {p50} ms 50th, {p95} ms 95th, {p99} ms 99th, {p999} ms 99.9th.",
+            "{}{} records sent, {records:.6} records/sec ({mib:.2} MB/sec), {mean:.2} ms avg \
+             latency, {:.2} ms max latency, {p50} ms 50th, {p95} ms 95th, {p99} ms 99th, {p999} \
+             ms 99.9th.",
             self.all.count,
             if self.is_steady { " steady state" } else { "" },
             f64::from(self.all.max_latency)
@@ -128,15 +131,16 @@ mod tests {
         assert_eq!(
             stats.record(1000, 30, 1 << 20),
             [
-                "2 records sent, 2.0 records/sec (2.00 MB/sec), 20.0 ms avg latency, 30.0 ms max latency."
+                "2 records sent, 2.0 records/sec (2.00 MB/sec), 20.0 ms avg latency, 30.0 ms max \
+                 latency."
             ]
         );
         stats.silence();
         assert!(stats.record(2000, 5, 0).is_empty());
         assert_eq!(
             stats.total_line(2000),
-            "3 records sent, 1.500000 records/sec (1.00 MB/sec), 15.00 ms avg latency, 30.00 ms max latency, \
-             10 ms 50th, 30 ms 95th, 30 ms 99th, 30 ms 99.9th."
+            "3 records sent, 1.500000 records/sec (1.00 MB/sec), 15.00 ms avg latency, 30.00 ms \
+             max latency, 10 ms 50th, 30 ms 95th, 30 ms 99th, 30 ms 99.9th."
         );
     }
 

@@ -28,7 +28,8 @@ pub(super) fn topics(text: &str) -> Result<BTreeSet<String>, Stop> {
     Ok(topics)
 }
 
-/// Reads the file of `--reassignment-json-file`, also with partitions that are named more than once.
+/// Reads the file of `--reassignment-json-file`, also with partitions that are named more than
+/// once.
 pub(super) fn assignment(text: &str) -> Result<Vec<(TopicPartition, Vec<NodeId>)>, Stop> {
     entries(text, "partitions")?.iter().map(partition).collect()
 }
@@ -140,7 +141,8 @@ fn partition(entry: &Value) -> Result<(TopicPartition, Vec<NodeId>), Stop> {
         let replicas = join(replicas, ", ");
         let directories = join(directories, ", ");
         return Err(Stop::Failed(format!(
-            "Size of replicas list [{replicas}] is different from size of log dirs list [{directories}] for partition {at}"
+            "Size of replicas list [{replicas}] is different from size of log dirs list \
+             [{directories}] for partition {at}"
         )));
     }
 
@@ -247,7 +249,8 @@ mod tests {
             ),
             (
                 r#"{"topic":"a","partition":0,"replicas":[1,2,1]}"#,
-                "Partition replica lists may not contain duplicate entries: a-0 contains multiple entries for 1",
+                "Partition replica lists may not contain duplicate entries: a-0 contains \
+                 multiple entries for 1",
             ),
             (
                 r#"{"topic":"a","partition":0,"replicas":["1"]}"#,

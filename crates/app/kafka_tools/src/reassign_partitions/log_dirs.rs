@@ -34,7 +34,8 @@ pub(super) async fn start(
                     // Kafka's tool ends the line with a space.
                     writeln!(
                         out,
-                        "Successfully started moving log directory to {path} for replica {partition} with broker {broker} "
+                        "Successfully started moving log directory to {path} for replica \
+                         {partition} with broker {broker} "
                     )?;
                 }
                 Err(error) if error.code() == Some(ErrorCode::REPLICA_NOT_AVAILABLE) => {}
@@ -140,8 +141,8 @@ fn status(replica: &PartitionReplica, wanted: &str, found: &ReplicaLogDirs) -> S
     let PartitionReplica { partition, broker } = replica;
     match (&found.current, &found.future) {
         (None, _) => format!(
-            "Partition {partition} is not found in any live log dir on broker {broker}. There is likely an offline log directory on \
-             the broker."
+            "Partition {partition} is not found in any live log dir on broker {broker}. There is \
+             likely an offline log directory on the broker."
         ),
         (_, Some((future, _))) if future == wanted => {
             format!(
@@ -151,7 +152,8 @@ fn status(replica: &PartitionReplica, wanted: &str, found: &ReplicaLogDirs) -> S
         }
         (_, Some((future, _))) => {
             format!(
-                "Partition {partition} on broker {broker} is being moved to log dir {future} instead of {wanted}."
+                "Partition {partition} on broker {broker} is being moved to log dir {future} \
+                 instead of {wanted}."
             )
         }
         (Some((current, _)), None) if current == wanted => {
@@ -162,7 +164,8 @@ fn status(replica: &PartitionReplica, wanted: &str, found: &ReplicaLogDirs) -> S
         }
         (Some((current, _)), None) => {
             format!(
-                "Partition {partition} on broker {broker} is not being moved from log dir {current} to {wanted}."
+                "Partition {partition} on broker {broker} is not being moved from log dir \
+                 {current} to {wanted}."
             )
         }
     }

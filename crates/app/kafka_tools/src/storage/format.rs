@@ -1,4 +1,5 @@
-//! `kafka-storage format`: log directories for a server that has not started yet, with the first metadata of its cluster.
+//! `kafka-storage format`: log directories for a server that has not started yet, with the first
+//! metadata of its cluster.
 //!
 //! The files have Kafka's format, so both Mainstem and Apache Kafka can start on them.
 use super::{
@@ -36,8 +37,8 @@ pub(super) fn run(
     let (formatted, empty) = sort(server, cluster_id)?;
     if let Some(folder) = formatted.first().filter(|_| !args.has("ignore-formatted")) {
         return Err(Stop::Failed(format!(
-            "Log directory {} is already formatted. Use --ignore-formatted to ignore this directory and format the \
-             others.",
+            "Log directory {} is already formatted. Use --ignore-formatted to ignore this \
+             directory and format the others.",
             folder.display()
         )));
     }
@@ -89,7 +90,8 @@ pub(super) fn run(
         .map_err(unusable)
 }
 
-/// Written before `meta.properties`, so that a directory can be formatted again after a crash in between.
+/// Written before `meta.properties`, so that a directory can be formatted again after a crash in
+/// between.
 fn leave(folder: &Path, records: &[Record], voters: Option<&Voters>) -> io::Result<()> {
     bootstrap::write_records(folder, records)?;
     let Some(voters) = voters else { return Ok(()) };
@@ -118,9 +120,9 @@ fn sort(server: &ServerConfig, cluster_id: &str) -> Result<(Vec<PathBuf>, Vec<Pa
 
         if let Some(found) = node_id(&meta).filter(|found| **found != node) {
             return Err(Stop::Failed(format!(
-                "Stored node id {found} doesn't match previous node id {node} in {}. If you moved your data, make sure \
-                 your configured node id matches. If you intend to create a new node, you should remove all data in \
-                 your data directories.",
+                "Stored node id {found} doesn't match previous node id {node} in {}. If you \
+                 moved your data, make sure your configured node id matches. If you intend to \
+                 create a new node, you should remove all data in your data directories.",
                 path.display()
             )));
         }
@@ -133,14 +135,16 @@ fn has_static_voters(server: &ServerConfig) -> bool {
     !server.quorum.controller_quorum_voters.0.is_empty()
 }
 
-/// The voters of a quorum that may change; `None` where the settings name them, or they are elsewhere.
+/// The voters of a quorum that may change; `None` where the settings name them, or they are
+/// elsewhere.
 fn first_voters(args: &Arguments, server: &ServerConfig) -> Result<Option<Voters>, Stop> {
     let is_controller = server.node.process_roles.controller;
     if has_static_voters(server) && args.count(&["standalone", "initial-controllers"]) > 0 {
         return Err(Stop::failed(
-            "You cannot specify controller.quorum.voters and format the node with --initial-controllers or \
-             --standalone. If you want to use dynamic quorum, please remove controller.quorum.voters and specify \
-             controller.quorum.bootstrap.servers instead.",
+            "You cannot specify controller.quorum.voters and format the node with \
+             --initial-controllers or --standalone. If you want to use dynamic quorum, please \
+             remove controller.quorum.voters and specify controller.quorum.bootstrap.servers \
+             instead.",
         ));
     }
 
@@ -178,8 +182,9 @@ fn first_voters(args: &Arguments, server: &ServerConfig) -> Result<Option<Voters
 
     if is_controller && !has_static_voters(server) && !args.has("no-initial-controllers") {
         return Err(Stop::failed(
-            "Because controller.quorum.voters is not set on this controller, you must specify one of the following: \
-             --standalone, --initial-controllers, or --no-initial-controllers.",
+            "Because controller.quorum.voters is not set on this controller, you must specify \
+             one of the following: --standalone, --initial-controllers, or \
+             --no-initial-controllers.",
         ));
     }
     Ok(None)
@@ -260,7 +265,8 @@ fn shown(records: &[Record], metadata_version: i16) -> String {
 
     let records = shown.collect::<Vec<_>>().join(", ");
     format!(
-        "BootstrapMetadata(records=[{records}], metadataVersionLevel={metadata_version}, source=format command)"
+        "BootstrapMetadata(records=[{records}], metadataVersionLevel={metadata_version}, \
+         source=format command)"
     )
 }
 

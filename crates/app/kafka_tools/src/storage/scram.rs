@@ -1,4 +1,5 @@
-//! `--add-scram MECHANISM=[name=...,password=...]`: credentials that a cluster begins with (KIP-900).
+//! `--add-scram MECHANISM=[name=...,password=...]`: credentials that a cluster begins with
+//! (KIP-900).
 use super::Stop;
 use base64::{
     Engine as _, alphabet,

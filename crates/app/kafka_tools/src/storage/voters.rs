@@ -1,4 +1,5 @@
-//! `--initial-controllers ID@HOST:PORT:DIRECTORY,...`: who votes first in a quorum whose voters may change (KIP-853).
+//! `--initial-controllers ID@HOST:PORT:DIRECTORY,...`: who votes first in a quorum whose voters may
+//! change (KIP-853).
 use super::Stop;
 use base::{NodeId, TopicId};
 use quorum::{VoterEndpoint, VoterKey};

@@ -57,14 +57,16 @@ pub(super) async fn delete(args: &Arguments, admin: &Admin, groups: Vec<String>)
             let reason = errors::exception(&error);
             writeln!(
                 out,
-                "* Internal topics of the streams group '{group}' could not be deleted due to: {reason}"
+                "* Internal topics of the streams group '{group}' could not be deleted due to: \
+                 {reason}"
             )?;
         }
     } else if !topics.is_empty() {
         let groups = join(topics.keys(), "', '");
         writeln!(
             out,
-            "Deletion of associated internal topics of the streams groups ('{groups}') was successful."
+            "Deletion of associated internal topics of the streams groups ('{groups}') was \
+             successful."
         )?;
     }
     Ok(())
@@ -75,10 +77,12 @@ fn obstacle(group: &str, state: Option<Option<GroupState>>) -> Option<String> {
     match state {
         Some(None | Some(GroupState::Empty)) => None,
         Some(Some(_)) => Some(format!(
-            "org.apache.kafka.common.errors.GroupNotEmptyException: Streams group '{group}' is not EMPTY."
+            "org.apache.kafka.common.errors.GroupNotEmptyException: Streams group '{group}' is \
+             not EMPTY."
         )),
         None => Some(format!(
-            "java.lang.IllegalArgumentException: Group '{group}' does not exist or is not a streams group."
+            "java.lang.IllegalArgumentException: Group '{group}' does not exist or is not a \
+             streams group."
         )),
     }
 }
@@ -110,8 +114,8 @@ fn print_groups(deleted: &[String], failed: &BTreeMap<String, String>) -> io::Re
     Ok(())
 }
 
-/// Returns the repartition and changelog topics that are the group's own. Says so of those that it leaves out, unless
-/// they are input topics too.
+/// Returns the repartition and changelog topics that are the group's own. Says so of those that it
+/// leaves out, unless they are input topics too.
 pub(super) fn internal_topics(group: &StreamsGroupDescription) -> io::Result<BTreeSet<String>> {
     let inputs: BTreeSet<&String> = subtopologies(group)
         .flat_map(|part| &part.source_topics)
@@ -132,8 +136,8 @@ pub(super) fn internal_topics(group: &StreamsGroupDescription) -> io::Result<BTr
             own.insert(topic.clone());
         } else {
             print_error(&format!(
-                "The internal topic '{topic}' is not inferred as internal and thus will not be deleted with the group \
-                 '{id}'."
+                "The internal topic '{topic}' is not inferred as internal and thus will not be \
+                 deleted with the group '{id}'."
             ))?;
         }
     }

@@ -106,7 +106,8 @@ fn print_members(group: &StreamsGroupDescription, verbose: bool) -> io::Result<(
         if verbose {
             write!(
                 out,
-                "{target_epoch:25} {topology_epoch:15}{member:member_width$} {protocol:15} {epoch:15} "
+                "{target_epoch:25} {topology_epoch:15}{member:member_width$} {protocol:15} \
+                 {epoch:15} "
             )?;
         } else {
             write!(out, "{member:member_width$} ")?;
@@ -174,7 +175,8 @@ fn tasks(prefix: &str, tasks: &StreamsTasks) -> String {
     )
 }
 
-/// Returns the partitions that active tasks read. A task also stands for partitions that its smaller inputs lack.
+/// Returns the partitions that active tasks read. A task also stands for partitions that its
+/// smaller inputs lack.
 fn active_partitions(group: &StreamsGroupDescription) -> BTreeSet<TopicPartition> {
     let by_id: BTreeMap<&String, _> = subtopologies(group)
         .map(|part| (&part.id, part))

@@ -1,4 +1,5 @@
-//! `--describe --topology`: the processors of an application, from a broker that stores them (KIP-1331).
+//! `--describe --topology`: the processors of an application, from a broker that stores them
+//! (KIP-1331).
 use super::print_error;
 use crate::{Stop, render::join};
 use ::client::{Admin, admin::StreamsGroupDescription};
@@ -38,8 +39,8 @@ pub(super) async fn print(admin: &Admin, group: &StreamsGroupDescription) -> Res
     match &described.topology_description {
         Some(topology) => writeln!(ForPeople::stdout(), "{}", format(topology))?,
         None if described.topology_description_status == PLUGIN_FAILED => print_error(&format!(
-            "The broker failed to fetch the topology description for streams group '{id}'. See the broker logs for \
-             details."
+            "The broker failed to fetch the topology description for streams group '{id}'. See \
+             the broker logs for details."
         ))?,
         None => print_error(&format!(
             "No topology description is stored for streams group '{id}'."

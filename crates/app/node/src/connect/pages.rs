@@ -2,7 +2,8 @@
 
 use connect::catalogue::Kind;
 
-/// Settings of Java's connectors that no definition has, and whose treatment a page shows if its connector has a rule for them.
+/// Settings of Java's connectors that no definition has, and whose treatment a page shows if its
+/// connector has a rule for them.
 const UNDEFINED: &[&str] = &[
     "jdbc.credentials.provider.*",
     "generate.timeout",

@@ -1,7 +1,7 @@
 //! The HTTP ports with TLS and a login, on a cluster with SASL and ACLs.
 //!
-//! With `MAINSTEM_TEST_BOOTSTRAP`, the cluster is the one at that address, such as Apache Kafka. It must have the settings of
-//! [`BROKER`], and no data.
+//! With `MAINSTEM_TEST_BOOTSTRAP`, the cluster is the one at that address, such as Apache Kafka. It
+//! must have the settings of [`BROKER`], and no data.
 mod audit;
 mod connect;
 mod groups;
@@ -78,7 +78,8 @@ fn signed_jwt(claims: Value, signer: u8) -> String {
     )
 }
 
-/// A cluster whose users have the password `secret`. `admin` is a super user, and `nobody` has no rights.
+/// A cluster whose users have the password `secret`. `admin` is a super user, and `nobody` has no
+/// rights.
 struct Fixture {
     node: Node,
     folder: tempfile::TempDir,
@@ -147,7 +148,8 @@ impl Fixture {
         }
     }
 
-    /// Returns the settings of a server with `https` on a free port. `{folder}` in `more` stands for the folder.
+    /// Returns the settings of a server with `https` on a free port. `{folder}` in `more` stands
+    /// for the folder.
     fn settings(&self, more: &str) -> Properties {
         let bootstrap = &self.bootstrap;
         let port = testkit::free_port();
@@ -209,7 +211,8 @@ impl Fixture {
         .await;
     }
 
-    /// `caller` is a user, `USER:PASSWORD`, a whole header, or empty for a stranger. `call` is a method and a path.
+    /// `caller` is a user, `USER:PASSWORD`, a whole header, or empty for a stranger. `call` is a
+    /// method and a path.
     fn request(&self, server: SocketAddr, caller: &str, call: &str, body: &Value) -> web::Request {
         let (method, path) = call.split_once(' ').unwrap();
         let url = Url::parse(&format!("https://{server}")).unwrap();
@@ -250,7 +253,8 @@ impl Fixture {
         self.send(server, caller, call, &Value::Null).await.0
     }
 
-    /// Sends each route as a stranger and as a user without rights. Only the routes that are named may need less than a right.
+    /// Sends each route as a stranger and as a user without rights. Only the routes that are named
+    /// may need less than a right.
     async fn walk(
         &self,
         server: SocketAddr,

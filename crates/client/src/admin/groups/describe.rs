@@ -31,8 +31,8 @@ pub struct GroupDescription {
     pub state: GroupState,
     /// `consumer` or `share`. A classic group can have others, such as `connect`.
     pub protocol_type: String,
-    /// How partitions are assigned. In a classic group, this is an assignor of its members, and otherwise one of the
-    /// broker.
+    /// How partitions are assigned. In a classic group, this is an assignor of its members, and
+    /// otherwise one of the broker.
     pub assignor: String,
     /// The broker that coordinates the group.
     pub coordinator: NodeId,
@@ -69,14 +69,15 @@ pub struct GroupMember {
     pub assignment: Vec<TopicPartition>,
     /// The partitions that the member will have (KIP-848).
     pub target_assignment: Option<Vec<TopicPartition>>,
-    /// Whether the member uses the protocol of its group. In a group that is being upgraded, it can still use the
-    /// classic one (KIP-1099). `None` if the broker does not send it.
+    /// Whether the member uses the protocol of its group. In a group that is being upgraded, it can
+    /// still use the classic one (KIP-1099). `None` if the broker does not send it.
     pub upgraded: Option<bool>,
 }
 
 impl Admin {
-    /// Returns consumer groups (KIP-848) and classic groups of consumers. For a group that does not exist, the error
-    /// is GROUP_ID_NOT_FOUND. Brokers older than Kafka 4.0 return the state `Dead`.
+    /// Returns consumer groups (KIP-848) and classic groups of consumers. For a group that does not
+    /// exist, the error is GROUP_ID_NOT_FOUND. Brokers older than Kafka 4.0 return the state
+    /// `Dead`.
     pub async fn describe_consumer_groups(
         &self,
         groups: &[String],

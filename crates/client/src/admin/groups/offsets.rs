@@ -70,7 +70,8 @@ pub struct ShareGroupOffset {
     pub start_offset: i64,
     /// -1 if it is not known.
     pub leader_epoch: i32,
-    /// The number of records that are not finished. `None` if the broker is older than Kafka 4.2 (KIP-1226).
+    /// The number of records that are not finished. `None` if the broker is older than Kafka 4.2
+    /// (KIP-1226).
     pub lag: Option<i64>,
 }
 
@@ -87,8 +88,8 @@ pub struct ShareGroupOffsets {
 const LAST_WITH_NAMES: i16 = 9;
 
 impl Admin {
-    /// Returns the committed offsets of classic, consumer and streams groups. With `require_stable`, it waits for
-    /// transactions that are committing offsets (KIP-447).
+    /// Returns the committed offsets of classic, consumer and streams groups. With
+    /// `require_stable`, it waits for transactions that are committing offsets (KIP-447).
     pub fn list_group_offsets<'a>(
         &'a self,
         groups: &'a [OffsetsOf],
@@ -136,8 +137,8 @@ impl Admin {
         }
     }
 
-    /// Sets the committed offsets of a classic, consumer or streams group. It fails with UNKNOWN_MEMBER_ID if the
-    /// group has members, because only they can commit.
+    /// Sets the committed offsets of a classic, consumer or streams group. It fails with
+    /// UNKNOWN_MEMBER_ID if the group has members, because only they can commit.
     pub async fn alter_group_offsets(
         &self,
         group: &str,
@@ -147,10 +148,11 @@ impl Admin {
             .await
     }
 
-    /// Commits offsets as a member of a classic, consumer or streams group. It is for members that are not a
-    /// [`Consumer`](crate::Consumer), which commits for itself.
+    /// Commits offsets as a member of a classic, consumer or streams group. It is for members that
+    /// are not a [`Consumer`](crate::Consumer), which commits for itself.
     ///
-    /// The coordinator refuses the commit if the member is no longer in the group, or if the group rebalances.
+    /// The coordinator refuses the commit if the member is no longer in the group, or if the group
+    /// rebalances.
     ///
     /// ```no_run
     /// # use mainstem_client::{Admin, Error, TopicPartition, admin::CommittedOffset, group::Member};

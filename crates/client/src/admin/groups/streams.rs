@@ -155,8 +155,8 @@ impl Admin {
         .await
     }
 
-    /// Removes members from a streams group, by sending the last heartbeat in their place. A member that still runs
-    /// joins again.
+    /// Removes members from a streams group, by sending the last heartbeat in their place. A member
+    /// that still runs joins again.
     pub async fn remove_streams_members(
         &self,
         group: &str,

@@ -35,7 +35,8 @@ use wire::Reader;
 /// Brokers 1 and 2 of a cluster that changes as a test tells it.
 struct Scripted {
     ports: [u16; 2],
-    /// Broker that coordinates every group, and leads partition 1 of topic `t`; broker 1 leads partition 0.
+    /// Broker that coordinates every group, and leads partition 1 of topic `t`; broker 1 leads
+    /// partition 0.
     chosen: AtomicI32,
     /// What broker 2 says when asked for offsets.
     refusal: AtomicI16,
@@ -403,7 +404,8 @@ fn a_failure_makes_stale_what_it_says_has_moved() {
         address: "h:1".into(),
     };
 
-    // After a failure: topics to ask about, coordinators still known, whether to ask who the brokers are.
+    // After a failure: topics to ask about, coordinators still known, whether to ask who the
+    // brokers are.
     for (target, error, topics, coordinators, brokers) in [
         (
             &leader,

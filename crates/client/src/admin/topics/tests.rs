@@ -28,7 +28,8 @@ fn page(topics: &[(&str, &[i32])], next: Option<(&str, i32)>) -> DescribeTopicPa
     }
 }
 
-/// Asks about a, b and c and plays the pages. Shows what each question named, and the topics with their partitions.
+/// Asks about a, b and c and plays the pages. Shows what each question named, and the topics with
+/// their partitions.
 #[track_caller]
 fn check_pages(pages: Vec<DescribeTopicPartitionsResponse>, requested: &[&str], described: &str) {
     let mut collected = Pages::new(["c", "a", "b", "a"].map(str::to_owned).to_vec());

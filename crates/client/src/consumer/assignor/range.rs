@@ -1,10 +1,10 @@
-//! Divides each topic into ranges, one for each subscriber. The first ones get one partition more if the numbers do
-//! not fit.
+//! Divides each topic into ranges, one for each subscriber. The first ones get one partition more
+//! if the numbers do not fit.
 //!
-//! Topics with the same subscribers and the same number of partitions are divided in the same way: the same member
-//! gets partition 0 of all of them. Where racks matter (KIP-881), members first get partitions with a replica in
-//! their rack, within the same shares. The rest is divided without looking at racks. Equal division is more important
-//! than racks.
+//! Topics with the same subscribers and the same number of partitions are divided in the same way:
+//! the same member gets partition 0 of all of them. Where racks matter (KIP-881), members first get
+//! partitions with a replica in their rack, within the same shares. The rest is divided without
+//! looking at racks. Equal division is more important than racks.
 use super::{Member, Plan, Racks, SubscribedTopics, index, nothing, racks_matter};
 use crate::TopicPartition;
 use base::ColdSort;
@@ -63,8 +63,8 @@ fn match_racks(shares: &mut [Share<'_>], plan: &mut Plan) {
     }
 }
 
-/// Gives a partition of all these topics to the first member that has a share left in all of them and a replica of
-/// each nearby.
+/// Gives a partition of all these topics to the first member that has a share left in all of them
+/// and a replica of each nearby.
 fn match_co_partitioned(shares: &mut [&mut Share<'_>], plan: &mut Plan) {
     let [first, ..] = shares else { return };
     let partitions = first.partitions.len();

@@ -1,5 +1,5 @@
-//! Gives the partitions of all topics to one member after the other, and skips members that do not subscribe to the
-//! topic.
+//! Gives the partitions of all topics to one member after the other, and skips members that do not
+//! subscribe to the topic.
 use super::{Member, Plan, SubscribedTopics, index, nothing};
 use crate::TopicPartition;
 use base::ColdSort;

@@ -1,20 +1,23 @@
 //! Balances the partitions and moves as few as possible (KIP-54).
 //!
-//! Each member says what it had in its last generation ([`claims`]). If all subscribe to the same topics, the share
-//! of each member is known in advance ([`alike`]). Otherwise, partitions move one by one as long as that improves the
-//! balance ([`general`]). Balance comes first, then racks (KIP-881), then keeping partitions: a member loses a
-//! partition without a replica in its rack if another one can have it and the balance stays the same.
+//! Each member says what it had in its last generation ([`claims`]). If all subscribe to the same
+//! topics, the share of each member is known in advance ([`alike`]). Otherwise, partitions move one
+//! by one as long as that improves the balance ([`general`]). Balance comes first, then racks
+//! (KIP-881), then keeping partitions: a member loses a partition without a replica in its rack if
+//! another one can have it and the balance stays the same.
 //!
-//! The cooperative variant (KIP-429) makes the same decision. Then it holds back every partition that another member
-//! still owns. The owner gives it up and joins again, and the next round assigns it.
+//! The cooperative variant (KIP-429) makes the same decision. Then it holds back every partition
+//! that another member still owns. The owner gives it up and joins again, and the next round
+//! assigns it.
 //!
 //! Members, topics and partitions are numbers here, in the order of their names.
 //!
-//! One limit is the same as in the Java classes: a partition that is far from its owner is assigned anew in every
-//! round. So a cooperative group in racks with few replicas can need several rounds. If subscriptions also differ, it
-//! may, in rare cases, never settle.
+//! One limit is the same as in the Java classes: a partition that is far from its owner is assigned
+//! anew in every round. So a cooperative group in racks with few replicas can need several rounds.
+//! If subscriptions also differ, it may, in rare cases, never settle.
 //!
-//! Differences from the Java classes, whose results depend on hash maps or which fail in these cases:
+//! Differences from the Java classes, whose results depend on hash maps or which fail in these
+//! cases:
 //!
 //! - Claims to partitions that do not exist are ignored.
 //! - Of several claims, the one of the newest generation counts.

@@ -1,7 +1,7 @@
 //! The data that members of a classic group exchange in JoinGroup and SyncGroup.
 //!
-//! It begins with a version of two bytes. Newer versions only add fields at the end. A version that is too new is
-//! read as the newest known one, without the additional fields.
+//! It begins with a version of two bytes. Newer versions only add fields at the end. A version that
+//! is too new is read as the newest known one, without the additional fields.
 use crate::TopicPartition;
 use base::CollectOrdered;
 use bytes::Bytes;
@@ -25,7 +25,8 @@ pub struct Subscription {
     pub topics: BTreeSet<Arc<str>>,
     /// Data of the assignor. See [`super::Assignor::user_data`].
     pub user_data: Option<Bytes>,
-    /// The partitions that the member has while it joins. Empty with an eager protocol. Sent since version 1.
+    /// The partitions that the member has while it joins. Empty with an eager protocol. Sent since
+    /// version 1.
     pub owned: BTreeSet<TopicPartition>,
     /// The generation in which `owned` was assigned. -1 if there is none. Sent since version 2.
     pub generation: i32,
@@ -93,7 +94,8 @@ const SUBSCRIPTION: &str = "subscription";
 const ASSIGNMENT: &str = "assignment";
 
 impl Subscription {
-    /// Encodes it in the newest version. Members that know an older one ignore the additional fields.
+    /// Encodes it in the newest version. Members that know an older one ignore the additional
+    /// fields.
     pub fn encode(&self) -> Result<Bytes, Error> {
         self.encode_as(*ConsumerProtocolSubscription::VERSIONS.end())
     }

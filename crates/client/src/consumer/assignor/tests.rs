@@ -1,6 +1,7 @@
-//! Cases are lines: `assignor | topics | members | plan`. A name is one letter. `t=3` is a topic of three partitions,
-//! `u:xy,z` one of two, with replicas in racks x and y and in rack z. `a@x!i:tu<t0.u1#5` is member `a` in rack `x` with
-//! the instance id `i`, which subscribes to `t` and `u`, and owns two partitions since generation 5.
+//! Cases are lines: `assignor | topics | members | plan`. A name is one letter. `t=3` is a topic of
+//! three partitions, `u:xy,z` one of two, with replicas in racks x and y and in rack z.
+//! `a@x!i:tu<t0.u1#5` is member `a` in rack `x` with the instance id `i`, which subscribes to `t`
+//! and `u`, and owns two partitions since generation 5.
 mod encoding;
 mod properties;
 
@@ -81,9 +82,9 @@ fn written(plan: &Plan) -> String {
     plan.iter().map(given).collect::<Vec<_>>().join(" ")
 }
 
-/// Made by running the assignors of kafka-clients 4.3.1 (4.4 decides the same) over the first three columns. Each was run
-/// 24 times with other names in the same order; lines where the response depended on the hashes of the names were left
-/// out, and so were those like the ones below.
+/// Made by running the assignors of kafka-clients 4.3.1 (4.4 decides the same) over the first three
+/// columns. Each was run 24 times with other names in the same order; lines where the response
+/// depended on the hashes of the names were left out, and so were those like the ones below.
 #[test]
 fn assigns_as_kafka_does() {
     check(include_str!("tests/kafka-4.3.1.txt"));

@@ -43,7 +43,8 @@ impl Commit {
         }
     }
 
-    /// Waits for the commit. A failure is only logged, because it only means that some records are read twice.
+    /// Waits for the commit. A failure is only logged, because it only means that some records are
+    /// read twice.
     pub(in crate::consumer) async fn logged(self) {
         if let Err(error) = self.result().await {
             tracing::warn!(error = %crate::Chain(&error), "cannot commit offsets before partitions are revoked");
@@ -52,7 +53,8 @@ impl Commit {
 }
 
 impl State {
-    /// Returns the offsets to commit. Leaves out positions in topics that were deleted and created again.
+    /// Returns the offsets to commit. Leaves out positions in topics that were deleted and created
+    /// again.
     fn consumed(&self) -> Offsets {
         let metadata = self.cluster.metadata();
         let consumed = |at: &TopicPartition| {
@@ -111,7 +113,8 @@ impl State {
             .unwrap_or_default()
     }
 
-    /// Commits in the background. Repeats the commit after errors, except those with one of these codes.
+    /// Commits in the background. Repeats the commit after errors, except those with one of these
+    /// codes.
     fn commit_unless(
         &mut self,
         offsets: Offsets,
@@ -316,7 +319,8 @@ impl State {
     }
 }
 
-/// Returns how a commit has ended. A member that the coordinator does not know has lost its partitions.
+/// Returns how a commit has ended. A member that the coordinator does not know has lost its
+/// partitions.
 fn commit_outcome(result: &Result<(), Error>) -> CommitOutcome {
     let code = result.as_ref().err().and_then(Error::code);
     match code {

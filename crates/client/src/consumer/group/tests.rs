@@ -203,7 +203,8 @@ fn offsets(offsets: &[(&str, i64)]) -> BTreeMap<TopicPartition, CommittedOffset>
         .collect()
 }
 
-/// Makes the consumer a member of its group that has not polled yet, as whose membership the test speaks.
+/// Makes the consumer a member of its group that has not polled yet, as whose membership the test
+/// speaks.
 fn subscribe(consumer: &mut Consumer) -> watch::Sender<MemberStatus> {
     let identity = Identity {
         generation: 1,

@@ -1,8 +1,9 @@
 //! A consumer in a classic group. Decides which partitions it has, and when it is ready to join.
 //!
-//! `group::classic` decides about the membership itself. With an eager assignor, a consumer gives up all partitions before
-//! it joins. With a cooperative one, it keeps them. After the round, it gives up those that go to others, and joins again so
-//! that they get them (KIP-429). It joins only after it has carried out all changes.
+//! `group::classic` decides about the membership itself. With an eager assignor, a consumer gives
+//! up all partitions before it joins. With a cooperative one, it keeps them. After the round, it
+//! gives up those that go to others, and joins again so that they get them (KIP-429). It joins only
+//! after it has carried out all changes.
 //!
 //! The leader assigns partitions for all members, and watches their topics.
 use super::{Change, Identity, NextStep, Ownership, Partitions, Polls};
@@ -29,7 +30,8 @@ pub(in crate::consumer) struct Settings {
     /// Longest time between two polls. In a rebalance, the others wait for this member as long.
     pub(in crate::consumer) max_poll_interval: Duration,
     pub(in crate::consumer) instance_id: Option<String>,
-    /// Whether members keep their partitions during a rebalance, with every assignor that the group can choose.
+    /// Whether members keep their partitions during a rebalance, with every assignor that the group
+    /// can choose.
     pub(in crate::consumer) is_cooperative: bool,
     pub(in crate::consumer) backoff: Backoff,
 }
@@ -42,8 +44,8 @@ pub(in crate::consumer) struct Join {
     pub(in crate::consumer) joining: JoinParameters,
     pub(in crate::consumer) topics: BTreeSet<Arc<str>>,
     pub(in crate::consumer) owned: Partitions,
-    /// What this member had after the last round, and the generation of that round. An eager member has given it up
-    /// since.
+    /// What this member had after the last round, and the generation of that round. An eager member
+    /// has given it up since.
     pub(in crate::consumer) before: (Partitions, i32),
 }
 
@@ -138,7 +140,8 @@ impl Classic {
         self.polls.last = self.polls.last.max(at);
     }
 
-    /// Takes over the number of partitions of each topic, for the leader of the group. `None` is no news of a topic.
+    /// Takes over the number of partitions of each topic, for the leader of the group. `None` is no
+    /// news of a topic.
     pub(in crate::consumer) fn topics_are(&mut self, count: impl Fn(&str) -> Option<usize>) {
         let has_changed = |watched: &PartitionCounts| {
             watched
@@ -224,8 +227,8 @@ impl Classic {
         }
     }
 
-    /// Returns the partitions to give up before joining: all with an eager assignor, and otherwise those of topics
-    /// that are no longer read.
+    /// Returns the partitions to give up before joining: all with an eager assignor, and otherwise
+    /// those of topics that are no longer read.
     fn before_joining(&self) -> Partitions {
         let owned = self.ownership.owned().iter();
         owned

@@ -1,4 +1,5 @@
-//! A member of a group with the protocol `consumer`. It sends only heartbeats, and the broker assigns the partitions.
+//! A member of a group with the protocol `consumer`. It sends only heartbeats, and the broker
+//! assigns the partitions.
 //!
 //! ```text
 //!   joining ──► stable ⟲ heartbeats; an assignment is reconciled: revoke, take, acknowledge ──► leaving ──► left
@@ -6,12 +7,12 @@
 //!      └─ fenced: others may have its partitions
 //! ```
 //!
-//! A heartbeat has all fields when the member joins, or if the last one may not have arrived. Otherwise it has only changes.
-//! The member reports when it has given up a partition, and only then another one gets it. So a new assignment waits until
-//! the last one was carried out.
+//! A heartbeat has all fields when the member joins, or if the last one may not have arrived.
+//! Otherwise it has only changes. The member reports when it has given up a partition, and only
+//! then another one gets it. So a new assignment waits until the last one was carried out.
 //!
-//! Topics have ids here. A partition of a topic without a known name does not count as assigned until [`Modern::learn`]
-//! gets the name.
+//! Topics have ids here. A partition of a topic without a known name does not count as assigned
+//! until [`Modern::learn`] gets the name.
 //!
 //! `group::heartbeat` has the epochs, fencing and leaving.
 //!
@@ -59,8 +60,8 @@ pub(in crate::consumer) struct Modern {
     subscription: Subscription,
     /// The subscription and partitions that the coordinator knows.
     reported: Option<(Subscription, ById)>,
-    /// Whether an assignment has arrived since the last report of owned partitions. The coordinator waits for a
-    /// report even if nothing has changed.
+    /// Whether an assignment has arrived since the last report of owned partitions. The coordinator
+    /// waits for a report even if nothing has changed.
     owes_report: bool,
     target: ById,
     names: BTreeMap<TopicId, Arc<str>>,
@@ -228,7 +229,8 @@ impl Modern {
             .map(|(id, name)| (name, *id))
             .collect_map();
 
-        // A topic that was deleted and created again has two ids for a while. Use the one that is assigned.
+        // A topic that was deleted and created again has two ids for a while. Use the one that is
+        // assigned.
         let assigned = self
             .target
             .keys()

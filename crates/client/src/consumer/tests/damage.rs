@@ -24,8 +24,9 @@ fn damaged(batch: &Bytes) -> Bytes {
     bytes.into()
 }
 
-/// Reads a log of five records at 0, these answers at 5, and five records at 10, and shows the offsets that the program got
-/// and the errors between them. It gets each error three times before it does anything about it.
+/// Reads a log of five records at 0, these answers at 5, and five records at 10, and shows the
+/// offsets that the program got and the errors between them. It gets each error three times before
+/// it does anything about it.
 async fn read(by: By, responses: &[Bytes], then: NextStep) -> String {
     let script = Shared::default();
     {

@@ -2,7 +2,8 @@
 use super::*;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Starts broker 2, which leads both partitions and freezes at its first fetch. Broker 1 is at `successor`.
+/// Starts broker 2, which leads both partitions and freezes at its first fetch. Broker 1 is at
+/// `successor`.
 async fn freezing_leader(successor: u16) -> Address {
     let is_frozen = Arc::new(AtomicBool::new(false));
     fake::listen("127.0.0.1", move |socket| {

@@ -1,4 +1,5 @@
-//! Pure: decides when a member of a streams group sends heartbeats, what they say, and what the program learns.
+//! Pure: decides when a member of a streams group sends heartbeats, what they say, and what the
+//! program learns.
 //!
 //! ```text
 //!   joining ──► stable ⟲ heartbeats; new tasks: tell the program, wait for it, tell the broker ──► leaving ──► away
@@ -6,8 +7,9 @@
 //!      └─ fenced: the program gives up its tasks first
 //! ```
 //!
-//! The program carries out one change of its tasks after the other. If the broker changes its mind meanwhile, only the
-//! last assignment follows. `group::heartbeat` has the epochs, fencing and leaving. Source: KIP-1071.
+//! The program carries out one change of its tasks after the other. If the broker changes its mind
+//! meanwhile, only the last assignment follows. `group::heartbeat` has the epochs, fencing and
+//! leaving. Source: KIP-1071.
 use super::{EndpointPartitions, StreamsEvent, StreamsStatus};
 use crate::{
     Backoff, Error,
@@ -61,8 +63,8 @@ pub(super) struct Machine {
     owned: StreamsTasks,
     /// What the broker knows about that. `None` if the last heartbeat may not have arrived.
     reported: Option<StreamsTasks>,
-    /// Whether an assignment has arrived since the last report. The coordinator waits for a report even if nothing has
-    /// changed.
+    /// Whether an assignment has arrived since the last report. The coordinator waits for a report
+    /// even if nothing has changed.
     owes_report: bool,
     /// What the broker wants the program to have.
     target: StreamsTasks,

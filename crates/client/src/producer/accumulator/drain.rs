@@ -34,8 +34,9 @@ struct Request {
 }
 
 impl Accumulator {
-    /// Removes and returns the batches that can be sent now to the brokers that `is_connected`. If a record waits for
-    /// memory and nothing is in flight that will free some, it also takes batches that still wait for more records.
+    /// Removes and returns the batches that can be sent now to the brokers that `is_connected`. If
+    /// a record waits for memory and nothing is in flight that will free some, it also takes
+    /// batches that still wait for more records.
     pub(in crate::producer) fn drain(
         &mut self,
         now: Instant,
@@ -195,7 +196,8 @@ impl Accumulator {
         }
     }
 
-    /// Returns when a batch becomes ready or expires. `None` if only a new record or a response can change something.
+    /// Returns when a batch becomes ready or expires. `None` if only a new record or a response can
+    /// change something.
     pub(in crate::producer) fn wake_at(&self, now: Instant) -> Option<Instant> {
         let rules = self.rules(now);
         let times = self.busy_queues().filter_map(|queue| {
@@ -229,8 +231,9 @@ impl Accumulator {
         });
     }
 
-    /// Begins a new epoch if a sequence number is lost. Brokers accept it without a request. When all epochs are used
-    /// up, the producer asks for a new id. Each partition follows when its batches of the old epoch are done.
+    /// Begins a new epoch if a sequence number is lost. Brokers accept it without a request. When
+    /// all epochs are used up, the producer asks for a new id. Each partition follows when its
+    /// batches of the old epoch are done.
     pub(super) fn renew(&mut self) {
         let Some(identity) = self.identity else {
             return;

@@ -7,7 +7,8 @@ use base::{ProducerEpoch, ProducerId, TopicId};
 use protocol::ErrorCode;
 use std::time::Duration;
 
-/// A producer of records of 100 bytes in batches of up to four, against broker 1 (and 2, for partition 1).
+/// A producer of records of 100 bytes in batches of up to four, against broker 1 (and 2, for
+/// partition 1).
 struct Play {
     accumulator: Accumulator,
     start: Instant,
@@ -99,7 +100,8 @@ impl Play {
             .append_from(Some(ticket.number), || now, &record_for(partition))
     }
 
-    /// What is sent at this time: per request its broker, and each batch as `partition/sequence+records`.
+    /// What is sent at this time: per request its broker, and each batch as
+    /// `partition/sequence+records`.
     #[track_caller]
     fn sends(&mut self, ms: u64, expected: &[&str]) {
         let now = self.at(ms);
@@ -336,7 +338,8 @@ fn what_waits_too_long_is_given_up() {
     play.sends(499, &[]);
     assert_eq!(play.outcomes(), ". . . . .");
     play.sends(500, &[]);
-    // The first batch had room for three more, so one record of the second moment is in another batch.
+    // The first batch had room for three more, so one record of the second moment is in another
+    // batch.
     assert_eq!(play.outcomes(), "late late late late .");
     assert!(
         play.accumulator
@@ -992,8 +995,8 @@ fn topics_that_nobody_writes_to_are_not_asked_about() {
     assert_eq!(play.accumulator.topics(play.at(idle)).len(), 0);
 }
 
-/// Lets go of a producer whose transaction has two batches, of which one is under way. `end`: how the transaction was to
-/// end, if it was.
+/// Lets go of a producer whose transaction has two batches, of which one is under way. `end`: how
+/// the transaction was to end, if it was.
 fn closed_in_transaction(end: Option<bool>, is_delivered: bool) -> Play {
     let mut play = transactional();
     play.append(0, 0, 4);

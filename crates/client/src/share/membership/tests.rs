@@ -26,7 +26,8 @@ impl Play {
             .subscribe(topics.iter().map(|&topic| topic.to_owned()).collect());
     }
 
-    /// The heartbeat at this time as `epoch topics`; `=` says that the topics are known, `-` that there is none.
+    /// The heartbeat at this time as `epoch topics`; `=` says that the topics are known, `-` that
+    /// there is none.
     #[track_caller]
     fn beats(&mut self, ms: u64, expected: &str) {
         let sent = self.membership.next(self.start + Duration::from_millis(ms));

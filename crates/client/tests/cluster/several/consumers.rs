@@ -103,8 +103,8 @@ async fn a_leader_that_says_nothing_is_left_for_the_next() {
     assert_eq!(read(&mut consumer, 100).await, numbers(100..200));
 }
 
-/// One leader took ten records alone and died; the other goes on without them and takes fifteen others, so that the
-/// consumers' offset is in its log and stands for something else (KIP-320).
+/// One leader took ten records alone and died; the other goes on without them and takes fifteen
+/// others, so that the consumers' offset is in its log and stands for something else (KIP-320).
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn a_log_that_was_cut_is_noticed() {

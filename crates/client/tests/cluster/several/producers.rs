@@ -33,7 +33,8 @@ struct Stream {
 
 impl Stream {
     fn start(cluster: &Cluster, topic: &str) -> Self {
-        // Small batches, so that many are under way; little room, so that it waits for brokers rather than fill memory.
+        // Small batches, so that many are under way; little room, so that it waits for brokers
+        // rather than fill memory.
         let config = Config {
             batch_size: 300,
             linger: Duration::ZERO,
@@ -71,7 +72,8 @@ impl Stream {
         Self { stop, sent, task }
     }
 
-    /// Waits until it has sent some more, so that records lie between two steps of a test however fast these are.
+    /// Waits until it has sent some more, so that records lie between two steps of a test however
+    /// fast these are.
     async fn goes_on(&self) {
         let goal = self.sent.load(Ordering::Relaxed) + 300;
         eventually_async("more records", async || {
@@ -80,7 +82,8 @@ impl Stream {
         .await;
     }
 
-    /// Every record is there once, where the broker said, and those of a partition are in the order of sending.
+    /// Every record is there once, where the broker said, and those of a partition are in the order
+    /// of sending.
     async fn check(self, cluster: &Cluster, topic: &str) {
         self.goes_on().await;
         self.stop.store(true, Ordering::Relaxed);
@@ -167,7 +170,8 @@ async fn records_are_there_once_and_in_order_while_leaders_move() {
     let topic = topic(&cluster, "moved", &[&[1, 2], &[2, 3], &[3, 1]], &[]).await;
     let stream = Stream::start(&cluster, &topic);
 
-    // Two are moved to other brokers, one after the other; with the last only the order of replicas changes.
+    // Two are moved to other brokers, one after the other; with the last only the order of replicas
+    // changes.
     for (partition, replicas) in [
         (0, [2, 3]),
         (1, [3, 1]),
@@ -226,8 +230,8 @@ async fn records_are_there_once_and_in_order_while_a_leader_is_frozen() {
     leader_goes(impatient_cluster().await, freeze, thaw).await;
 }
 
-/// `delivery.timeout.ms`: what it holds may have been written or not, nothing is written twice, and what comes after it is
-/// delivered once the broker is back.
+/// `delivery.timeout.ms`: what it holds may have been written or not, nothing is written twice, and
+/// what comes after it is delivered once the broker is back.
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn records_that_no_broker_takes_in_time_are_given_up() {
@@ -308,8 +312,9 @@ async fn records_that_no_broker_takes_in_time_are_given_up() {
     }
 }
 
-/// Metadata would be asked for only after a pause that is longer than the test waits (KIP-951). A producer and a consumer
-/// share what is known of the cluster: of both, whoever is refused second is told what the other has heard already.
+/// Metadata would be asked for only after a pause that is longer than the test waits (KIP-951). A
+/// producer and a consumer share what is known of the cluster: of both, whoever is refused second
+/// is told what the other has heard already.
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn a_refusal_that_names_the_new_leader_is_enough() {

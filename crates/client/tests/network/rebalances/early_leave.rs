@@ -16,9 +16,11 @@ use tokio::time::{sleep, timeout};
 
 /// Longer than the test waits, so no session ends by itself.
 const SESSION: Duration = Duration::from_secs(600);
-/// The requests of a classic member up to its assignment: the join for an id, the join with it, and the sync.
+/// The requests of a classic member up to its assignment: the join for an id, the join with it, and
+/// the sync.
 const CLASSIC_STEPS: u64 = 3;
-/// The requests of the other kinds of members up to their join: the search for the coordinator, and a heartbeat.
+/// The requests of the other kinds of members up to their join: the search for the coordinator, and
+/// a heartbeat.
 const HEARTBEAT_STEPS: u64 = 2;
 
 #[derive(Debug)]
@@ -41,7 +43,8 @@ impl Protocol for Empty {
     }
 }
 
-/// Returns a broker whose responses to these requests are late. The proxy counts each of them as a fault.
+/// Returns a broker whose responses to these requests are late. The proxy counts each of them as a
+/// fault.
 async fn slow_place(keys: [ApiKey; 2]) -> Place {
     let place = Place::new(1).await;
     place.proxy.set_rule(move |exchange| {

@@ -57,7 +57,8 @@ fn member(cluster: &Cluster, word: &'static str) -> Member<Words> {
     )
 }
 
-/// Lets all members go on until each was told these words last. Returns the last event of another kind, and who leads.
+/// Lets all members go on until each was told these words last. Returns the last event of another
+/// kind, and who leads.
 async fn agree(members: &mut [&mut Member<Words>], expected: &str) -> (&'static str, usize) {
     let began = Instant::now();
     let mut other = "";

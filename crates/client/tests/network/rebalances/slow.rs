@@ -11,7 +11,8 @@ use std::{
 };
 use testkit::Fate;
 
-/// The program waits for records and, in the same `select!`, for something that comes more often than any answer.
+/// The program waits for records and, in the same `select!`, for something that comes more often
+/// than any answer.
 #[tokio::test]
 async fn a_rebalance_goes_on_through_calls_that_are_given_up() {
     for assignor in [Assignor::Range, Assignor::CooperativeSticky] {

@@ -1,4 +1,5 @@
-//! Members that come and go at random, over a network that breaks at random: every record is seen by somebody.
+//! Members that come and go at random, over a network that breaks at random: every record is seen
+//! by somebody.
 //!
 //! `MAINSTEM_TEST_SEED` repeats the choices of a run; what the threads make of them may differ.
 use super::{LIMIT, Place, TOPIC, config, poll};

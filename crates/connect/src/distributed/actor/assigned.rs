@@ -1,7 +1,8 @@
 //! Pure: what runs on this worker, and what must start or stop here.
 //!
-//! [`LocalWork::follow`] compares the topic of configurations and this worker's part of the work with what runs. Whatever
-//! others must know about it comes out as [`StatusUpdate`], for the topic of statuses.
+//! [`LocalWork::follow`] compares the topic of configurations and this worker's part of the work
+//! with what runs. Whatever others must know about it comes out as [`StatusUpdate`], for the topic
+//! of statuses.
 #[cfg(test)]
 mod tests;
 
@@ -34,7 +35,8 @@ pub(crate) struct LocalWork {
     statuses: BTreeMap<Part, Status>,
     /// The last configurations of connectors that were given up.
     given_up: BTreeMap<String, Settings>,
-    /// Whether a new generation fences all earlier tasks, so that also those with unchanged settings must start again.
+    /// Whether a new generation fences all earlier tasks, so that also those with unchanged
+    /// settings must start again.
     is_exactly_once: bool,
 }
 
@@ -79,7 +81,8 @@ impl LocalWork {
         }
     }
 
-    /// Whether this run of a task is still here, and belongs to the newest generation of its connector's tasks.
+    /// Whether this run of a task is still here, and belongs to the newest generation of its
+    /// connector's tasks.
     pub(crate) fn is_current(&self, id: &TaskId, run: u64, configs: &Configs) -> bool {
         self.tasks.get(id).is_some_and(|task| {
             task.run == run && task.generation == configs.generation(&id.connector)
@@ -107,8 +110,8 @@ impl LocalWork {
         );
     }
 
-    /// Starts and stops what differs from `parts` and their configurations. `restarts` reads from a connector's
-    /// configuration when its failed tasks start again.
+    /// Starts and stops what differs from `parts` and their configurations. `restarts` reads from a
+    /// connector's configuration when its failed tasks start again.
     pub(crate) fn follow(
         &mut self,
         now: Instant,
@@ -310,7 +313,8 @@ impl LocalWork {
         Some(action)
     }
 
-    /// Notes that a connector has divided its work, or why it cannot. Returns whether this start of it is the present one.
+    /// Notes that a connector has divided its work, or why it cannot. Returns whether this start of
+    /// it is the present one.
     pub(crate) fn divided(&mut self, name: &str, run: u64, failure: Option<String>) -> bool {
         let Some(connector) = self
             .connectors
@@ -351,7 +355,8 @@ impl LocalWork {
         }
     }
 
-    /// Tells others when a running task stops getting its work done, and when that is over. `problem` returns what it waits for.
+    /// Tells others when a running task stops getting its work done, and when that is over.
+    /// `problem` returns what it waits for.
     pub(crate) fn note_problems(&mut self, problem: impl Fn(&TaskId) -> Option<String>) {
         for (part, status) in &mut self.statuses {
             let (Part::Task(id), State::Running) = (part, status.state) else {
@@ -389,7 +394,8 @@ impl LocalWork {
             .collect()
     }
 
-    /// Returns how long the caller can wait until it must call [`LocalWork::tick`]. `None` if nothing is planned.
+    /// Returns how long the caller can wait until it must call [`LocalWork::tick`]. `None` if
+    /// nothing is planned.
     pub(crate) fn next_tick(&self, now: Instant) -> Option<Duration> {
         let next = self
             .tasks

@@ -1,4 +1,5 @@
-//! The leader's part in fencing: it decides which earlier tasks of an exactly-once source must be fenced, and records that they were.
+//! The leader's part in fencing: it decides which earlier tasks of an exactly-once source must be
+//! fenced, and records that they were.
 
 use super::Actor;
 use crate::{

@@ -146,12 +146,14 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
     }
 
     let cluster = shared.clients.cluster().await?;
-    // Earlier versions of Mainstem's broker lack this API, and a producer would wait for them without an explanation.
+    // Earlier versions of Mainstem's broker lack this API, and a producer would wait for them
+    // without an explanation.
     if config.exactly_once != SourceSupport::Disabled
         && !cluster.any().await?.has(ApiKey::WriteTxnMarkers)
     {
         return Err(Error::new(
-            "`exactly.once.source.support` needs transactions, which a broker of this cluster lacks; upgrade it, or set `disabled`",
+            "`exactly.once.source.support` needs transactions, which a broker of this cluster \
+             lacks; upgrade it, or set `disabled`",
         ));
     }
 
@@ -169,8 +171,8 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
         last_completed: None,
     };
 
-    // Restarts and log levels that were asked for earlier mean nothing any longer. This does not wait for the open
-    // transaction of a lost leader, because only the next leader aborts it.
+    // Restarts and log levels that were asked for earlier mean nothing any longer. This does not
+    // wait for the open transaction of a lost leader, because only the next leader aborts it.
     let apply: RecordHandler<'_> = &mut |record| drop(read(&mut workers.configs, &record));
     configs.catch_up(apply).await?;
 

@@ -1,4 +1,5 @@
-//! Carries out requests: most become records of the topic of configurations, which all workers follow.
+//! Carries out requests: most become records of the topic of configurations, which all workers
+//! follow.
 
 use super::{Actor, shared_statuses::status};
 use crate::{
@@ -208,7 +209,8 @@ impl Actor {
                         let trace = worker_gone_trace(
                             &format!("the worker {worker}"),
                             &format!(
-                                "others take over after `scheduled.rebalance.max.delay.ms`, {delay:?}"
+                                "others take over after `scheduled.rebalance.max.delay.ms`, \
+                                 {delay:?}"
                             ),
                         );
                         Status {

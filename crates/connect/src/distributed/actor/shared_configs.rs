@@ -79,7 +79,8 @@ impl Actor {
         }
     }
 
-    /// Prepares this worker to write as the leader. With transactions, it fences earlier leaders and reads all that they have written.
+    /// Prepares this worker to write as the leader. With transactions, it fences earlier leaders
+    /// and reads all that they have written.
     pub(super) async fn claim_leadership(&mut self) -> Result<(), Refusal> {
         if !self.is_leader {
             return Err(Refusal::Rebalancing);
@@ -115,8 +116,8 @@ impl Actor {
         Ok(())
     }
 
-    /// Writes to the topic of configurations, and acts on what it has then. For records that only the leader may write, call
-    /// [`Actor::claim_leadership`] before deciding about them.
+    /// Writes to the topic of configurations, and acts on what it has then. For records that only
+    /// the leader may write, call [`Actor::claim_leadership`] before deciding about them.
     pub(super) async fn write(&mut self, records: &[ConfigRecord]) -> Result<(), Refusal> {
         const FAILED: &str = "cannot write to the topic of configurations";
         let late = |_| Refusal::Failed(FAILED.to_owned());

@@ -41,8 +41,8 @@ pub(super) fn status(known: Option<&WorkerStatus>) -> Status {
 }
 
 impl Actor {
-    /// Writes the status of a connector or task here again if its earlier worker has overwritten it. A worker that was cut off
-    /// reports late, for example that its task was fenced.
+    /// Writes the status of a connector or task here again if its earlier worker has overwritten
+    /// it. A worker that was cut off reports late, for example that its task was fenced.
     pub(super) fn correct_status(&mut self, part: Part) {
         let known = match &part {
             Part::Connector(name) => self.known.connector(name),
@@ -57,8 +57,9 @@ impl Actor {
         }
     }
 
-    /// Marks the tasks that this worker ran before a crash as unassigned, since nobody runs them until the delay for lost
-    /// workers ends. With the next generation, they replace the old statuses, but not that of a worker that has taken over.
+    /// Marks the tasks that this worker ran before a crash as unassigned, since nobody runs them
+    /// until the delay for lost workers ends. With the next generation, they replace the old
+    /// statuses, but not that of a worker that has taken over.
     pub(super) async fn retract_statuses(&mut self) {
         let trace = worker_gone_trace(
             "its earlier process",

@@ -1,4 +1,5 @@
-//! Follows the connectors and tasks that run here, and tells the leader how a connector divides its work.
+//! Follows the connectors and tasks that run here, and tells the leader how a connector divides its
+//! work.
 
 use super::{Actor, MAX_BACKOFF, now_ms};
 use crate::{

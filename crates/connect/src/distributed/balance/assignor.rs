@@ -4,11 +4,11 @@
 //!
 //! * What is *deleted*, or runs on several workers, is stopped.
 //! * What is *new* goes to the workers with the least work.
-//! * What is *lost* waits for its worker for up to `scheduled.rebalance.max.delay.ms`. A worker that restarts in time gets
-//!   its work back. Only then do others get it.
-//! * A worker with more than its share gives up the rest, unless lost work waits. Nobody gets it in the same round, so
-//!   that nothing runs twice: the worker stops it, and joins again. If such rounds follow each other, they are delayed
-//!   more and more.
+//! * What is *lost* waits for its worker for up to `scheduled.rebalance.max.delay.ms`. A worker
+//!   that restarts in time gets its work back. Only then do others get it.
+//! * A worker with more than its share gives up the rest, unless lost work waits. Nobody gets it in
+//!   the same round, so that nothing runs twice: the worker stops it, and joins again. If such
+//!   rounds follow each other, they are delayed more and more.
 //!
 //! Connectors and tasks are balanced apart from each other.
 
@@ -32,7 +32,8 @@ pub struct Assignor {
     has_balanced: bool,
     /// How many rounds in succession wanted to do so.
     balancing_rounds: u32,
-    /// Workers that had nothing to do while lost work waited, so they are perhaps those that lost it.
+    /// Workers that had nothing to do while lost work waited, so they are perhaps those that lost
+    /// it.
     candidates: Vec<String>,
     /// When lost work is given to others, or the load is balanced again.
     due: Option<Instant>,
@@ -46,8 +47,8 @@ pub struct Assignor {
 pub struct Round {
     /// The generation of the group in this round.
     pub generation: i32,
-    /// The last round whose result this member has received. If it is not the last that this assignor decided, the
-    /// others may not know that decision either.
+    /// The last round whose result this member has received. If it is not the last that this
+    /// assignor decided, the others may not know that decision either.
     pub last_completed: Option<i32>,
     /// All connectors and tasks that should run.
     pub configured: BTreeSet<Part>,
@@ -342,7 +343,8 @@ impl Assignor {
         }
     }
 
-    /// Returns how long to wait before work is taken from members again: 40 ms, 1.6 s, 64 s and so on.
+    /// Returns how long to wait before work is taken from members again: 40 ms, 1.6 s, 64 s and so
+    /// on.
     fn pause(&self) -> Duration {
         let pause = 40_u64.saturating_pow(self.balancing_rounds);
         Duration::from_millis(pause).min(self.max_delay)

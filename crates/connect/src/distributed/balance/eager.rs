@@ -4,8 +4,8 @@ use crate::distributed::part::Part;
 use base::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns what each member runs from now on. First all connectors are given out and then all tasks, since a task costs
-/// more than the connector it belongs to.
+/// Returns what each member runs from now on. First all connectors are given out and then all
+/// tasks, since a task costs more than the connector it belongs to.
 pub fn assign(
     configured: &BTreeSet<Part>,
     members: &BTreeSet<String>,

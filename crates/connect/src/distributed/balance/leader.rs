@@ -16,7 +16,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A worker in its role as the leader of the group. Every worker keeps one, and uses it when it leads.
+/// A worker in its role as the leader of the group. Every worker keeps one, and uses it when it
+/// leads.
 #[derive(Clone, Debug)]
 pub struct Leader {
     assignor: Assignor,
@@ -50,8 +51,8 @@ impl Leader {
         }
     }
 
-    /// Returns the address of the worker that runs each part, for requests that only this worker can carry out. Other
-    /// workers than the leader do not know it.
+    /// Returns the address of the worker that runs each part, for requests that only this worker
+    /// can carry out. Other workers than the leader do not know it.
     pub fn owners(&self) -> &BTreeMap<Part, String> {
         &self.owners
     }

@@ -21,7 +21,8 @@ pub struct Membership {
 /// What a worker does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Read the topic of configurations up to this offset, and ask again. Start nothing before that.
+    /// Read the topic of configurations up to this offset, and ask again. Start nothing before
+    /// that.
     CatchUp(i64),
     /// Join the group again.
     Rejoin,
@@ -33,7 +34,8 @@ pub enum Step {
 }
 
 impl Membership {
-    /// Returns the names of the protocols that this worker can speak, best first, with what it says in each.
+    /// Returns the names of the protocols that this worker can speak, best first, with what it says
+    /// in each.
     pub fn offers(&self, best: Protocol, url: &str, config_offset: i64) -> Vec<(String, Bytes)> {
         let metadata = Metadata {
             url: url.to_owned(),
@@ -69,7 +71,8 @@ impl Membership {
         }
     }
 
-    /// Notes that this worker is no member any longer. Returns what must stop: others may have it already.
+    /// Notes that this worker is no member any longer. Returns what must stop: others may have it
+    /// already.
     pub fn leave(&mut self) -> Vec<Part> {
         std::mem::take(self)
             .last
@@ -101,7 +104,8 @@ impl Membership {
         if protocol > Protocol::Eager {
             assignment.assigned.extend(rest);
         } else {
-            // An older worker has joined. The others still have what they had under a newer protocol.
+            // An older worker has joined. The others still have what they had under a newer
+            // protocol.
             stops.extend(rest);
         }
 
@@ -123,7 +127,8 @@ impl Membership {
             return Step::CatchUp(last.config_offset);
         }
 
-        // Somebody who has read further than the leader may know of work that is not given out, or of a task that is gone.
+        // Somebody who has read further than the leader may know of work that is not given out, or
+        // of a task that is gone.
         let is_ahead = !self.is_settled && config_offset > last.config_offset;
         let is_due = self.due.take_if(|due| *due <= now).is_some();
         if last.is_mismatch || is_ahead || is_due {

@@ -1,7 +1,8 @@
 //! What the members of a group say to each other, as bytes.
 //!
-//! Version 0 belongs to the protocol `default`, 1 to `compatible` and 2 to `sessioned`. The last two have the same
-//! fields; the version says whether workers sign their requests to each other (KIP-507).
+//! Version 0 belongs to the protocol `default`, 1 to `compatible` and 2 to `sessioned`. The last
+//! two have the same fields; the version says whether workers sign their requests to each other
+//! (KIP-507).
 
 use crate::{distributed::part::Part, herder::TaskId};
 use bytes::{Buf, BufMut, Bytes};
@@ -22,7 +23,8 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// Returns the name in the group. That of the setting `connect.protocol` differs for the oldest.
+    /// Returns the name in the group. That of the setting `connect.protocol` differs for the
+    /// oldest.
     pub fn name(self) -> &'static str {
         match self {
             Self::Eager => "default",
@@ -55,24 +57,29 @@ impl Protocol {
 pub struct Metadata {
     /// Address of its REST API.
     pub url: String,
-    /// How far it has read the topic of configurations: [`Configs::offset`](crate::state::configs::Configs::offset).
+    /// How far it has read the topic of configurations:
+    /// [`Configs::offset`](crate::state::configs::Configs::offset).
     pub config_offset: i64,
-    /// What it runs, with the leader's last decision. `None` if it runs nothing, and always with [`Protocol::Eager`].
+    /// What it runs, with the leader's last decision. `None` if it runs nothing, and always with
+    /// [`Protocol::Eager`].
     pub runs: Option<Assignment>,
 }
 
 /// What the leader tells a worker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
-    /// The leader does not know yet what some member knows. All keep what they have, and join again.
+    /// The leader does not know yet what some member knows. All keep what they have, and join
+    /// again.
     pub is_mismatch: bool,
     /// The member id of the leader.
     pub leader: String,
     /// Address of the leader's REST API.
     pub leader_url: String,
-    /// The configurations that the decision is based on. A worker that has read less must read on first.
+    /// The configurations that the decision is based on. A worker that has read less must read on
+    /// first.
     pub config_offset: i64,
-    /// With [`Protocol::Eager`] everything that the worker runs, otherwise what it starts in addition.
+    /// With [`Protocol::Eager`] everything that the worker runs, otherwise what it starts in
+    /// addition.
     pub assigned: Vec<Part>,
     /// What it stops. It joins again then, so that others get it.
     pub revoked: Vec<Part>,

@@ -1,4 +1,5 @@
-//! `tests/data/group` has the answers of Apache Kafka Connect's own classes. `interop/connect/GroupAnswers.java` records them.
+//! `tests/data/group` has the answers of Apache Kafka Connect's own classes.
+//! `interop/connect/GroupAnswers.java` records them.
 mod simulation;
 
 use super::{

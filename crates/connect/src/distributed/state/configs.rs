@@ -1,10 +1,12 @@
-//! The topic of configurations: connectors, how they divide their work, and what all workers must know.
+//! The topic of configurations: connectors, how they divide their work, and what all workers must
+//! know.
 //!
-//! The settings of tasks come one record each and count only once a [`ConfigRecord::Commit`] follows. If compaction has
-//! removed some of them by then, the connector has no tasks until it divides its work again
-//! ([`ConnectorConfig::is_incomplete`]).
+//! The settings of tasks come one record each and count only once a [`ConfigRecord::Commit`]
+//! follows. If compaction has removed some of them by then, the connector has no tasks until it
+//! divides its work again ([`ConnectorConfig::is_incomplete`]).
 //!
-//! Sources: KIP-875 (`state.v2`), KIP-507 (session keys), KIP-745 (restarts), KIP-976 (log levels), KIP-618 (fencing).
+//! Sources: KIP-875 (`state.v2`), KIP-507 (session keys), KIP-745 (restarts), KIP-976 (log levels),
+//! KIP-618 (fencing).
 
 use super::{BrokenRecord, TopicRecord, json, number, task_id, text};
 use crate::{
@@ -318,7 +320,8 @@ pub struct Configs {
     session_key: Option<SessionKey>,
 }
 
-/// What is known about the producers of a connector's earlier tasks. It outlives the connector, as they may, too.
+/// What is known about the producers of a connector's earlier tasks. It outlives the connector, as
+/// they may, too.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fencing {
     /// The number of tasks at the time of the last fencing.
@@ -328,7 +331,8 @@ pub struct Fencing {
 }
 
 impl Fencing {
-    /// Returns how many transactional ids must be fenced before this many tasks start. A single task fences its only predecessor itself.
+    /// Returns how many transactional ids must be fenced before this many tasks start. A single
+    /// task fences its only predecessor itself.
     pub(crate) fn zombies(self, tasks: usize) -> usize {
         self.tasks
             .filter(|before| (*before, tasks) != (1, 1))
@@ -351,7 +355,8 @@ impl Default for Configs {
 }
 
 impl Configs {
-    /// Returns the offset behind the last record, or -1 if there was none. Workers compare it to find out who knows more.
+    /// Returns the offset behind the last record, or -1 if there was none. Workers compare it to
+    /// find out who knows more.
     pub fn offset(&self) -> i64 {
         self.offset
     }
@@ -401,8 +406,8 @@ impl Configs {
             reason,
         };
         let value = json(value).map_err(broken)?;
-        // Kafka Connect does not count records that are no JSON. If this did, workers of the two kinds would never
-        // agree on how far they have read.
+        // Kafka Connect does not count records that are no JSON. If this did, workers of the two
+        // kinds would never agree on how far they have read.
         self.offset = offset + 1;
         Ok(self.apply(ConfigRecord::decode(&key, value.as_ref()).map_err(broken)?))
     }

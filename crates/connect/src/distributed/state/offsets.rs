@@ -1,9 +1,10 @@
 //! The topic of positions: how far sources have come.
 //!
-//! A record's key is `["CONNECTOR",{PART OF THE SOURCE}]`. Kafka Connect finds positions by the bytes of their key, and
-//! Java's maps have an order of their own. So a position is written under the key under which it was found. A new key
-//! is written in the order in which a `HashMap` of Java has the fields. Only where two fields share a place in that map does
-//! the order depend on the connector's code, which nobody can know here.
+//! A record's key is `["CONNECTOR",{PART OF THE SOURCE}]`. Kafka Connect finds positions by the
+//! bytes of their key, and Java's maps have an order of their own. So a position is written under
+//! the key under which it was found. A new key is written in the order in which a `HashMap` of Java
+//! has the fields. Only where two fields share a place in that map does the order depend on the
+//! connector's code, which nobody can know here.
 
 use super::{BrokenRecord, TopicRecord, json};
 use crate::{
@@ -13,7 +14,8 @@ use crate::{
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, HashMap};
 
-/// The content of the topic. It is kept as JSON, because a source can have a position for each of very many files.
+/// The content of the topic. It is kept as JSON, because a source can have a position for each of
+/// very many files.
 #[derive(Clone, Debug, Default)]
 pub struct Offsets {
     /// By the connector, and by the JSON of the source partition.

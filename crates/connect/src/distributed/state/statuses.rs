@@ -1,10 +1,12 @@
-//! The topic of statuses: how connectors and tasks are, by their own workers, and which topics they use (KIP-558).
+//! The topic of statuses: how connectors and tasks are, by their own workers, and which topics they
+//! use (KIP-558).
 //!
-//! During a rebalance, the worker that loses a task and the one that gets it both write its status, in any order. So
-//! each status has the generation of the group in which it was written, and these rules hold:
+//! During a rebalance, the worker that loses a task and the one that gets it both write its status,
+//! in any order. So each status has the generation of the group in which it was written, and these
+//! rules hold:
 //!
-//! * A worker that *begins* something always says so. One that reports a failure or an end first asks
-//!   [`Statuses::may_replace_task`] or [`Statuses::may_replace_connector`].
+//! * A worker that *begins* something always says so. One that reports a failure or an end first
+//!   asks [`Statuses::may_replace_task`] or [`Statuses::may_replace_connector`].
 //! * A reader ignores that a task has no worker if it runs in the same or a later generation.
 //! * A worker writes a status again if another one overwrites it with one of an earlier generation.
 
@@ -247,8 +249,9 @@ impl Statuses {
             .take_while(move |(id, _)| id.connector == connector)
     }
 
-    /// Returns the workers that have started tasks of a connector and have not said that these ended. A worker that died says
-    /// nothing more. Tasks count here even if nothing else is known about them any longer.
+    /// Returns the workers that have started tasks of a connector and have not said that these
+    /// ended. A worker that died says nothing more. Tasks count here even if nothing else is known
+    /// about them any longer.
     pub fn workers_with_tasks<'a>(&'a self, connector: &'a str) -> impl Iterator<Item = &'a str> {
         let first = TaskId {
             connector: connector.to_owned(),

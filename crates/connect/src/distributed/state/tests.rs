@@ -1,4 +1,5 @@
-//! `tests/data/group` has what Apache Kafka Connect's own classes write and read. `interop/connect/GroupAnswers.java` records it.
+//! `tests/data/group` has what Apache Kafka Connect's own classes write and read.
+//! `interop/connect/GroupAnswers.java` records it.
 use super::{
     configs::{Change, ConfigRecord, Configs, Restart, SessionKey},
     offsets::Offsets,

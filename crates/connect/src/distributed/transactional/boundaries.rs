@@ -1,7 +1,8 @@
 //! Pure: when the transaction of a source task must be committed, and with which source offsets.
 //!
-//! A record without an offset is covered only by a later record of its source partition. A commit before that would make the next
-//! task repeat the record. So the commit waits, if the connector has declared that such a record will come.
+//! A record without an offset is covered only by a later record of its source partition. A commit
+//! before that would make the next task repeat the record. So the commit waits, if the connector
+//! has declared that such a record will come.
 
 use crate::{
     record::{SourceOffset, SourceOffsets, SourcePartition},
@@ -119,8 +120,8 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    /// Plays polls, one each 40 ms. A capital letter is a record of that partition with an offset, a small one is without. Returns
-    /// the polls with `|` at each commit.
+    /// Plays polls, one each 40 ms. A capital letter is a record of that partition with an offset,
+    /// a small one is without. Returns the polls with `|` at each commit.
     fn play(boundary: Boundary, waits_for_offsets: bool, polls: &str) -> String {
         let mut now = Instant::now();
         let mut boundaries = Boundaries::new(boundary, waits_for_offsets, now);

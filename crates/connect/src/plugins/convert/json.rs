@@ -1,11 +1,12 @@
 //! JsonConverter: JSON, with the schema beside the value or without one.
 //!
-//! With `schemas.enable` a record is `{"schema": {...}, "payload": ...}`. The text of a schema is read and written once and then
-//! cached. Strings share the memory of the record.
+//! With `schemas.enable` a record is `{"schema": {...}, "payload": ...}`. The text of a schema is
+//! read and written once and then cached. Strings share the memory of the record.
 //!
 //! As in Java, numbers may begin with zeros, and what follows the first value is ignored.
 //!
-//! Where Java changes a value in silence, this fails: `"12"` for an integer (Java: 0), or 300 for an `int8` (Java: 44).
+//! Where Java changes a value in silence, this fails: `"12"` for an integer (Java: 0), or 300 for
+//! an `int8` (Java: 44).
 
 mod reader;
 mod schemas;
@@ -43,8 +44,10 @@ pub(super) fn definition() -> ConfigDef {
             key("schemas.enable", Type::Boolean, "true")
                 .importance(Importance::High)
                 .group("Schemas", 0)
-                .doc("Whether each key and value has its schema beside it: `{\"schema\": ..., \"payload\": ...}`. Set it to `false` for \
-             plain JSON."),
+                .doc(
+                    "Whether each key and value has its schema beside it: `{\"schema\": ..., \
+                     \"payload\": ...}`. Set it to `false` for plain JSON.",
+                ),
         )
         .define(
             key("schemas.cache.size", Type::Int, "1000")
@@ -55,7 +58,8 @@ pub(super) fn definition() -> ConfigDef {
         .define(
             keys::optional(
                 "schema.content",
-                "The schema of all records, as JSON. The records are then read as plain JSON. For sink connectors.",
+                "The schema of all records, as JSON. The records are then read as plain JSON. \
+                 For sink connectors.",
             )
             .importance(Importance::High)
             .group("Schemas", 2),
@@ -64,7 +68,10 @@ pub(super) fn definition() -> ConfigDef {
             key("decimal.format", Type::String, "BASE64")
                 .importance(Importance::Low)
                 .group("Serialization", 0)
-                .doc("How decimals are written: `BASE64`, or `NUMERIC` for JSON numbers. Both can be read.")
+                .doc(
+                    "How decimals are written: `BASE64`, or `NUMERIC` for JSON numbers. Both can \
+                     be read.",
+                )
                 .one_of_any_case(&["BASE64", "NUMERIC"]),
         )
         .define(
@@ -141,7 +148,8 @@ impl Json {
         Ok(decoded)
     }
 
-    /// Reads `{"schema": ..., "payload": ...}`. The payload is read at once if its schema came first.
+    /// Reads `{"schema": ..., "payload": ...}`. The payload is read at once if its schema came
+    /// first.
     fn decode_envelope(&self, reader: &mut Reader<'_>) -> Result<Data> {
         let Token::Object = reader.token()? else {
             return Err(no_envelope());
@@ -180,8 +188,9 @@ impl Json {
 
 fn no_envelope() -> Error {
     Error::new(
-        "JsonConverter with schemas.enable requires \"schema\" and \"payload\" fields and may not contain additional fields. If \
-         you are trying to deserialize plain JSON data, set schemas.enable=false in your converter configuration.",
+        "JsonConverter with schemas.enable requires \"schema\" and \"payload\" fields and may \
+         not contain additional fields. If you are trying to deserialize plain JSON data, set \
+         schemas.enable=false in your converter configuration.",
     )
 }
 
@@ -247,7 +256,8 @@ fn absent(schema: &Schema, defaults: bool) -> Result<Value> {
     }
 }
 
-/// Whether a number has other digits than the shortest text of the nearest double. That keeps any 15.
+/// Whether a number has other digits than the shortest text of the nearest double. That keeps
+/// any 15.
 fn loses_digits(text: &str, nearest: f64) -> bool {
     let digits = |text: &str| {
         let all = text
@@ -420,7 +430,8 @@ fn decode_map(
         (_, other) => {
             let found = other.name();
             return Err(Error::new(format!(
-                "Maps with non-string fields should be encoded as JSON array of tuples, but found {found}"
+                "Maps with non-string fields should be encoded as JSON array of tuples, but \
+                 found {found}"
             )));
         }
     }

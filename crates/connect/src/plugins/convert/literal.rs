@@ -1,7 +1,9 @@
-//! Values as people write them into settings and headers: `12`, `true`, `2026-12-23`, `[1, 2]`, `{"a": 1}`.
+//! Values as people write them into settings and headers: `12`, `true`, `2026-12-23`, `[1, 2]`,
+//! `{"a": 1}`.
 //!
-//! Kafka's `Values` class has this notation, and SimpleHeaderConverter, InsertHeader, Cast and MaskField use it. A text that
-//! is nothing else is a text. Integers get the smallest type that holds them.
+//! Kafka's `Values` class has this notation, and SimpleHeaderConverter, InsertHeader, Cast and
+//! MaskField use it. A text that is nothing else is a text. Integers get the smallest type that
+//! holds them.
 
 use crate::{Error, Result};
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
@@ -109,8 +111,9 @@ fn list<T>(
     out.push(close);
 }
 
-/// Writes midnight as a date, as Java does. Java has one class for dates, times and timestamps, and guesses from the number which one
-/// it is. So it writes everything before 1970-01-02 as a time, and the day is lost. Ours keeps it.
+/// Writes midnight as a date, as Java does. Java has one class for dates, times and timestamps, and
+/// guesses from the number which one it is. So it writes everything before 1970-01-02 as a time,
+/// and the day is lost. Ours keeps it.
 fn timestamp(millis: i64) -> String {
     let format = if millis >= DAY_MS && millis % DAY_MS == 0 {
         &DATE
@@ -138,8 +141,8 @@ pub(crate) fn parse(text: &str) -> Data {
     )
 }
 
-/// Follows Kafka's parser step by step, so that an odd text becomes the same value. But a text that only begins with a number
-/// or date stays a text.
+/// Follows Kafka's parser step by step, so that an odd text becomes the same value. But a text that
+/// only begins with a number or date stays a text.
 struct Parser<'a> {
     text: &'a str,
     position: usize,
@@ -151,7 +154,8 @@ struct Parser<'a> {
 /// Maximum nesting of lists and maps. Deeper ones stay strings.
 const MAX_DEPTH: usize = 100;
 
-/// Longer numbers stay strings: reading them takes time in proportion to the square of their length.
+/// Longer numbers stay strings: reading them takes time in proportion to the square of their
+/// length.
 const MAX_NUMBER_LENGTH: usize = 1000;
 
 /// A list or map that is none. What looked like one is then read as a text.
@@ -485,7 +489,8 @@ fn number(token: &str) -> Option<Data> {
     Some(Data::new(Schema::decimal(number.scale()), number))
 }
 
-/// Gives a value another type. A text is read for that, and a number is cut to the width of its type.
+/// Gives a value another type. A text is read for that, and a number is cut to the width of its
+/// type.
 #[expect(
     clippy::cast_possible_truncation,
     reason = "numbers are cut, as in Java"

@@ -1,5 +1,5 @@
-//! ShortConverter, IntegerConverter, LongConverter, FloatConverter and DoubleConverter: the bytes of a number, the highest
-//! first.
+//! ShortConverter, IntegerConverter, LongConverter, FloatConverter and DoubleConverter: the bytes
+//! of a number, the highest first.
 
 use super::{Fixed, fixed};
 use crate::{Error, Result, connector::Converter};
@@ -68,9 +68,12 @@ impl Converter for Number {
             return Ok(fixed(self.schema, Value::Null));
         };
         let value = (self.read)(bytes).ok_or_else(|| {
-            let Self { name, class, size, .. } = self;
+            let Self {
+                name, class, size, ..
+            } = self;
             Error::new(format!(
-                "Failed to deserialize {name}: Size of data received by {class}Deserializer is not {size}"
+                "Failed to deserialize {name}: Size of data received by {class}Deserializer is \
+                 not {size}"
             ))
         })?;
         Ok(fixed(self.schema, value))

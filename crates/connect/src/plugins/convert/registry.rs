@@ -67,12 +67,14 @@ fn definition() -> ConfigDef {
     };
     let strategy = |name: &str, what: &str| {
         let doc = format!(
-            "Under which subject the registry has the schemas of {what}: that of the topic, of the record's name, or of both."
+            "Under which subject the registry has the schemas of {what}: that of the topic, of \
+             the record's name, or of both."
         );
         key(name, Type::Class, BY_TOPIC, &doc).one_of(&[BY_TOPIC, BY_RECORD, BY_BOTH])
     };
     let id_serializer = |name: &str| {
-        let doc = "Where the schema is named: by its id in front of the data, or by its GUID in a header.";
+        let doc = "Where the schema is named: by its id in front of the data, or by its GUID in a \
+             header.";
         key(name, Type::Class, ID_IN_FRONT, doc).one_of(&[ID_IN_FRONT, ID_IN_HEADER])
     };
     let id_deserializer = |name: &str| {
@@ -85,7 +87,11 @@ fn definition() -> ConfigDef {
     common()
         .with_policy(policy::common())
         .with_review(policy::review)
-        .define(url.doc("Addresses of the schema registry, with commas between them: `http://HOST:PORT`."))
+        .define(
+            url.doc(
+                "Addresses of the schema registry, with commas between them: `http://HOST:PORT`.",
+            ),
+        )
         .define(key(
             "auto.register.schemas",
             Type::Boolean,
@@ -96,13 +102,15 @@ fn definition() -> ConfigDef {
             "use.latest.version",
             Type::Boolean,
             "false",
-            "Whether records are read with the newest schema of the subject. With `auto.register.schemas=false`, they are also written with it.",
+            "Whether records are read with the newest schema of the subject. With \
+             `auto.register.schemas=false`, they are also written with it.",
         ))
         .define(key(
             "use.schema.id",
             Type::Int,
             "-1",
-            "The id of the schema with which records are written, if `auto.register.schemas` is `false`.",
+            "The id of the schema with which records are written, if `auto.register.schemas` is \
+             `false`.",
         ))
         .define(strategy("key.subject.name.strategy", "keys"))
         .define(strategy("value.subject.name.strategy", "values"))
@@ -114,17 +122,31 @@ fn definition() -> ConfigDef {
             "basic.auth.credentials.source",
             Type::String,
             "URL",
-            "Where user and password for the registry are: in the `URL`, or in `basic.auth.user.info` (`USER_INFO`). \
-             If it is not set and the URL has none, `basic.auth.user.info` is used.",
+            "Where user and password for the registry are: in the `URL`, or in \
+             `basic.auth.user.info` (`USER_INFO`). If it is not set and the URL has none, \
+             `basic.auth.user.info` is used.",
         ))
-        .define(optional("basic.auth.user.info", Type::Password, "User and password for the registry: `USER:PASSWORD`."))
+        .define(optional(
+            "basic.auth.user.info",
+            Type::Password,
+            "User and password for the registry: `USER:PASSWORD`.",
+        ))
         .define(optional(
             "bearer.auth.credentials.source",
             Type::String,
-            "`STATIC_TOKEN`, if the registry wants the token in `bearer.auth.token`, or `OAUTHBEARER` for tokens from `bearer.auth.issuer.endpoint.url`.",
+            "`STATIC_TOKEN`, if the registry wants the token in `bearer.auth.token`, or \
+             `OAUTHBEARER` for tokens from `bearer.auth.issuer.endpoint.url`.",
         ))
-        .define(optional("bearer.auth.token", Type::Password, "The token for the registry."))
-        .define(optional("bearer.auth.client.secret", Type::Password, "The secret of `bearer.auth.client.id`."))
+        .define(optional(
+            "bearer.auth.token",
+            Type::Password,
+            "The token for the registry.",
+        ))
+        .define(optional(
+            "bearer.auth.client.secret",
+            Type::Password,
+            "The secret of `bearer.auth.client.id`.",
+        ))
 }
 
 fn flag(name: &str, default: bool, doc: &str) -> Key {
@@ -132,7 +154,8 @@ fn flag(name: &str, default: bool, doc: &str) -> Key {
 }
 
 fn scrub_invalid_names() -> Key {
-    let doc = "Whether names that the format does not allow are changed, so that `unit price` becomes `unit_price`.";
+    let doc = "Whether names that the format does not allow are changed, so that `unit price` becomes \
+         `unit_price`.";
     flag("scrub.invalid.names", false, doc)
 }
 
@@ -147,22 +170,26 @@ pub(super) fn avro_definition() -> ConfigDef {
         .define(flag(
             "connect.meta.data",
             true,
-            "Whether Avro schemas have what only Kafka Connect needs, such as versions and parameters.",
+            "Whether Avro schemas have what only Kafka Connect needs, such as versions and \
+             parameters.",
         ))
         .define(flag(
             "enhanced.avro.schema.support",
             false,
-            "Whether enums stay enums, and the members of unions have their names with the namespace.",
+            "Whether enums stay enums, and the members of unions have their names with the \
+             namespace.",
         ))
         .define(flag(
             "allow.optional.map.keys",
             false,
-            "Whether a map whose keys are optional strings is a map in Avro, and not an array of entries.",
+            "Whether a map whose keys are optional strings is a map in Avro, and not an array of \
+             entries.",
         ))
         .define(flag(
             "mainstem.bytes.with.length",
             false,
-            "Whether a whole key or value of bytes or a decimal has its length in front, as Mainstem with data format 2 wrote it.",
+            "Whether a whole key or value of bytes or a decimal has its length in front, as \
+             Mainstem with data format 2 wrote it.",
         ))
         .define(scrub_invalid_names())
         .define(ignore_default_for_nullables())
@@ -182,7 +209,8 @@ fn json_definition() -> ConfigDef {
         .define(flag(
             "use.optional.for.nonrequired",
             false,
-            "Whether the properties that a schema does not list as `required` are read as optional fields.",
+            "Whether the properties that a schema does not list as `required` are read as \
+             optional fields.",
         ))
         .define(flag(
             "object.additional.properties",
@@ -192,7 +220,8 @@ fn json_definition() -> ConfigDef {
         .define(flag(
             "json.fail.invalid.schema",
             false,
-            "Whether values must meet all constraints of their schema. Otherwise only their types are checked.",
+            "Whether values must meet all constraints of their schema. Otherwise only their \
+             types are checked.",
         ))
         .define(ignore_default_for_nullables())
         .with_policy(policy::json_schema())
@@ -213,9 +242,14 @@ fn protobuf_definition() -> ConfigDef {
         .define(flag(
             "wrapper.for.raw.primitives",
             true,
-            "Whether a message such as `google.protobuf.StringValue` is read as its value, and not as a struct.",
+            "Whether a message such as `google.protobuf.StringValue` is read as its value, and \
+             not as a struct.",
         ))
-        .define(flag("int.for.enums", false, "Whether an enum is read as its number, and not as its name."))
+        .define(flag(
+            "int.for.enums",
+            false,
+            "Whether an enum is read as its number, and not as its name.",
+        ))
         .define(flag(
             "enhanced.protobuf.schema.support",
             false,
@@ -233,8 +267,8 @@ fn protobuf_definition() -> ConfigDef {
         ))
         .define(scrub_invalid_names())
         .define(ignore_default_for_nullables().doc(
-            "Whether a null is left out, even if its field has a default. If it is not set, a null is left \
-             out where Protobuf can hold one.",
+            "Whether a null is left out, even if its field has a default. If it is not set, a \
+             null is left out where Protobuf can hold one.",
         ))
         .with_policy(policy::protobuf())
         .with_review(policy::review_nullables)
@@ -362,7 +396,8 @@ impl RegistryConverter {
     }
 }
 
-/// Only what depends on a record may skip it: its bytes, the schema that it names, or a refusal of its schema.
+/// Only what depends on a record may skip it: its bytes, the schema that it names, or a refusal of
+/// its schema.
 fn failed(error: &schema::Error) -> Error {
     use schema::Error::{Data, NotFound, Refused, Schema, Setting, Unreachable};
     /// The registry's codes for a schema that is incompatible, and for one that is invalid.
@@ -382,7 +417,8 @@ impl Converter for RegistryConverter {
             return match data.value {
                 Value::Null => Ok(None),
                 _ => Err(Error::new(format!(
-                    "a value without a schema cannot be written as {}: use a connector or transformation that gives it one",
+                    "a value without a schema cannot be written as {}: use a connector or \
+                     transformation that gives it one",
                     self.format
                 ))),
             };

@@ -98,7 +98,8 @@ fn each_setting_is_obeyed_named_or_refused() {
         ("Avro", "use.schema.id=3", "named"),
         (
             "Avro",
-            "schema.registry.url=http://a basic.auth.credentials.source=URL basic.auth.user.info=a:b",
+            "schema.registry.url=http://a basic.auth.credentials.source=URL \
+             basic.auth.user.info=a:b",
             "named",
         ),
         ("Avro", "flatten.singleton.unions=false", "refused"),

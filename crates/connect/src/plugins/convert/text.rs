@@ -62,8 +62,8 @@ impl Strings {
             "UTF-16LE" => Encoding::Utf16Le,
             _ => {
                 return Err(Error::new(format!(
-                    "Invalid value {name} for configuration converter.encoding: use UTF-8, ISO-8859-1, US-ASCII, UTF-16, \
-                     UTF-16BE or UTF-16LE"
+                    "Invalid value {name} for configuration converter.encoding: use UTF-8, \
+                     ISO-8859-1, US-ASCII, UTF-16, UTF-16BE or UTF-16LE"
                 )));
             }
         };

@@ -20,8 +20,9 @@ pub(super) fn definition() -> ConfigDef {
             Key::new("spec", Type::List)
                 .importance(Importance::High)
                 .doc(
-                    "Fields and their new types, as `field:type` with commas between them, or a single type for the whole \
-                     key or value. The types are int8, int16, int32, int64, float32, float64, boolean and string.",
+                    "Fields and their new types, as `field:type` with commas between them, or a \
+                     single type for the whole key or value. The types are int8, int16, int32, \
+                     int64, float32, float64, boolean and string.",
                 )
                 .check(|value| match value {
                     Setting::List(items) => casts(items).map(|_| ()),
@@ -51,8 +52,8 @@ fn casts(items: &[String]) -> Result<Casts, String> {
         Some((field, name)) if !name.contains(':') => Ok((field.trim().into(), kind(name)?)),
         Some(_) => Err(format!("Invalid rename mapping: {item}")),
         None => Err(
-            "Cast transformations that specify a type to cast the entire value to may only specify a single \
-                     cast in their spec"
+            "Cast transformations that specify a type to cast the entire value to may only \
+             specify a single cast in their spec"
                 .to_owned(),
         ),
     });
@@ -72,8 +73,8 @@ fn kind(name: &str) -> Result<Kind, String> {
         other @ ("bytes" | "array" | "map" | "struct") => {
             let other = other.to_ascii_uppercase();
             return Err(format!(
-                "Cast transformation does not support casting to {other}; supported types are [INT8, INT16, INT32, INT64, \
-                 FLOAT32, FLOAT64, BOOLEAN, STRING]"
+                "Cast transformation does not support casting to {other}; supported types are \
+                 [INT8, INT16, INT32, INT64, FLOAT32, FLOAT64, BOOLEAN, STRING]"
             ));
         }
         _ => {
@@ -215,8 +216,8 @@ fn cast(value: &Value, kind: &Kind) -> Result<Value> {
                 _ => "STRUCT",
             };
             return Err(Error::new(format!(
-                "Cast transformation does not support casting from {name}; supported types are [INT8, INT16, INT32, INT64, \
-                 FLOAT32, FLOAT64, BOOLEAN, STRING, BYTES]"
+                "Cast transformation does not support casting from {name}; supported types are \
+                 [INT8, INT16, INT32, INT64, FLOAT32, FLOAT64, BOOLEAN, STRING, BYTES]"
             )));
         }
         _ if *kind == Kind::String => return Ok(text(value)),

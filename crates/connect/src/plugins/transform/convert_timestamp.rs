@@ -20,7 +20,8 @@ pub(super) fn definition() -> ConfigDef {
         keys::text(
             "field",
             "",
-            "Name of the field with the timestamp. If it is empty, the whole key or value is the timestamp.",
+            "Name of the field with the timestamp. If it is empty, the whole key or value is the \
+             timestamp.",
         )
         .importance(Importance::High),
         Key::new("target.type", Type::String)
@@ -30,14 +31,14 @@ pub(super) fn definition() -> ConfigDef {
         keys::text(
             "format",
             "",
-            "A pattern of Java's `SimpleDateFormat`, such as `yyyy-MM-dd HH:mm:ss`. It is needed to write a string and to \
-             read one. The time zone is UTC.",
+            "A pattern of Java's `SimpleDateFormat`, such as `yyyy-MM-dd HH:mm:ss`. It is needed \
+             to write a string and to read one. The time zone is UTC.",
         ),
         keys::text(
             "unix.precision",
             "milliseconds",
-            "What a number counts: seconds, milliseconds, microseconds or nanoseconds since 1970. What is below a \
-                      millisecond is lost.",
+            "What a number counts: seconds, milliseconds, microseconds or nanoseconds since \
+             1970. What is below a millisecond is lost.",
         )
         .one_of(&["nanoseconds", "microseconds", "milliseconds", "seconds"])
         .importance(Importance::Low),
@@ -108,7 +109,8 @@ impl Convert {
         let format = match config.string("format").trim() {
             "" if matches!(target, Target::String) => {
                 return Err(Error::new(
-                    "TimestampConverter requires format option to be specified when using string timestamps",
+                    "TimestampConverter requires format option to be specified when using string \
+                     timestamps",
                 ));
             }
             "" => None,
@@ -116,7 +118,8 @@ impl Convert {
                 let pattern = config.string("format");
                 Some(SimpleDateFormat::new(pattern).map_err(|error| {
                     let needed =
-                        "TimestampConverter requires a SimpleDateFormat-compatible pattern for string timestamps";
+                        "TimestampConverter requires a SimpleDateFormat-compatible pattern for \
+                         string timestamps";
                     Error::new(format!("{needed}: {pattern}: {error}"))
                 })?)
             }
@@ -243,13 +246,15 @@ impl Conversion {
             Value::String(text) => {
                 let format = self.format.as_ref().ok_or_else(|| {
                     Error::new(format!(
-                        "a text such as {text} needs the setting `format` to be read as a timestamp"
+                        "a text such as {text} needs the setting `format` to be read as a \
+                         timestamp"
                     ))
                 })?;
                 format.parse(text).ok_or_else(|| {
                     let pattern = format.pattern();
                     Error::new(format!(
-                        "Could not parse timestamp: value ({text}) does not match pattern ({pattern})"
+                        "Could not parse timestamp: value ({text}) does not match pattern \
+                         ({pattern})"
                     ))
                 })?
             }

@@ -1,4 +1,5 @@
-//! Debezium's transformations for change events. The tests of change data capture compare them with Debezium's own classes.
+//! Debezium's transformations for change events. The tests of change data capture compare them with
+//! Debezium's own classes.
 
 mod changed_fields;
 mod header_to_value;

@@ -1,4 +1,5 @@
-//! Flatten: brings nested fields to the top. Their names have the names of their parents before them.
+//! Flatten: brings nested fields to the top. Their names have the names of their parents before
+//! them.
 
 use super::{Part, PerSchema, take_map, take_struct};
 use crate::{
@@ -106,7 +107,8 @@ fn flatten_map(
             Value::Map(inner) => flatten_map(inner.into_vec(), &name, delimiter, flat)?,
             Value::Struct(_) => {
                 return Err(Error::new(format!(
-                    "Flatten transformation does not support class {} for record without schemas (for field {name}).",
+                    "Flatten transformation does not support class {} for record without schemas \
+                     (for field {name}).",
                     value.java_class()
                 )));
             }
@@ -169,7 +171,8 @@ impl Parent<'_> {
                 .add(inner, all)?,
                 Kind::Map(..) => {
                     return Err(Error::new(format!(
-                        "Flatten transformation does not support MAP for record with schemas (for field {name})."
+                        "Flatten transformation does not support MAP for record with schemas \
+                         (for field {name})."
                     )));
                 }
                 kind => {

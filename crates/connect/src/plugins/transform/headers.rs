@@ -46,8 +46,8 @@ impl Transformation for DropHeaders {
 pub(super) fn insert_definition() -> ConfigDef {
     let key = |name| Key::new(name, Type::String).importance(Importance::High);
     ConfigDef::new().define(key("header").doc("Name of the header.")).define(key("value.literal").doc(
-        "Value of the header in all records. Numbers, `true`, `false`, dates, lists and maps are recognized; everything \
-         else is a string.",
+        "Value of the header in all records. Numbers, `true`, `false`, dates, lists and maps are \
+         recognized; everything else is a string.",
     ))
 }
 

@@ -1,4 +1,5 @@
-//! The transformations that come with Apache's Iceberg sink. The suite `iceberg-long` compares them with its classes.
+//! The transformations that come with Apache's Iceberg sink. The suite `iceberg-long` compares them
+//! with its classes.
 
 mod events;
 mod fields;

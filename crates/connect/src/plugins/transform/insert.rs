@@ -1,4 +1,5 @@
-//! InsertField: adds fields with a fixed value, or with the record's topic, partition, offset or timestamp.
+//! InsertField: adds fields with a fixed value, or with the record's topic, partition, offset or
+//! timestamp.
 
 use super::{Part, PerSchema, REPLACE_NULL, put, replace_null, take_map, take_struct};
 use crate::{
@@ -55,7 +56,8 @@ pub(super) fn definition() -> ConfigDef {
     let mut definition = ConfigDef::new();
     for (key, _, documentation) in SOURCES {
         let documentation = format!(
-            "{documentation} With `!` at its end the field is required, else (or with `?`) it is optional."
+            "{documentation} With `!` at its end the field is required, else (or with `?`) it is \
+             optional."
         );
         definition = definition.define(keys::optional(key, &documentation));
     }
@@ -116,7 +118,8 @@ impl Insert {
         let static_value = config.optional_string("static.value");
         if let (Some(field), None) = (config.optional_string("static.field"), static_value) {
             return Err(Error::new(format!(
-                "Invalid value null for configuration static.value: No value specified for static field: {field}"
+                "Invalid value null for configuration static.value: No value specified for \
+                 static field: {field}"
             )));
         }
 
@@ -178,7 +181,8 @@ impl Transformation for Insert {
             for field in &self.fields {
                 match self.value(field.source, &facts)? {
                     Value::Null => {}
-                    // Without a schema, nothing tells a timestamp from a number, and Kafka writes the number.
+                    // Without a schema, nothing tells a timestamp from a number, and Kafka writes
+                    // the number.
                     Value::Timestamp(millis) => put(&mut entries, &field.name, millis.into()),
                     value => put(&mut entries, &field.name, value),
                 }

@@ -19,8 +19,9 @@ pub(super) fn definition() -> ConfigDef {
             .doc("Names of the fields to mask."),
         keys::optional(
             "replacement",
-            "What stands in place of the masked values, which must be strings or numbers. Without it, a string becomes \
-                 empty, a number 0, a boolean `false`, and a list or map empty.",
+            "What stands in place of the masked values, which must be strings or numbers. \
+             Without it, a string becomes empty, a number 0, a boolean `false`, and a list or map \
+             empty.",
         )
         .non_empty()
         .importance(Importance::Low),

@@ -59,7 +59,8 @@ fn conflicts(settings: &Settings) -> Vec<Verdict> {
         let [new_fields, old_fields] = [new, old].map(|key| fields(settings, key));
         (!new_fields.is_empty() && !old_fields.is_empty() && new_fields != old_fields).then(|| {
             let reason = format!(
-                "it is the old name of `{new}`, which lists other fields; put them all into `{new}`"
+                "it is the old name of `{new}`, which lists other fields; put them all into \
+                 `{new}`"
             );
             Verdict::Refused(Refusal::new(old, &settings[old], reason))
         })

@@ -75,7 +75,8 @@ impl Transformation for ByRegex {
             ))
         };
         if self.whole.matches(&record.topic).map_err(failed)? {
-            // As in Java, the whole name must match, but the first match inside it is what is replaced.
+            // As in Java, the whole name must match, but the first match inside it is what is
+            // replaced.
             record.topic = self
                 .first
                 .replace_first(&record.topic, &self.replacement)
@@ -90,10 +91,12 @@ pub(super) fn timestamp_definition() -> ConfigDef {
     let key = |name| Key::new(name, Type::String).importance(Importance::High);
     ConfigDef::new()
         .define(key("topic.format").default("${topic}-${timestamp}").doc(
-            "The new name. `${topic}` stands for the old one, and `${timestamp}` for the record's timestamp.",
+            "The new name. `${topic}` stands for the old one, and `${timestamp}` for the \
+             record's timestamp.",
         ))
         .define(key("timestamp.format").default("yyyyMMdd").doc(
-            "How the timestamp is written, as a pattern of Java's `SimpleDateFormat`. The time zone is UTC.",
+            "How the timestamp is written, as a pattern of Java's `SimpleDateFormat`. The time \
+             zone is UTC.",
         ))
 }
 

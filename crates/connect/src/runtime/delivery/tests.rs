@@ -9,8 +9,8 @@ fn at(position: u64) -> Option<SourceOffset> {
     Some([("position".to_owned(), position.into())].into())
 }
 
-/// Sends records `(part, position)`, numbered from 0. Then delivers some of them after another, and checks after each which
-/// positions become safe.
+/// Sends records `(part, position)`, numbered from 0. Then delivers some of them after another, and
+/// checks after each which positions become safe.
 #[track_caller]
 fn check(records: &[(&str, Option<u64>)], steps: &[(usize, &[(&str, u64)])]) {
     let mut deliveries = Deliveries::default();

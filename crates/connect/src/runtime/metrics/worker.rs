@@ -1,6 +1,7 @@
 //! The metrics of a worker as a whole: what it runs, and the rebalances of its group.
 //!
-//! Each worker knows the statuses of its whole group. It reports only its own, because dashboards add up the workers.
+//! Each worker knows the statuses of its whole group. It reports only its own, because dashboards
+//! add up the workers.
 
 use crate::{
     catalogue::Kind,
@@ -32,7 +33,8 @@ impl Membership {
         (self.last_rebalance, self.is_leader) = (Some(now), is_leader);
     }
 
-    /// Whether this worker counts a connector or a task. The leader counts those that have no worker.
+    /// Whether this worker counts a connector or a task. The leader counts those that have no
+    /// worker.
     pub(super) fn reports(&self, status: &Status) -> bool {
         match status.state {
             _ if self.worker_id.is_none() => true,

@@ -86,8 +86,8 @@ impl Sink {
         Ok(consumer.seek_to(&[gap.at], start).await?)
     }
 
-    /// Reports the topics that were created again while the sink was stopped. Kafka deletes a group's offsets with their topic, so the
-    /// worker stores the ids itself.
+    /// Reports the topics that were created again while the sink was stopped. Kafka deletes a
+    /// group's offsets with their topic, so the worker stores the ids itself.
     pub(super) async fn compare_stored_topics(&mut self) -> Result<()> {
         let mut topics = self.logs.take_new_identities();
         if topics.is_empty() {
@@ -115,7 +115,8 @@ impl Sink {
 
     fn note_new_topic(&self, topic: &str, old_id: &str) -> Result<()> {
         let message = format!(
-            "the topic {topic} was created again; records of the old one that the sink had not written are gone"
+            "the topic {topic} was created again; records of the old one that the sink had not \
+             written are gone"
         );
         self.note_deletion(&format!("topic {old_id}"), message)
     }
@@ -145,13 +146,14 @@ impl Sink {
             .warn(message, expiry.map(Instant::into_std));
     }
 
-    /// Moves the group to where the logs have parted, because nobody can find that place once they have grown again.
+    /// Moves the group to where the logs have parted, because nobody can find that place once they
+    /// have grown again.
     pub(super) async fn lose_tails(&mut self, consumer: &mut Consumer, gaps: Vec<Gap>) -> Error {
         let Gap { at, offset, resume } = &gaps[0];
         let id = format!("{at} before {offset}");
         let mut message = format!(
-            "the log of {at} has lost its end: the sink was at offset {offset}, and may have written records that Kafka no longer has; \
-             it would go on at offset {resume}"
+            "the log of {at} has lost its end: the sink was at offset {offset}, and may have \
+             written records that Kafka no longer has; it would go on at offset {resume}"
         );
         let mut resumes = gaps
             .into_iter()

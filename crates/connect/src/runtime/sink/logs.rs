@@ -1,4 +1,5 @@
-//! Knows to which logs the offsets of a sink belong, and stores that in the metadata of its commits.
+//! Knows to which logs the offsets of a sink belong, and stores that in the metadata of its
+//! commits.
 
 use crate::{
     Result,

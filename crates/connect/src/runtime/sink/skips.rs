@@ -1,7 +1,7 @@
 //! Checks the records that a sink wants to skip because its other system has their offsets.
 //!
-//! A Kafka cluster that was restored from a backup has its old ids, and new records at those offsets. So the last record that the sink has
-//! written must still be in the log.
+//! A Kafka cluster that was restored from a backup has its old ids, and new records at those
+//! offsets. So the last record that the sink has written must still be in the log.
 
 use super::{Sink, gaps::Gap};
 use crate::{Result, connector::Offsets, loss::Fingerprint};
@@ -14,7 +14,8 @@ use std::time::Duration;
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Sink {
-    /// Fails with a loss if a seek to one of these offsets would pass records that the task has not written.
+    /// Fails with a loss if a seek to one of these offsets would pass records that the task has not
+    /// written.
     pub(super) async fn check_skips(
         &mut self,
         consumer: &mut Consumer,
@@ -42,10 +43,15 @@ impl Sink {
 
             match is_in_log(&self.logs.cluster, at, last).await? {
                 Some(true) => {}
-                Some(false) => gaps.push(Gap { at: at.clone(), offset, resume }),
+                Some(false) => gaps.push(Gap {
+                    at: at.clone(),
+                    offset,
+                    resume,
+                }),
                 None => self.warn(format!(
-                    "the sink skips the offsets {resume} to {} of {at} as written, but cannot compare the last of these records; \
-                     that is right unless Kafka was restored from a backup",
+                    "the sink skips the offsets {resume} to {} of {at} as written, but cannot \
+                     compare the last of these records; that is right unless Kafka was restored \
+                     from a backup",
                     last.offset
                 )),
             }
@@ -71,7 +77,8 @@ impl Sink {
     }
 }
 
-/// Returns whether a log has this record. `None` if it has no record at that offset, as after compaction.
+/// Returns whether a log has this record. `None` if it has no record at that offset, as after
+/// compaction.
 async fn is_in_log(
     cluster: &Cluster,
     at: &TopicPartition,

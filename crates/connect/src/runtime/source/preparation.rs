@@ -22,12 +22,13 @@ pub(crate) enum Preparation {
     Ready(PreparedRecord),
     /// A transformation dropped it.
     Dropped,
-    /// It is skipped. Its dead letter is sent behind the records before it, and before those behind it. So nothing is repeated again
-    /// and again if it cannot be written.
+    /// It is skipped. Its dead letter is sent behind the records before it, and before those behind
+    /// it. So nothing is repeated again and again if it cannot be written.
     Refused(Option<DeadLetter>),
 }
 
-/// What the producer needs of a record. The decoded data is freed at once, while it is still in the processor's cache.
+/// What the producer needs of a record. The decoded data is freed at once, while it is still in the
+/// processor's cache.
 pub(crate) struct PreparedRecord {
     pub(crate) topic: Arc<str>,
     partition: Option<i32>,
@@ -107,7 +108,8 @@ pub(crate) async fn prepare(
     Ok(Preparation::Refused(letter))
 }
 
-/// Treats a record that the task cannot read as the connector's settings say. Returns its dead letter.
+/// Treats a record that the task cannot read as the connector's settings say. Returns its dead
+/// letter.
 pub(crate) fn unreadable(
     context: &Context,
     dead_letters: Option<&DeadLetters>,

@@ -47,7 +47,8 @@ impl ConnectorRun {
         }
     }
 
-    /// Looks up the references. With an owner, it tries again, because the cluster or a right can come back.
+    /// Looks up the references. With an owner, it tries again, because the cluster or a right can
+    /// come back.
     async fn resolve(&self) -> Option<(Secrets, Settings)> {
         let has_owner = self.written.contains_key(OWNER);
         let restarts = if has_owner {
@@ -128,7 +129,8 @@ impl ConnectorRun {
     }
 }
 
-/// Puts references back where a connector handed on what they stand for, so that nobody sees secrets in a task's settings.
+/// Puts references back where a connector handed on what they stand for, so that nobody sees
+/// secrets in a task's settings.
 fn as_written(mut own: Settings, written: &Settings, resolved: &Settings) -> Settings {
     for (key, value) in &mut own {
         if let Some(reference) = written

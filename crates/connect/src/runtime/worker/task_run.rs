@@ -1,4 +1,5 @@
-//! One start of a task: it makes what the loop of a source or sink needs, and reports how that loop ends.
+//! One start of a task: it makes what the loop of a source or sink needs, and reports how that loop
+//! ends.
 
 use super::SourceRunner;
 use crate::{
@@ -73,7 +74,8 @@ impl TaskRun {
             .send(Event::TaskFailure(self.id.clone(), self.run, cause));
     }
 
-    /// Whether the log leaves out why a record has failed. With a login, not all who read the log may read the topics.
+    /// Whether the log leaves out why a record has failed. With a login, not all who read the log
+    /// may read the topics.
     fn hides_records(&self) -> bool {
         let is_wanted = self
             .written
@@ -134,7 +136,8 @@ impl TaskRun {
         accepted: &AcceptedLosses,
     ) -> Result<()> {
         let shared = &self.shared;
-        // In distributed mode, tasks start from stored settings, also if their connector has failed.
+        // In distributed mode, tasks start from stored settings, also if their connector has
+        // failed.
         review::stored(&shared.catalogue, &shared.defaults, &settings)?;
         let config = shared.parse(&settings)?;
         let guard = admit(shared, &self.written).await?;
@@ -199,7 +202,8 @@ impl TaskRun {
             denial = guard.revoked() => denial,
         };
 
-        // The loop stops at its next step. It commits what it has moved, so that this is not repeated.
+        // The loop stops at its next step. It commits what it has moved, so that this is not
+        // repeated.
         let grace = shared
             .config
             .millis("task.shutdown.graceful.timeout.ms")
@@ -254,7 +258,8 @@ impl TaskRun {
         })
     }
 
-    /// Fails if a source asks for what this worker cannot do. A worker with other settings may have accepted the configuration.
+    /// Fails if a source asks for what this worker cannot do. A worker with other settings may have
+    /// accepted the configuration.
     fn exactly_once_support(&self, config: &Config) -> Result<ExactlyOnceSupport> {
         let of_worker = self.shared.defaults.exactly_once;
         if of_worker != SourceSupport::Enabled && !exactly_once::is_required(config) {

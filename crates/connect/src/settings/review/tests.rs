@@ -30,7 +30,8 @@ fn settings(text: &str) -> Settings {
         .collect()
 }
 
-/// Reviews a connector on a worker. `expected` has the keys without effect, or the refused ones, each behind `!`.
+/// Reviews a connector on a worker. `expected` has the keys without effect, or the refused ones,
+/// each behind `!`.
 #[track_caller]
 fn check(worker: &str, class: &str, given: &str, expected: &str) {
     let definition = || {
@@ -168,7 +169,8 @@ fn converters_and_transformations_judge_their_settings() {
         "!key.converter.encryption",
     );
 
-    let filter = "transforms=a,a.b transforms.a.type=Filter transforms.a.b.type=HoistField$Key transforms.a.b.field=f";
+    let filter = "transforms=a,a.b transforms.a.type=Filter transforms.a.b.type=HoistField$Key \
+         transforms.a.b.field=f";
     source(filter, "");
     source(
         &format!("{filter} transforms.a.plugin.version=1"),

@@ -1,4 +1,5 @@
-//! `MAINSTEM_WRITE_DOCS=1 cargo test -p mainstem-connect --lib worker_settings` writes the reference page again.
+//! `MAINSTEM_WRITE_DOCS=1 cargo test -p mainstem-connect --lib worker_settings` writes the
+//! reference page again.
 
 use super::*;
 use crate::{
@@ -77,15 +78,18 @@ fn exactly_once_needs_distributed_mode() {
 #[test]
 fn values_that_ask_for_what_happens_anyway_are_accepted() {
     check(
-        "rest.extension.classes= admin.listeners= ssl.client.auth=none rest.advertised.listener=HTTP",
+        "rest.extension.classes= admin.listeners= ssl.client.auth=none \
+         rest.advertised.listener=HTTP",
         "",
     );
     check(
-        "group.id=g exactly.once.source.support=DISABLED inter.worker.key.size=256 config.storage.segment.ms=1",
+        "group.id=g exactly.once.source.support=DISABLED inter.worker.key.size=256 \
+         config.storage.segment.ms=1",
         "",
     );
     check(
-        "security.protocol=SSL producer.linger.ms=5 consumer.max.partition.fetch.bytes=${env:N} key.converter.schemas.enable=false",
+        "security.protocol=SSL producer.linger.ms=5 consumer.max.partition.fetch.bytes=${env:N} \
+         key.converter.schemas.enable=false",
         "",
     );
 }
@@ -94,7 +98,8 @@ fn values_that_ask_for_what_happens_anyway_are_accepted() {
 fn a_login_needs_signed_requests_and_https_a_certificate() {
     check("listeners=https://localhost:8443", "!ssl.*");
     check(
-        "listeners=https://localhost:8443 ssl.keystore.location=a ssl.cipher.suites=TLS_AES_256_GCM_SHA384",
+        "listeners=https://localhost:8443 ssl.keystore.location=a \
+         ssl.cipher.suites=TLS_AES_256_GCM_SHA384",
         "",
     );
     check(

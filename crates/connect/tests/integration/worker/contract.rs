@@ -1,4 +1,5 @@
-//! What the worker does for connectors that ask for it: timers, positions without a record, written records, client settings.
+//! What the worker does for connectors that ask for it: timers, positions without a record, written
+//! records, client settings.
 
 use super::{group::Worker, *};
 use client::{ByteCount, Cluster, Replay, consumer};
@@ -25,7 +26,8 @@ struct Seen {
     delivered: SourceOffsets,
     /// The records of each file that the sink has closed.
     closed: Vec<usize>,
-    /// `bootstrap.servers` and `linger.ms` of the producer, each time that a connector or task was created.
+    /// `bootstrap.servers` and `linger.ms` of the producer, each time that a connector or task was
+    /// created.
     producers: Vec<[String; 2]>,
 }
 
@@ -37,7 +39,8 @@ fn line(number: i64) -> SourceOffset {
     [("line".to_owned(), number.into())].into()
 }
 
-/// Its first poll has three records and the end of their file. The second has only the ends of two empty files, and the third deletes one.
+/// Its first poll has three records and the end of their file. The second has only the ends of two
+/// empty files, and the third deletes one.
 struct Files {
     settings: Settings,
     polls: u32,

@@ -189,7 +189,8 @@ impl Platform {
         numbers
     }
 
-    /// Waits until these numbers are committed, and checks that there are no others and that none is there twice.
+    /// Waits until these numbers are committed, and checks that there are no others and that none
+    /// is there twice.
     async fn has_exactly(&self, expected: impl IntoIterator<Item = u64>) {
         let mut expected: Vec<_> = expected.into_iter().collect();
         expected.sort_unstable();
@@ -261,7 +262,8 @@ pub(super) async fn must(worker: &Worker, method: &str, path: &str, body: Value)
     .await
 }
 
-/// Creates or changes the connector `c`. Its transactions do not time out, so only fencing can end one that was left open.
+/// Creates or changes the connector `c`. Its transactions do not time out, so only fencing can end
+/// one that was left open.
 async fn put(worker: &Worker, more: &[(&str, &str)]) {
     let mut config = settings(&[
         ("connector.class", "Counters"),

@@ -308,7 +308,8 @@ async fn a_topic_that_was_created_again_under_a_stopped_sink_is_a_warning_or_a_l
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sink_skips_to_its_own_offset_only_if_the_log_has_its_last_record() {
-    // The sink has written the record 6. In a restored log, that offset has another record, is the end, or lies beyond it.
+    // The sink has written the record 6. In a restored log, that offset has another record, is the
+    // end, or lies beyond it.
     for offset in [6, 7, 9, 12] {
         let mut place = Fixture::new();
         place.produce(0..9).await;

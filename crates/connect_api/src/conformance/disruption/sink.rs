@@ -27,11 +27,12 @@ pub trait SinkSystem: System {
     fn stored(&mut self) -> impl Future<Output = Vec<u64>>;
 }
 
-/// Lets a sink write some records of partition 0 of the topic `conformance`, disrupts it, and gives it more. They come in multiples of five.
+/// Lets a sink write some records of partition 0 of the topic `conformance`, disrupts it, and gives
+/// it more. They come in multiples of five.
 ///
 /// # Panics
-/// If new records are missing while the task looks healthy, if those of another topic have replaced the old ones, or if the task does not go
-/// on after its loss was accepted.
+/// If new records are missing while the task looks healthy, if those of another topic have replaced
+/// the old ones, or if the task does not go on after its loss was accepted.
 pub async fn check_sink_disruption(
     plugin: &ConnectorPlugin,
     system: &mut impl SinkSystem,

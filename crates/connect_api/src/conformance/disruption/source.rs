@@ -20,14 +20,17 @@ pub trait SourceSystem: System {
     /// Writes a record for each of these numbers.
     fn write(&mut self, numbers: Range<u64>) -> impl Future<Output = ()>;
 
-    /// Returns the number of a record that the source has read. `None` for others, such as heartbeats.
+    /// Returns the number of a record that the source has read. `None` for others, such as
+    /// heartbeats.
     fn number(&self, record: &Record) -> Option<u64>;
 }
 
-/// Lets a source read some records, disrupts its system, and writes past the old position. A failed task starts again, as in a worker.
+/// Lets a source read some records, disrupts its system, and writes past the old position. A failed
+/// task starts again, as in a worker.
 ///
 /// # Panics
-/// If new records are missing after 30 seconds while the task looks healthy, or if it does not go on after its loss was accepted.
+/// If new records are missing after 30 seconds while the task looks healthy, or if it does not go
+/// on after its loss was accepted.
 pub async fn check_source_disruption(
     plugin: &ConnectorPlugin,
     system: &mut impl SourceSystem,

@@ -1,7 +1,7 @@
 //! The quickstarts that Confluent's connector has beyond those of ksql-datagen.
 //!
-//! Names, types and keys are the same, so queries on them work. The values are our own. The ids of related quickstarts
-//! have the same ranges, so joins find rows.
+//! Names, types and keys are the same, so queries on them work. The values are our own. The ids of
+//! related quickstarts have the same ranges, so joins find rows.
 
 use super::{
     Generator::{

@@ -1,4 +1,5 @@
-//! Reads the types of an Avro schema with their `arg.properties`. The schema itself has been checked before.
+//! Reads the types of an Avro schema with their `arg.properties`. The schema itself has been
+//! checked before.
 use super::{
     Affixes, Iteration, MAX_DEPTH, MAX_RECORD_SIZE, Node, Pattern, Real, Steps, Text, put_bytes,
     put_long, read_file,
@@ -124,7 +125,8 @@ impl<'a> Reader<'a> {
                     self.path.push(field["name"].as_str().unwrap_or_default());
                     if field.get(PROPERTIES).is_some() {
                         tracing::warn!(
-                            "`{PROPERTIES}` of the field `{}` has no effect; move it into the field's type",
+                            "`{PROPERTIES}` of the field `{}` has no effect; move it into the \
+                             field's type",
                             self.path.join(".")
                         );
                     }
@@ -155,7 +157,8 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Returns the node for `options`, if the type has them. Also checks the annotations as a whole.
+    /// Returns the node for `options`, if the type has them. Also checks the annotations as a
+    /// whole.
     fn listed(&self, schema: &Json, namespace: &str) -> Result<Option<Node>> {
         let Some(properties) = schema.get(PROPERTIES) else {
             return Ok(None);
@@ -481,7 +484,8 @@ fn ordered<T: PartialOrd>(range: Range<T>) -> Result<Range<T>> {
     }
 }
 
-/// Returns a member of an object, if it is there. `read` returns `None` for a value that is not what is `expected`.
+/// Returns a member of an object, if it is there. `read` returns `None` for a value that is not
+/// what is `expected`.
 fn member<'j, T>(
     object: &'j Json,
     name: &str,

@@ -97,7 +97,8 @@ impl Part {
         }
     }
 
-    /// A large class, such as `.` or `\d` with all digits of Unicode, stands for its characters in ASCII.
+    /// A large class, such as `.` or `\d` with all digits of Unicode, stands for its characters in
+    /// ASCII.
     fn class(class: &ClassUnicode) -> Self {
         const MAX_LISTED: usize = 200;
         let mut ascii = ClassUnicode::new([ClassUnicodeRange::new(' ', '~')]);

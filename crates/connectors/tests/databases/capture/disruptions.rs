@@ -1,4 +1,5 @@
-//! The connectors for databases pass the checks that all connectors share: restores, new tables, other servers and silence.
+//! The connectors for databases pass the checks that all connectors share: restores, new tables,
+//! other servers and silence.
 
 use super::{Which, cases_factor, database, on_each_server, own_database, parts, plugin, settings};
 use crate::{

@@ -1,4 +1,5 @@
-//! Changes that the log lacks, or has although they never happened, and rows between a snapshot and the log.
+//! Changes that the log lacks, or has although they never happened, and rows between a snapshot and
+//! the log.
 
 use super::{
     Capture, TIMEOUT, Which, check, database, line, lines, namespace, on_each_server, own_database,
@@ -34,7 +35,12 @@ async fn new_partitions_are_captured_and_other_new_tables_are_named() {
         .run("CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY LIST (id)")
         .await;
     let (mut capture, _) = started(&database, &[FILTERED]).await;
-    database.run("CREATE TABLE parts_2 PARTITION OF parts FOR VALUES IN (2); INSERT INTO parts VALUES (2); CREATE TABLE new (id int PRIMARY KEY)").await;
+    database
+        .run(
+            "CREATE TABLE parts_2 PARTITION OF parts FOR VALUES IN (2); INSERT INTO parts VALUES \
+         (2); CREATE TABLE new (id int PRIMARY KEY)",
+        )
+        .await;
     capture.until_line("parts_2 c 2").await;
     capture.until_warning("lacks `public.new`").await;
     assert_eq!(capture.task.progress().warnings.len(), 1);
@@ -43,7 +49,8 @@ async fn new_partitions_are_captured_and_other_new_tables_are_named() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn a_table_that_drops_out_of_the_publication_is_a_loss() {
-    let swap = "CREATE TABLE new (LIKE t INCLUDING ALL); ALTER TABLE t RENAME TO old; ALTER TABLE new RENAME TO t";
+    let swap = "CREATE TABLE new (LIKE t INCLUDING ALL); ALTER TABLE t RENAME TO old; ALTER TABLE new \
+         RENAME TO t";
     let mut checks = Vec::new();
     for (before, after, reason) in [
         (swap, "", "no longer has `public.t`"),
@@ -83,7 +90,8 @@ async fn a_table_that_drops_out_of_the_publication_is_a_loss() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn an_accepted_loss_brings_back_no_row_that_was_deleted_in_the_gap() {
-    let swap = "CREATE TABLE new (id int PRIMARY KEY); INSERT INTO new TABLE t; DROP TABLE t; ALTER TABLE new RENAME TO t";
+    let swap = "CREATE TABLE new (id int PRIMARY KEY); INSERT INTO new TABLE t; DROP TABLE t; ALTER \
+         TABLE new RENAME TO t";
     for gap in [swap, "ALTER PUBLICATION dbz_publication DROP TABLE t"] {
         for restarts in [false, true] {
             let database = database(Which::Postgres).await;
@@ -93,7 +101,8 @@ async fn an_accepted_loss_brings_back_no_row_that_was_deleted_in_the_gap() {
 
             let (Capture { offsets, task, .. }, settings) = started(&database, &[FILTERED]).await;
             drop(task);
-            let before = "INSERT INTO t VALUES (2), (3); DELETE FROM t WHERE id = 1; INSERT INTO other VALUES (1)";
+            let before = "INSERT INTO t VALUES (2), (3); DELETE FROM t WHERE id = 1; INSERT INTO other \
+                 VALUES (1)";
             for sql in [before, gap, "DELETE FROM t WHERE id = 2; DELETE FROM other"] {
                 database.run(sql).await;
             }
@@ -164,7 +173,12 @@ async fn the_status_names_columns_whose_copy_would_differ() {
         &[("value.converter", "io.confluent.connect.avro.AvroConverter")],
     )
     .await;
-    database.run("ALTER TABLE t ADD n int DEFAULT 5, ADD twice int GENERATED ALWAYS AS (2 * id) STORED; INSERT INTO t VALUES (2, NULL)").await;
+    database
+        .run(
+            "ALTER TABLE t ADD n int DEFAULT 5, ADD twice int GENERATED ALWAYS AS (2 * id) STORED; \
+         INSERT INTO t VALUES (2, NULL)",
+        )
+        .await;
     capture
         .until_warning("the generated column `public.t.twice`")
         .await;
@@ -286,7 +300,12 @@ async fn changes_that_are_rolled_back_have_no_events_on_mariadb() {
             "BEGIN; INSERT INTO t VALUES (2); {lasting}; ROLLBACK"
         ))
         .await;
-    database.run(&format!("BEGIN; INSERT INTO t VALUES (3); SAVEPOINT a; INSERT INTO t VALUES (4); {lasting}; ROLLBACK TO a; INSERT INTO t VALUES (5); COMMIT")).await;
+    database
+        .run(&format!(
+            "BEGIN; INSERT INTO t VALUES (3); SAVEPOINT a; INSERT INTO t VALUES (4); {lasting}; \
+         ROLLBACK TO a; INSERT INTO t VALUES (5); COMMIT"
+        ))
+        .await;
     assert_eq!(capture.until_line("t c 5").await, ["t c 3", "t c 5"]);
 }
 
@@ -295,13 +314,26 @@ async fn changes_that_are_rolled_back_have_no_events_on_mariadb() {
 async fn unreadable_changes_of_other_tables_do_not_stop_the_task_on_mariadb() {
     let database = own_database(Which::Mariadb, &[]).await;
     let (mut capture, settings) = started(&database, &[("table.include.list", "NS.t")]).await;
-    database.run("CREATE TABLE other (id int PRIMARY KEY, j json); SET binlog_format = 'STATEMENT'; INSERT INTO other VALUES (1, JSON_OBJECT('a', 1, 'b', REPEAT('x', 999)))").await;
+    database
+        .run(
+            "CREATE TABLE other (id int PRIMARY KEY, j json); SET binlog_format = 'STATEMENT'; \
+         INSERT INTO other VALUES (1, JSON_OBJECT('a', 1, 'b', REPEAT('x', 999)))",
+        )
+        .await;
     capture.until_warning(".other` in place of its rows").await;
     let update = "UPDATE other SET j = JSON_SET(j, '$.a', 2)";
-    database.run(&match setup::mysqld() {
-        None => format!("SET GLOBAL log_bin_compress = ON; {update}; SET GLOBAL log_bin_compress = OFF; INSERT INTO t VALUES (2), (3)"),
-        Some(_) => format!("SET binlog_row_value_options = PARTIAL_JSON; {update}; SET gtid_next = 'AUTOMATIC:admin'; INSERT INTO t VALUES (2); INSERT INTO t VALUES (3)"),
-    }).await;
+    database
+        .run(&match setup::mysqld() {
+            None => format!(
+                "SET GLOBAL log_bin_compress = ON; {update}; SET GLOBAL log_bin_compress = OFF; \
+             INSERT INTO t VALUES (2), (3)"
+            ),
+            Some(_) => format!(
+                "SET binlog_row_value_options = PARTIAL_JSON; {update}; SET gtid_next = \
+             'AUTOMATIC:admin'; INSERT INTO t VALUES (2); INSERT INTO t VALUES (3)"
+            ),
+        })
+        .await;
     capture.until_line("t c 3").await;
     assert_eq!(
         format!("{:?}", capture.offsets).contains(":admin:1-"),
@@ -385,14 +417,20 @@ async fn incremental_snapshots_take_keys_of_each_type_on_mariadb() {
 
     let mut updates = String::new();
     for (index, (kind, first, second)) in keys.iter().enumerate() {
-        database.run(&format!("CREATE TABLE t{index} (k {kind} NOT NULL DEFAULT {first} PRIMARY KEY, n int, v int); INSERT INTO t{index} VALUES ({first}, 1, 0), ({second}, 2, 0)")).await;
+        database
+            .run(&format!(
+                "CREATE TABLE t{index} (k {kind} NOT NULL DEFAULT {first} PRIMARY KEY, n int, v \
+             int); INSERT INTO t{index} VALUES ({first}, 1, 0), ({second}, 2, 0)"
+            ))
+            .await;
         updates += &format!(
             "UPDATE t{index} SET v = v + 1 WHERE n = 1 AND NEW.type = 'snapshot-window-close';"
         );
     }
 
     // The trigger changes a row between the query of each chunk and its second watermark.
-    database.run(&format!("CREATE TABLE signals (id varchar(42) PRIMARY KEY, type varchar(32), data text); CREATE TRIGGER race BEFORE INSERT ON signals FOR EACH ROW BEGIN {updates} END")).await;
+    database.run(&format!("CREATE TABLE signals (id varchar(42) PRIMARY KEY, type varchar(32), data text); CREATE \
+         TRIGGER race BEFORE INSERT ON signals FOR EACH ROW BEGIN {updates} END")).await;
     let more = [
         ("snapshot.mode", "no_data"),
         ("signal.data.collection", "NS.signals"),
@@ -438,7 +476,8 @@ async fn a_publication_of_all_tables_hides_no_replaced_or_unlogged_table() {
     capture.until_warning("unlogged tables").await;
 }
 
-/// Runs statements while the task is stopped. It then warns, or fails if the settings ask for that. Without a `reason`, it does neither.
+/// Runs statements while the task is stopped. It then warns, or fails if the settings ask for that.
+/// Without a `reason`, it does neither.
 async fn check_divergence(database: &Database, more: &[(&str, &str)], cases: &[(&[&str], &str)]) {
     let (mut capture, lenient) = started(database, more).await;
     let strict = settings(
@@ -471,7 +510,8 @@ async fn check_divergence(database: &Database, more: &[(&str, &str)], cases: &[(
 }
 
 async fn swaps_and_skipped_truncates_are_noticed(which: Which) {
-    let swap = "CREATE TABLE new (id int PRIMARY KEY); ALTER TABLE t RENAME TO old; ALTER TABLE new RENAME TO t";
+    let swap = "CREATE TABLE new (id int PRIMARY KEY); ALTER TABLE t RENAME TO old; ALTER TABLE new \
+         RENAME TO t";
     let rewrite = if which == Which::Postgres {
         "VACUUM FULL t"
     } else {
@@ -545,7 +585,10 @@ async fn a_new_table_whose_rows_cannot_be_checked_is_named_and_watched() {
     let database = database(Which::Postgres).await;
     let (mut capture, _) = started(&database, &[]).await;
     database
-        .run("ALTER FUNCTION pg_catalog.age(xid) RENAME TO gone; CREATE TABLE new (id int PRIMARY KEY)")
+        .run(
+            "ALTER FUNCTION pg_catalog.age(xid) RENAME TO gone; CREATE TABLE new (id int PRIMARY \
+             KEY)",
+        )
         .await;
     capture
         .until_warning("`public.new` may have come with rows")

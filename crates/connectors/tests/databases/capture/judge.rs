@@ -1,7 +1,8 @@
 //! Compares events, and what the transformations make of them, with Debezium's recorded ones.
 //!
-//! With the class path of Debezium in `MAINSTEM_DEBEZIUM`, it reads the same database at the same time. Positions and times are then
-//! compared, too, offsets are handed over in both directions, and its events are recorded again.
+//! With the class path of Debezium in `MAINSTEM_DEBEZIUM`, it reads the same database at the same
+//! time. Positions and times are then compared, too, offsets are handed over in both directions,
+//! and its events are recorded again.
 
 use super::{CATALOGUE, Capture, Which, database, pairs, parts, settings};
 use connect::{
@@ -263,7 +264,8 @@ async fn judge(case: &str, which: Which, script: &str, more: &[(&str, &str)]) {
     }
 }
 
-/// Each goes on at the other's offset in the middle of a transaction. Debezium's slot has not moved.
+/// Each goes on at the other's offset in the middle of a transaction. Debezium's slot has not
+/// moved.
 async fn hand_over(settings: &Settings, theirs: &[Json], ours: &[SourceRecord]) {
     let at = theirs
         .iter()
@@ -362,7 +364,8 @@ fn position(line: &Json) -> Json {
     }
 }
 
-/// Returns lines without what changes from run to run. A named struct schema is written out only once.
+/// Returns lines without what changes from run to run. A named struct schema is written out only
+/// once.
 fn stable(lines: &[Json], database: &str) -> String {
     fn clean(json: &mut Json, seen: &mut HashSet<String>) {
         const VOLATILE: &str =
@@ -410,7 +413,8 @@ fn stable(lines: &[Json], database: &str) -> String {
             .retain(|key, _| key != "offset");
         if line["topic"] == "shop.transaction" {
             line["key"]["payload"]["id"] = json!("*");
-            // Debezium counts messages as a table, and orders the tables by hashes of names that change.
+            // Debezium counts messages as a table, and orders the tables by hashes of names that
+            // change.
             if let Some(tables) = line["value"]["payload"]["data_collections"].as_array_mut() {
                 tables.retain(|table| !table.to_string().contains('@'));
                 tables.sort_by_key(Json::to_string);

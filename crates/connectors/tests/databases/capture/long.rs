@@ -1,4 +1,5 @@
-//! Workers of the program in `MAINSTEM_BINARY` and their database are killed under a write load. `cargo xtask interop capture-crashes` runs it.
+//! Workers of the program in `MAINSTEM_BINARY` and their database are killed under a write load.
+//! `cargo xtask interop capture-crashes` runs it.
 
 use super::{
     Which, namespace, pairs, parts, settings,
@@ -245,7 +246,8 @@ async fn the_copy_ends_equal(kind: Kind) {
     let ((_worker, read_at_kills), ()) = tokio::join!(harm, write(&source, &is_done));
     wait_for(&mut |_, is_equal| is_equal).await;
     let read = count("WHERE __op = 'r'").await;
-    let repeated = "SELECT id FROM events GROUP BY id, __op, CASE WHEN __op <> 'r' THEN version END HAVING count(*) > 1";
+    let repeated = "SELECT id FROM events GROUP BY id, __op, CASE WHEN __op <> 'r' THEN version END HAVING \
+         count(*) > 1";
     assert_eq!(
         target.rows(repeated).await,
         [""; 0],

@@ -31,7 +31,10 @@ async fn offsets_outlast_new_files_and_a_purged_log_fails_the_task_on_mariadb() 
     let from = capture.offsets.clone();
     drop(capture);
     database
-        .run("INSERT INTO notes VALUES (2, 'b'); FLUSH BINARY LOGS; INSERT INTO notes VALUES (3, 'c')")
+        .run(
+            "INSERT INTO notes VALUES (2, 'b'); FLUSH BINARY LOGS; INSERT INTO notes VALUES (3, \
+             'c')",
+        )
         .await;
     // GTIDs count in place of the file, as on another server after a failover.
     let mut moved = from.clone();
@@ -81,7 +84,8 @@ async fn offsets_outlast_new_files_and_a_purged_log_fails_the_task_on_mariadb() 
     let password = PASSWORD.replace('\'', "''");
     database
         .run(&format!(
-            "SET GLOBAL binlog_row_metadata = 'MINIMAL'; CREATE USER reader IDENTIFIED BY '{password}'"
+            "SET GLOBAL binlog_row_metadata = 'MINIMAL'; CREATE USER reader IDENTIFIED BY \
+             '{password}'"
         ))
         .await;
     let reader = settings(&database, &[("database.user", "reader")]);
@@ -148,7 +152,8 @@ async fn the_log_has_the_values_that_a_snapshot_has_on_mariadb() {
     let (own, own_values, session) = match setup::mysqld() {
         None => (
             "u uuid, v uuid, ip inet6, hashed text UNIQUE",
-            "'123e4567-e89b-12d3-a456-426614174000', '123e4567-e89b-42d3-a456-426614170000', '2001:db8::1', 'h'",
+            "'123e4567-e89b-12d3-a456-426614174000', '123e4567-e89b-42d3-a456-426614170000', \
+             '2001:db8::1', 'h'",
             "",
         ),
         Some(_) => (
@@ -164,9 +169,15 @@ async fn the_log_has_the_values_that_a_snapshot_has_on_mariadb() {
          zh varchar(9) CHARACTER SET gbk, ru text CHARACTER SET cp1251, le char(2) CHARACTER SET utf16le, {own}"
     );
     let values = format!(
-        "0, 4294967295, POINT(1, 2), 'ü😀', 'é', 'Ÿ', 1.2345678, 42, -0.00100, '-00:00:00.1', '-12:34:56.7891', 'c', REPEAT('x', 700000), '中a', 'Ж', 'a', {own_values}"
+        "0, 4294967295, POINT(1, 2), 'ü😀', 'é', 'Ÿ', 1.2345678, 42, -0.00100, '-00:00:00.1', \
+         '-12:34:56.7891', 'c', REPEAT('x', 700000), '中a', 'Ж', 'a', {own_values}"
     );
-    database.run(&format!("CREATE TABLE t (id int PRIMARY KEY, {columns}) ENGINE = InnoDB; INSERT INTO t VALUES (1, {values})")).await;
+    database
+        .run(&format!(
+            "CREATE TABLE t (id int PRIMARY KEY, {columns}) ENGINE = InnoDB; INSERT INTO t VALUES \
+         (1, {values})"
+        ))
+        .await;
 
     let mut capture = Capture::new(&settings(&database, &[])).await;
     // The event of the update is larger than `max_allowed_packet`.
@@ -200,7 +211,12 @@ async fn definitions_and_tables_without_transactions_have_events_on_mariadb() {
         ("skipped.operations", "none"),
     ];
     let mut capture = Capture::new(&settings(&database, &more)).await;
-    database.run("TRUNCATE notes; CREATE TABLE plain (n int) ENGINE = MyISAM; INSERT INTO plain VALUES (1); INSERT INTO plain VALUES (2)").await;
+    database
+        .run(
+            "TRUNCATE notes; CREATE TABLE plain (n int) ENGINE = MyISAM; INSERT INTO plain VALUES \
+         (1); INSERT INTO plain VALUES (2)",
+        )
+        .await;
 
     let records = capture.until(|record| line(record) == "plain c 2").await;
     assert_eq!(
@@ -259,7 +275,8 @@ async fn the_changes_of_other_sources_are_left_out_on_mariadb() {
     }
 
     if setup::mysqld().is_none() {
-        database.run("CREATE TABLE history (n int) WITH SYSTEM VERSIONING; CREATE TABLE packed (note text COMPRESSED)").await;
+        database.run("CREATE TABLE history (n int) WITH SYSTEM VERSIONING; CREATE TABLE packed (note text \
+             COMPRESSED)").await;
         let problems = check(&settings(&database, &[])).await;
         assert!(
             problems.contains(".history`, whose log")

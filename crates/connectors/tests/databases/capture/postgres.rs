@@ -218,7 +218,12 @@ async fn snapshots_have_what_the_publication_has() {
             .await
             .contains("publish.via.partition.root=true")
     );
-    database.run("CREATE PUBLICATION dbz_publication FOR TABLE notes (id) WHERE (id > 1), parts WITH (publish_via_partition_root)").await;
+    database
+        .run(
+            "CREATE PUBLICATION dbz_publication FOR TABLE notes (id) WHERE (id > 1), parts WITH \
+         (publish_via_partition_root)",
+        )
+        .await;
 
     let mut capture = Capture::new(&settings(&database, &[])).await;
     database
@@ -349,6 +354,7 @@ async fn the_connector_sets_replica_identities() {
         .await;
     capture.until_line("keyless d 1").await;
 
-    let identities = "SELECT relreplident FROM pg_class WHERE relname IN ('indexed', 'keyless', 'notes') ORDER BY relname";
+    let identities = "SELECT relreplident FROM pg_class WHERE relname IN ('indexed', 'keyless', 'notes') \
+         ORDER BY relname";
     assert_eq!(database.rows(identities).await, ["i", "f", "d"]);
 }

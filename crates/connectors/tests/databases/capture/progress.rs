@@ -23,10 +23,16 @@ async fn each_offset_in_the_log_resumes_behind_its_record(which: Which) {
         commits: false,
         ..Capture::new(&settings).await
     };
-    database.run("BEGIN; INSERT INTO notes VALUES (1, 'a'), (2, 'b'); INSERT INTO other VALUES (1); UPDATE notes SET id = 3 WHERE id = 1; COMMIT").await;
+    database
+        .run(
+            "BEGIN; INSERT INTO notes VALUES (1, 'a'), (2, 'b'); INSERT INTO other VALUES (1); \
+         UPDATE notes SET id = 3 WHERE id = 1; COMMIT",
+        )
+        .await;
 
     if which == Which::Postgres {
-        // The transaction that begins first commits last, and `COPY` writes its rows at one position.
+        // The transaction that begins first commits last, and `COPY` writes its rows at one
+        // position.
         let early = database.postgres().await;
         early
             .batch_execute("BEGIN; COPY notes (id) FROM PROGRAM 'seq 4 6'")
@@ -93,7 +99,10 @@ async fn an_interrupted_snapshot_goes_on_after_the_changes_since(which: Which) {
     let from = capture.offsets.clone();
     drop(capture);
     database
-        .run("DELETE FROM a WHERE n = 2; UPDATE a SET note = 'new' WHERE k = 'x'; INSERT INTO b VALUES (3)")
+        .run(
+            "DELETE FROM a WHERE n = 2; UPDATE a SET note = 'new' WHERE k = 'x'; INSERT INTO b \
+             VALUES (3)",
+        )
         .await;
 
     let mut capture = Capture::start(&settings, &from).await;
@@ -132,7 +141,8 @@ on_each_server!(an_interrupted_snapshot_goes_on_after_the_changes_since);
 async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: Which) {
     let database = database(which).await;
     let rows: Vec<_> = (0..60).map(|id| format!("({id}, '0')")).collect();
-    let signals = "CREATE TABLE signals (id varchar(42) PRIMARY KEY, type varchar(32) NOT NULL, data varchar(2048))";
+    let signals = "CREATE TABLE signals (id varchar(42) PRIMARY KEY, type varchar(32) NOT NULL, data \
+         varchar(2048))";
     database
         .run(&format!(
             "{NOTES} {signals}; INSERT INTO notes VALUES {}",
@@ -154,7 +164,12 @@ async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: 
     let data = format!(
         r#"{{"data-collections": ["{table}"], "additional-conditions": [{{"data-collection": "{table}", "filter": "id < 50"}}]}}"#
     );
-    database.run(&format!("INSERT INTO signals VALUES ('0', 'execute-snapshot', 'no JSON'), ('1', 'execute-snapshot', '{data}')")).await;
+    database
+        .run(&format!(
+            "INSERT INTO signals VALUES ('0', 'execute-snapshot', 'no JSON'), ('1', \
+         'execute-snapshot', '{data}')"
+        ))
+        .await;
 
     let mut state = BTreeMap::new();
     let mut reads = Vec::new();

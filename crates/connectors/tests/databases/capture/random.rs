@@ -1,6 +1,8 @@
-//! Random writes, schema changes, partitions, snapshots, kills and restores. The copy equals the source, or the task reports a loss.
+//! Random writes, schema changes, partitions, snapshots, kills and restores. The copy equals the
+//! source, or the task reports a loss.
 //!
-//! The copy and the offset are committed together, as by an exactly-once worker. `MAINSTEM_CASES_FACTOR` makes the run longer.
+//! The copy and the offset are committed together, as by an exactly-once worker.
+//! `MAINSTEM_CASES_FACTOR` makes the run longer.
 
 use super::{
     Capture, TIMEOUT, Which, cases_factor, namespace, on_each_server, own_database, parts, settings,
@@ -50,7 +52,8 @@ impl Run {
         let sql = match choice {
             0..20 => {
                 format!(
-                    "BEGIN; {delete}; INSERT INTO {table} (id, version) VALUES ({id}, {version}); COMMIT"
+                    "BEGIN; {delete}; INSERT INTO {table} (id, version) VALUES ({id}, \
+                     {version}); COMMIT"
                 )
             }
             20..30 => update,
@@ -58,12 +61,14 @@ impl Run {
                 format!("BEGIN; {delete}; UPDATE {table} SET id = {id} WHERE id = {other}; COMMIT")
             }
             36..40 => format!(
-                "BEGIN; {update}; SAVEPOINT a; DELETE FROM {table}; CREATE TEMPORARY TABLE x (n int); ROLLBACK TO a; COMMIT"
+                "BEGIN; {update}; SAVEPOINT a; DELETE FROM {table}; CREATE TEMPORARY TABLE x (n \
+                 int); ROLLBACK TO a; COMMIT"
             ),
             40..45 => {
                 return self
                     .define(&format!(
-                        "ALTER TABLE {table} ADD extra int; {update}; ALTER TABLE {table} DROP extra"
+                        "ALTER TABLE {table} ADD extra int; {update}; ALTER TABLE {table} DROP \
+                         extra"
                     ))
                     .await;
             }
@@ -94,7 +99,8 @@ impl Run {
         self.database.run(&sql).await;
     }
 
-    /// Changes tables. A snapshot holds locks on those that it has read, and nobody polls it meanwhile, so its task is killed.
+    /// Changes tables. A snapshot holds locks on those that it has read, and nobody polls it
+    /// meanwhile, so its task is killed.
     async fn define(&mut self, sql: &str) {
         if self.is_in_snapshot()
             && !self
@@ -122,16 +128,25 @@ impl Run {
         self.partitions += 1;
         self.define(&match self.which {
             Which::Postgres => {
-                format!("CREATE TABLE parts_{from} PARTITION OF parts FOR VALUES FROM ({from}) TO ({to})")
+                format!(
+                    "CREATE TABLE parts_{from} PARTITION OF parts FOR VALUES FROM ({from}) TO \
+                     ({to})"
+                )
             }
-            _ => format!("ALTER TABLE parts ADD PARTITION (PARTITION p{from} VALUES LESS THAN ({to}))"),
+            _ => format!(
+                "ALTER TABLE parts ADD PARTITION (PARTITION p{from} VALUES LESS THAN ({to}))"
+            ),
         })
         .await;
     }
 
     async fn swap(&mut self) {
         self.may_lose |= self.which == Which::Postgres;
-        self.define("INSERT INTO ghost SELECT * FROM items; DROP TABLE items; ALTER TABLE ghost RENAME TO items; CREATE TABLE ghost (id int PRIMARY KEY, version int)").await;
+        self.define(
+            "INSERT INTO ghost SELECT * FROM items; DROP TABLE items; ALTER TABLE ghost RENAME \
+             TO items; CREATE TABLE ghost (id int PRIMARY KEY, version int)",
+        )
+        .await;
     }
 
     async fn back_up_or_restore(&mut self) {
@@ -238,7 +253,8 @@ async fn the_copy_equals_the_source_or_the_task_says_why(which: Which) {
     let first = match which {
         Which::Postgres => {
             format!(
-                "; CREATE TABLE parts_0 PARTITION OF parts FOR VALUES FROM (0) TO ({PARTITION_IDS})"
+                "; CREATE TABLE parts_0 PARTITION OF parts FOR VALUES FROM (0) TO \
+                 ({PARTITION_IDS})"
             )
         }
         _ => format!("(PARTITION p0 VALUES LESS THAN ({PARTITION_IDS}))"),

@@ -29,7 +29,8 @@ async fn a_signal_from_kafka_is_obeyed_once_and_needs_no_table(which: Which) {
     let database = database(which).await;
     let broker = TestBroker::start();
     let rows: Vec<_> = (0..40).map(|id| format!("({id}, 0)")).collect();
-    let tables = "CREATE TABLE notes (id int PRIMARY KEY, round int); CREATE TABLE other (id int PRIMARY KEY); INSERT INTO other VALUES (1);";
+    let tables = "CREATE TABLE notes (id int PRIMARY KEY, round int); CREATE TABLE other (id int PRIMARY \
+         KEY); INSERT INTO other VALUES (1);";
     database
         .run(&format!(
             "{tables} INSERT INTO notes VALUES {}",

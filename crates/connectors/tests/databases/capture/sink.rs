@@ -83,7 +83,8 @@ async fn a_table_that_the_sink_creates_stays_equal_in_postgres() {
 
     let mut capture = Capture::new(&settings(&source, &[("skipped.operations", "none")])).await;
     let mut records = capture.until(|record| line(record) == "u r 1").await;
-    source.run("UPDATE t SET p = 3 WHERE id = 1; UPDATE t SET id = 4 WHERE id = 2; DELETE FROM t WHERE id = 3; TRUNCATE u; INSERT INTO u VALUES (2)").await;
+    source.run("UPDATE t SET p = 3 WHERE id = 1; UPDATE t SET id = 4 WHERE id = 2; DELETE FROM t WHERE \
+         id = 3; TRUNCATE u; INSERT INTO u VALUES (2)").await;
     let more = [
         ("primary.key.mode", "record_key"),
         ("schema.evolution", "basic"),
@@ -168,7 +169,8 @@ async fn each_class_takes_events_without_schemas() {
 
     for (class, more, expected) in cases {
         let target = Database::new(Which::Sqlite).await;
-        target.run("CREATE TABLE t (id int PRIMARY KEY, name text, secret text); CREATE TABLE audit (id int PRIMARY KEY, op text)").await;
+        target.run("CREATE TABLE t (id int PRIMARY KEY, name text, secret text); CREATE TABLE audit (id \
+             int PRIMARY KEY, op text)").await;
         assert!(
             put(&mut *sink(&sink_settings(&target, class, more)), &events)
                 .await
@@ -190,7 +192,12 @@ async fn the_manuals_example_keeps_a_copy_equal() {
     const MANUAL: &str = include_str!("../../../../../docs/connect/change-data-capture.md");
     let source = database(Which::Postgres).await;
     let target = Database::new(Which::Sqlite).await;
-    source.run("CREATE TABLE customers (id int PRIMARY KEY, name text DEFAULT 'x'); INSERT INTO customers VALUES (1, 'Ada'), (2, 'Bob')").await;
+    source
+        .run(
+            "CREATE TABLE customers (id int PRIMARY KEY, name text DEFAULT 'x'); INSERT INTO \
+         customers VALUES (1, 'Ada'), (2, 'Bob')",
+        )
+        .await;
 
     let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", "0")]);
     let folder = tempfile::tempdir().unwrap();
@@ -244,7 +251,8 @@ async fn the_manuals_example_keeps_a_copy_equal() {
     connect.stop().await;
 }
 
-/// Captures a value of each type, before and after an update beside it, and writes it into a column of the same type.
+/// Captures a value of each type, before and after an update beside it, and writes it into a column
+/// of the same type.
 async fn check_copies(which: Which, columns: &[(&str, &str)], modes: &[(&str, &str)]) {
     let source = database(which).await;
     let target = database(which).await;

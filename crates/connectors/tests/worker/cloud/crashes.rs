@@ -1,4 +1,5 @@
-//! The three sinks in workers of the program in `MAINSTEM_BINARY`, which are killed ten times and frozen once.
+//! The three sinks in workers of the program in `MAINSTEM_BINARY`, which are killed ten times and
+//! frozen once.
 
 use super::{firestore, realtime_server, snowflake_server, support::with};
 use connect::config_def::Settings;
@@ -158,7 +159,8 @@ fn no_record_is_lost_or_repeated() {
         ]
     };
     let mut written = 0;
-    // Writes until all sinks have passed the records that exist now, so that each harm meets sinks at work.
+    // Writes until all sinks have passed the records that exist now, so that each harm meets sinks
+    // at work.
     let mut write_until_progress = || {
         let goal = written + 1;
         let started = Instant::now();

@@ -95,7 +95,8 @@ pub(super) fn record(number: u64) -> Record {
     }
 }
 
-/// Runs all cases at once. `stops` has the disruptions that stop the sink; after the others, all new records must be there.
+/// Runs all cases at once. `stops` has the disruptions that stop the sink; after the others, all
+/// new records must be there.
 pub(super) async fn check<S: SinkSystem>(
     plugin: ConnectorPlugin,
     start: impl AsyncFn() -> S,

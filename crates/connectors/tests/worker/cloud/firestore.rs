@@ -1,4 +1,5 @@
-//! On Google's emulator, whose address is in `FIRESTORE_EMULATOR_HOST`. Each test has its own project.
+//! On Google's emulator, whose address is in `FIRESTORE_EMULATOR_HOST`. Each test has its own
+//! project.
 
 use super::disruptions;
 use super::support::{

@@ -15,7 +15,8 @@ use std::{
 struct Service {
     /// `METHOD PATH OFFSET BODY` of the requests that were taken.
     taken: Vec<String>,
-    /// The statuses of the next requests. After them, a body with `bad` gets 422, and every other 200.
+    /// The statuses of the next requests. After them, a body with `bad` gets 422, and every
+    /// other 200.
     statuses: VecDeque<u16>,
     tokens: u32,
 }

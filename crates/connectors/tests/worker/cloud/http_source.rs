@@ -1,4 +1,5 @@
-//! The HTTP source on a service with pages of three numbers. `cargo xtask interop java-worker` runs it in a worker.
+//! The HTTP source on a service with pages of three numbers. `cargo xtask interop java-worker` runs
+//! it in a worker.
 
 use super::support::{Answer, Call, findings, serve, with};
 use axum::http::StatusCode;

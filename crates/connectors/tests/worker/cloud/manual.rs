@@ -1,4 +1,5 @@
-//! The manual's pipeline from a database table to Snowflake, in a worker of the program in `MAINSTEM_BINARY`.
+//! The manual's pipeline from a database table to Snowflake, in a worker of the program in
+//! `MAINSTEM_BINARY`.
 
 use super::{crashes::Worker, snowflake_server};
 use connect::config_def::Settings;

@@ -1,4 +1,5 @@
-//! What the sink for Elasticsearch asks of an index. `cargo xtask interop search` runs it against OpenSearch.
+//! What the sink for Elasticsearch asks of an index. `cargo xtask interop search` runs it against
+//! OpenSearch.
 
 use super::disruptions::Index;
 use super::support::{self, Answer, Call, assert_rejected, partition, records, task, with};

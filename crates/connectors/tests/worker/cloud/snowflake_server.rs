@@ -1,5 +1,6 @@
-//! A stand-in for Snowflake, after its manual. It commits late, fences by sequencers, and drops what is not committed when a channel
-//! is opened again. Names in its paths are identifiers of SQL, as Snowflake's own clients write them.
+//! A stand-in for Snowflake, after its manual. It commits late, fences by sequencers, and drops
+//! what is not committed when a channel is opened again. Names in its paths are identifiers of SQL,
+//! as Snowflake's own clients write them.
 
 use super::support::{self, Answer, Call, KEYS};
 use axum::http::StatusCode;
@@ -273,7 +274,8 @@ impl Snowflake {
         (channel.committed, channel.errors) = (Some(token), channel.errors + bad.len() as u64);
     }
 
-    /// Leaves only the offset in each token, as Snowflake's connector and earlier releases write it.
+    /// Leaves only the offset in each token, as Snowflake's connector and earlier releases write
+    /// it.
     pub(super) fn shorten_tokens(&mut self) {
         for token in self
             .channels

@@ -102,14 +102,16 @@ pub(super) static KEYS: LazyLock<Keys> = LazyLock::new(|| {
         foreign: run("openssl genrsa 2048"),
         public: run("openssl rsa -in key -pubout"),
         fingerprint: run(
-            "openssl rsa -in key -pubout -outform DER | openssl dgst -sha256 -binary | openssl base64",
+            "openssl rsa -in key -pubout -outform DER | openssl dgst -sha256 -binary | openssl \
+             base64",
         )
         .trim()
         .to_owned(),
     }
 });
 
-/// Returns the claims of a token that the tests' key has signed, and that is valid now for at most an hour.
+/// Returns the claims of a token that the tests' key has signed, and that is valid now for at most
+/// an hour.
 pub(super) fn verified_claims(token: &str) -> Option<Json> {
     let (message, signature) = token.rsplit_once('.')?;
     let folder = tempfile::tempdir().unwrap();
@@ -239,7 +241,8 @@ pub(super) fn assert_rejected(rejected: &[(usize, connect::Error)], expected: &[
     }
 }
 
-/// Runs the program that reads a database with Google's library, and returns the JSON that it prints.
+/// Runs the program that reads a database with Google's library, and returns the JSON that it
+/// prints.
 pub(super) async fn read_with_google(arguments: &[&str]) -> Json {
     let mut python = Command::new("python3");
     python

@@ -24,7 +24,8 @@ struct ScanResult {
 }
 
 impl Scanner {
-    /// Lists the roots, and queues the files that have something to be done. Fails only if no root can be listed.
+    /// Lists the roots, and queues the files that have something to be done. Fails only if no root
+    /// can be listed.
     pub(super) fn scan(&mut self) -> Result<()> {
         let started = Instant::now();
         self.locate_roots()?;
@@ -76,7 +77,8 @@ impl Scanner {
         if let Some(path) = &found.table_log {
             self.notes.add(
                 path,
-                "the log of a transactional table is not applied, so replaced and deleted rows are read too"
+                "the log of a transactional table is not applied, so replaced and deleted rows \
+                 are read too"
                     .to_owned(),
             );
         }
@@ -103,7 +105,8 @@ impl Scanner {
         Ok(())
     }
 
-    /// Puts the current time into the roots. The folder of the period before stays, if it was being read, because files come late.
+    /// Puts the current time into the roots. The folder of the period before stays, if it was being
+    /// read, because files come late.
     fn locate_roots(&mut self) -> Result<()> {
         let now_ms = now_ms();
         let mut previous = Vec::new();
@@ -175,7 +178,8 @@ impl Scanner {
         })
     }
 
-    /// Deletes the offsets of files that have been gone for long. A listing lacks files that the settings leave out, so the store is asked.
+    /// Deletes the offsets of files that have been gone for long. A listing lacks files that the
+    /// settings leave out, so the store is asked.
     fn forget_deleted_files(&mut self) {
         let Some(delay) = self.plan.forget_time else {
             return;
@@ -221,7 +225,8 @@ impl Scanner {
     }
 }
 
-/// Whether a path belongs to a table of Delta Lake, Hudi or Iceberg, or to a transactional one of Hive.
+/// Whether a path belongs to a table of Delta Lake, Hudi or Iceberg, or to a transactional one of
+/// Hive.
 fn is_of_versioned_table(path: &str) -> bool {
     path.ends_with(".metadata.json")
         || path

@@ -1,7 +1,8 @@
 //! Our schema beside Kafka's own message definitions, which are not part of this project.
 //!
-//! They are looked for in the folder `kafka-messages` of `$MAINSTEM_SHARED`, or of `../shared` beside the checkout.
-//! Ranges are compared as far as a version can have them: Kafka also writes down versions it no longer accepts.
+//! They are looked for in the folder `kafka-messages` of `$MAINSTEM_SHARED`, or of `../shared`
+//! beside the checkout. Ranges are compared as far as a version can have them: Kafka also writes
+//! down versions it no longer accepts.
 use crate::catalog::schema_files;
 use codegen::schema::{Api, Base, Default, Field, Kind, Message, Struct, Versions};
 use serde_json::Value;
@@ -96,7 +97,8 @@ fn our_schema_says_what_kafkas_definitions_say() {
         );
     }
 
-    // Those of tiered storage lie in another folder of Kafka's sources than all others, and may not have been copied.
+    // Those of tiered storage lie in another folder of Kafka's sources than all others, and may not
+    // have been copied.
     let absent: &[&str] = if seen.iter().any(|name| TIERED.contains(name)) {
         &[]
     } else {
@@ -292,8 +294,8 @@ fn line(line: &Line<'_>) -> String {
         ..
     } = line;
     format!(
-        "{} {kind} {versions:?} nullable {nullable:?} = {default} tag {tag:?} key {key} ignorable {ignorable} \
-         fixed {fixed} @{}",
+        "{} {kind} {versions:?} nullable {nullable:?} = {default} tag {tag:?} key {key} \
+         ignorable {ignorable} fixed {fixed} @{}",
         joined(line.name),
         joined(line.entity.unwrap_or_default()),
     )

@@ -1,7 +1,7 @@
 //! Makes random but valid bytes of a message, from its schema alone.
 //!
-//! The bytes are canonical: a tagged field at its default is left out. So a codec that decodes and encodes must
-//! return exactly these.
+//! The bytes are canonical: a tagged field at its default is left out. So a codec that decodes and
+//! encodes must return exactly these.
 use codegen::schema::{Base, Default, Field, Message, Struct};
 
 /// SplitMix64: small, and the same for ever.

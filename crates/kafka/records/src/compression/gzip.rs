@@ -26,7 +26,8 @@ pub(super) fn inflate(compressed: &[u8], out: &mut Output<'_>) -> Result<(), Fau
     out.read_from(MultiGzDecoder::new(compressed))
 }
 
-/// What the members inflate to, one after another. It ends where no other member begins, whatever follows, as in Java.
+/// What the members inflate to, one after another. It ends where no other member begins, whatever
+/// follows, as in Java.
 pub(super) struct Members<'a> {
     member: GzDecoder<&'a [u8]>,
     is_first: bool,

@@ -1,11 +1,12 @@
-//! LZ4 in its frame format (v1.5.1), as Kafka writes it: independent blocks of 64 KiB, no checksum of blocks or
-//! content, one frame.
+//! LZ4 in its frame format (v1.5.1), as Kafka writes it: independent blocks of 64 KiB, no checksum
+//! of blocks or content, one frame.
 //!
-//! Read are all frames that Kafka reads, and those with linked blocks. The frame is taken apart here rather than by
-//! the codec's own reader, which reserves and clears the largest block that a frame of a few bytes announces, for
-//! each frame anew.
+//! Read are all frames that Kafka reads, and those with linked blocks. The frame is taken apart
+//! here rather than by the codec's own reader, which reserves and clears the largest block that a
+//! frame of a few bytes announces, for each frame anew.
 //!
-//! Source: the LZ4 frame format description; KIP-57 (the header checksum as the format says, since message format v1).
+//! Source: the LZ4 frame format description; KIP-57 (the header checksum as the format says, since
+//! message format v1).
 use super::{Fault, Output, encoder::Blocks, stream::Pieces, xxh32::xxh32};
 use lz4_flex::block::{
     CompressTable, DecompressError, compress_into_with_table, decompress_into,
@@ -46,7 +47,8 @@ impl Blocks for Writer {
     }
 }
 
-/// Whether the checksum of a frame's head is looked at: Kafka's clients computed it of too much before KIP-57.
+/// Whether the checksum of a frame's head is looked at: Kafka's clients computed it of too much
+/// before KIP-57.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum HeadChecksum {
     Verified,
@@ -85,7 +87,8 @@ fn inflate_block(frame: &Frame, block: &[u8], out: &mut Output<'_>) -> Result<()
     let end = out.bytes.len();
     let room_left = out.room_left();
 
-    // A byte of a block stands for at most 255. One more than is left tells a full block from one that is too large.
+    // A byte of a block stands for at most 255. One more than is left tells a full block from one
+    // that is too large.
     let most = block
         .len()
         .saturating_mul(255)
@@ -120,8 +123,8 @@ fn inflate_block(frame: &Frame, block: &[u8], out: &mut Output<'_>) -> Result<()
     Ok(())
 }
 
-/// A frame, of which one block is inflated at a time. A block that refers to one before it is broken here, as it is to
-/// Kafka's own clients.
+/// A frame, of which one block is inflated at a time. A block that refers to one before it is
+/// broken here, as it is to Kafka's own clients.
 pub(super) struct Stream<'a> {
     frame: Frame,
     input: Input<'a>,

@@ -1,8 +1,9 @@
-//! Snappy comes in two wrappings. Java's (`snappy-java`, also kafka-python and Go) is a header of 16 bytes and blocks,
-//! each with its length before it; C clients send one bare block. Written is the first, read are both.
+//! Snappy comes in two wrappings. Java's (`snappy-java`, also kafka-python and Go) is a header of
+//! 16 bytes and blocks, each with its length before it; C clients send one bare block. Written is
+//! the first, read are both.
 //!
-//! A block may be as long as a whole batch. One that claims more than 1 MiB is therefore inflated here, through a window:
-//! no encoder refers back further than 64 KiB.
+//! A block may be as long as a whole batch. One that claims more than 1 MiB is therefore inflated
+//! here, through a window: no encoder refers back further than 64 KiB.
 use super::{Fault, Output, encoder::Blocks, stream::Pieces};
 use snap::raw::{Decoder, Encoder, decompress_len, max_compress_len};
 use std::ops::Range;

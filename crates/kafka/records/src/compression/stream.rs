@@ -1,10 +1,12 @@
 //! Inflating piece by piece, in memory that does not grow with what comes out.
 //!
-//! A piece is what a codec gives out at a time: a block of LZ4 (at most 4 MiB) or Snappy (1 MiB), else 64 KiB. Zstandard
-//! keeps the window that its frame asks for as well, as much of it as was inflated and at most 128 MiB.
+//! A piece is what a codec gives out at a time: a block of LZ4 (at most 4 MiB) or Snappy (1 MiB),
+//! else 64 KiB. Zstandard keeps the window that its frame asks for as well, as much of it as was
+//! inflated and at most 128 MiB.
 //!
-//! What can be read is what Kafka's own clients can read. So LZ4 blocks stand alone, the checksum over the whole content of
-//! their frame is not looked at, and after the last gzip member anything may follow.
+//! What can be read is what Kafka's own clients can read. So LZ4 blocks stand alone, the checksum
+//! over the whole content of their frame is not looked at, and after the last gzip member anything
+//! may follow.
 use super::{Compression, Fault, gzip, lz4, snappy, zstandard};
 use crate::Error;
 use std::{cell::Cell, fmt, io::Read, ops::Range};
@@ -14,7 +16,8 @@ const PIECE: usize = 64 << 10;
 
 /// One codec's data on its way out.
 pub(super) trait Pieces {
-    /// Writes the next piece into `buffer`, where the one before still lies, and returns its place. At the end it is empty.
+    /// Writes the next piece into `buffer`, where the one before still lies, and returns its place.
+    /// At the end it is empty.
     fn next(&mut self, buffer: &mut Vec<u8>) -> Result<Range<usize>, Fault>;
 }
 

@@ -29,8 +29,8 @@ const MAX_WAITING: usize = 256 << 10;
 
 /// Compresses what comes in pieces.
 ///
-/// Most batches are small. They are gathered first, because compressing a whole takes half the time of a stream, which prepares
-/// itself for megabytes.
+/// Most batches are small. They are gathered first, because compressing a whole takes half the time
+/// of a stream, which prepares itself for megabytes.
 pub(super) struct BufferedEncoder<W: Write> {
     level: Option<i32>,
     waiting: Vec<u8>,
@@ -93,7 +93,8 @@ const KEPT_BYTES: usize = 4 << 20;
 
 /// What frames inflate to, one after another.
 ///
-/// The context reserves the window that a frame asks for, at most 128 MiB, and touches as much of it as is inflated.
+/// The context reserves the window that a frame asks for, at most 128 MiB, and touches as much of
+/// it as is inflated.
 pub(super) struct Frames<'a> {
     /// `None` only while this is dropped.
     context: Option<DCtx<'static>>,

@@ -1,7 +1,8 @@
-//! What compaction does with a batch: it looks at the keys of the records, and writes the batch again without some of them.
+//! What compaction does with a batch: it looks at the keys of the records, and writes the batch
+//! again without some of them.
 //!
-//! Both functions go through the records piece by piece. A batch that inflates to gigabytes takes no more memory than any
-//! other, apart from the compressed records that stay.
+//! Both functions go through the records piece by piece. A batch that inflates to gigabytes takes
+//! no more memory than any other, apart from the compressed records that stay.
 use super::{AcrossPieces, Input, RecordReader};
 use crate::{
     BatchHeader, Codec, Error, NO_TIMESTAMP, RecordBatch, RecordFault, TimestampType, recompress,
@@ -31,8 +32,8 @@ pub struct KeyedRecord {
 
 /// Shows all records of a batch to `visitor`.
 ///
-/// Fails if the batch cannot be read, or if its records inflate to more than `limit` bytes. The visitor may have seen some
-/// records by then.
+/// Fails if the batch cannot be read, or if its records inflate to more than `limit` bytes. The
+/// visitor may have seen some records by then.
 pub fn visit_records(
     header: &BatchHeader,
     body: &[u8],
@@ -123,9 +124,9 @@ fn offset_of(batch: &Placement, delta: i32) -> Result<Offset, RecordFault> {
 
 /// The batch with only those records for whose index `keep` returns true.
 ///
-/// Offsets, timestamps, producer and codec stay the same, and the batch covers the same range of offsets. With
-/// `delete_horizon` the batch gets that horizon (KIP-534); else it keeps the one that it has. If no record stays, use
-/// [`BatchHeader::emptied`].
+/// Offsets, timestamps, producer and codec stay the same, and the batch covers the same range of
+/// offsets. With `delete_horizon` the batch gets that horizon (KIP-534); else it keeps the one that
+/// it has. If no record stays, use [`BatchHeader::emptied`].
 pub fn retain_records(
     header: &BatchHeader,
     body: &[u8],
@@ -173,7 +174,8 @@ pub fn retain_records(
     recompress::sealed(&kept, codec, encoder.finish().expect("there is no limit"))
 }
 
-/// Writes a record, if it stays, relative to the timestamp of its new header. Returns its old timestamp delta then.
+/// Writes a record, if it stays, relative to the timestamp of its new header. Returns its old
+/// timestamp delta then.
 fn copy_next(
     input: &mut Input<'_>,
     head: &mut Vec<u8>,

@@ -285,11 +285,13 @@ fn a_compacted_topic_needs_keys_at_every_depth() {
             rules,
             Err((
                 Kind::Invalid,
-                "2 records are refused, the first (index 1) because a record of a compacted topic needs a key",
+                "2 records are refused, the first (index 1) because a record of a compacted \
+                 topic needs a key",
             )),
         );
 
-        let one = "1 record is refused, the first (index 0) because a record of a compacted topic needs a key";
+        let one = "1 record is refused, the first (index 0) because a record of a compacted topic \
+             needs a key";
         check_all(
             &build(compression, &[(NOW, false)]),
             rules,

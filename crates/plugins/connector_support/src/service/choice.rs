@@ -1,4 +1,5 @@
-//! Pure: settings that choose between a few words, and what a sink does with a record that it cannot write.
+//! Pure: settings that choose between a few words, and what a sink does with a record that it
+//! cannot write.
 
 use connect_api::{
     Error,
@@ -17,15 +18,16 @@ pub fn is(config: &Config, key: &str, word: &str) -> bool {
 /// What happens to a record that can never be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnBadRecord {
-    /// The worker fails the task, or skips the record and writes a dead letter, as `errors.tolerance` says.
+    /// The worker fails the task, or skips the record and writes a dead letter, as
+    /// `errors.tolerance` says.
     Reject,
     /// The sink skips it with a warning.
     Warn,
 }
 
 impl OnBadRecord {
-    /// `skips` says that a setting of the sink asks to skip. If the worker skips, too, it does so, since it counts the record and
-    /// keeps it in the dead letter queue.
+    /// `skips` says that a setting of the sink asks to skip. If the worker skips, too, it does so,
+    /// since it counts the record and keeps it in the dead letter queue.
     pub fn new(config: &Config, skips: bool) -> Self {
         if skips && !tolerates_errors(config.settings()) {
             Self::Warn

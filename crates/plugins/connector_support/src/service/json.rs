@@ -52,7 +52,8 @@ pub fn members(view: View<'_>) -> Option<Vec<Member<'_>>> {
 pub fn top_members(view: View<'_>) -> Result<Vec<Member<'_>>> {
     members(view).ok_or_else(|| {
         Error::new(format!(
-            "the value is a {}, but it must be a struct or a map; read it with JsonConverter, or wrap it with HoistField",
+            "the value is a {}, but it must be a struct or a map; read it with JsonConverter, or \
+             wrap it with HoistField",
             view.value.java_class()
         ))
     })

@@ -1,4 +1,5 @@
-//! The connector: it checks the database and offsets that are set by hand, and cleans up when it is deleted.
+//! The connector: it checks the database and offsets that are set by hand, and cleans up when it is
+//! deleted.
 
 use super::{database, flavor::Flavor, settings::Settings, signals::SignalChannel};
 use connect_api::{

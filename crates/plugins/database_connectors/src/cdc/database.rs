@@ -81,7 +81,8 @@ pub(super) struct Origin {
     pub(super) rest: [Value; 8],
 }
 
-/// The kinds of losses. A reader returns them as the id of its error, and the task makes that unique.
+/// The kinds of losses. A reader returns them as the id of its error, and the task makes that
+/// unique.
 pub(super) const GAP: &str = "gap";
 /// The log cannot be read past the gap; see [`Database::skip_log`].
 pub(super) const IMPASSABLE_GAP: &str = "impassable-gap";
@@ -96,7 +97,8 @@ pub(super) struct Review {
 }
 
 pub(super) trait Database: Send + Sync {
-    /// Begins a query, and returns the names of its columns. All of its rows must be read before the next call.
+    /// Begins a query, and returns the names of its columns. All of its rows must be read before
+    /// the next call.
     fn query<'a>(&'a mut self, sql: &'a str) -> Step<'a, Result<Vec<String>>>;
 
     fn next_row(&mut self) -> Step<'_, Result<Option<TextRow>>>;
@@ -107,7 +109,8 @@ pub(super) trait Database: Send + Sync {
     /// Lists the captured tables.
     fn tables(&mut self) -> Step<'_, Result<Vec<TableId>>>;
 
-    /// Describes a table, or returns `None` if it is gone. In a snapshot, it fails with a retriable error if the snapshot cannot see its rows.
+    /// Describes a table, or returns `None` if it is gone. In a snapshot, it fails with a retriable
+    /// error if the snapshot cannot see its rows.
     fn describe<'a>(&'a mut self, table: &'a TableId) -> Step<'a, Result<Option<Description>>>;
 
     /// Returns why the log does not have all changes behind an offset, if that is so.
@@ -118,10 +121,12 @@ pub(super) trait Database: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// Checks that the log still gets the changes of all captured tables. Fails with a loss if it is sure to lack some.
+    /// Checks that the log still gets the changes of all captured tables. Fails with a loss if it
+    /// is sure to lack some.
     fn review(&mut self) -> Step<'_, Result<Review>>;
 
-    /// Waits a moment for the transactions that are in the log before their commit. Returns one that is still open.
+    /// Waits a moment for the transactions that are in the log before their commit. Returns one
+    /// that is still open.
     fn await_prepared(&mut self) -> Step<'_, Result<Option<String>>> {
         Box::pin(async { Ok(None) })
     }
@@ -129,7 +134,8 @@ pub(super) trait Database: Send + Sync {
     /// Returns the time of the last transaction, in microseconds since 1970.
     fn commit_time(&self) -> i64;
 
-    /// Goes to an offset, or to the beginning if there is none. With `snapshot`, queries see one state until [`Database::end_snapshot`].
+    /// Goes to an offset, or to the beginning if there is none. With `snapshot`, queries see one
+    /// state until [`Database::end_snapshot`].
     fn start<'a>(
         &'a mut self,
         offset: Option<&'a Document>,
@@ -139,7 +145,8 @@ pub(super) trait Database: Send + Sync {
     /// Whether the database itself remembers where a connector without an offset began.
     fn remembers_start(&self) -> bool;
 
-    /// Whether the log has unread changes that the snapshot sees. [`Database::next`] goes no further until the snapshot has ended.
+    /// Whether the log has unread changes that the snapshot sees. [`Database::next`] goes no
+    /// further until the snapshot has ended.
     fn is_before_snapshot(&self) -> bool;
 
     /// Whether the log may lack changes of a table between the last entry and the snapshot.
@@ -157,7 +164,8 @@ pub(super) trait Database: Send + Sync {
 
     fn next(&mut self) -> Step<'_, Result<Entry>>;
 
-    /// Whether the last entry lies before the offset of the start. A transaction is always read from its beginning.
+    /// Whether the last entry lies before the offset of the start. A transaction is always read
+    /// from its beginning.
     fn is_repeated(&self) -> bool;
 
     /// Moves the offset behind the last entry.
@@ -171,7 +179,8 @@ pub(super) trait Database: Send + Sync {
 
     fn transaction_id(&self) -> String;
 
-    /// Whether a query sees all changes that were read. The log has a commit a moment before other sessions see it.
+    /// Whether a query sees all changes that were read. The log has a commit a moment before other
+    /// sessions see it.
     fn sees_log(&mut self) -> Step<'_, Result<bool>>;
 
     /// Notes where the log ends now.

@@ -349,7 +349,8 @@ impl Events {
             });
     }
 
-    /// Counts an event of the transaction, and returns its field `transaction`. `BEGIN` is sent with the first one.
+    /// Counts an event of the transaction, and returns its field `transaction`. `BEGIN` is sent
+    /// with the first one.
     fn count(&mut self, database: &dyn Database, table: Option<&TableId>) -> Value {
         let Some(transaction) = &mut self.transaction else {
             return Value::Null;

@@ -1,6 +1,7 @@
 //! Pure: the field that a column becomes in a change event.
 //!
-//! Snapshots and logs both deliver a value in the text form of its database, so one conversion serves both.
+//! Snapshots and logs both deliver a value in the text form of its database, so one conversion
+//! serves both.
 
 mod geometry;
 pub(super) mod placeholder;

@@ -94,7 +94,8 @@ impl Flavor {
                 && !column.labels.iter().any(|label| label.contains('?'))
     }
 
-    /// Returns the condition for the rows that follow the one with these values in the columns `order`.
+    /// Returns the condition for the rows that follow the one with these values in the columns
+    /// `order`.
     pub(super) fn after(self, table: &Description, order: &[usize], values: &[Vec<u8>]) -> String {
         let columns = order.iter().map(|index| &table.columns[*index]);
         let pair = |(column, raw): (&Column, &Vec<u8>)| {
@@ -145,7 +146,8 @@ impl Flavor {
         }
     }
 
-    /// Returns a form of a key's value that is the same for a query and for the log. MySQL spells times and numbers differently in them.
+    /// Returns a form of a key's value that is the same for a query and for the log. MySQL spells
+    /// times and numbers differently in them.
     pub(super) fn canonical(self, column: &Column, raw: Vec<u8>) -> Vec<u8> {
         if self == Self::Postgres {
             return raw;

@@ -99,7 +99,8 @@ pub fn column_text_seeds() -> Vec<Vec<u8>> {
     texts.map(Vec::from).into()
 }
 
-/// Reads events of the binary log, each as its type, its length in a byte, and its body. A row has the columns of its table.
+/// Reads events of the binary log, each as its type, its length in a byte, and its body. A row has
+/// the columns of its table.
 pub fn binlog(mut data: &[u8]) {
     static SETTINGS: LazyLock<Arc<Settings>> = LazyLock::new(|| {
         let given = ["topic.prefix", "database.hostname", "database.user"]

@@ -1,11 +1,14 @@
 //! Incremental snapshots, which a signal starts while the log is read.
 //!
-//! A chunk of rows is selected between two watermarks, which are rows in the signal table. A change that the log has between them
-//! replaces its row in the chunk. The rest of the chunk is sent at the second watermark, so no row overwrites a newer change.
+//! A chunk of rows is selected between two watermarks, which are rows in the signal table. A change
+//! that the log has between them replaces its row in the chunk. The rest of the chunk is sent at
+//! the second watermark, so no row overwrites a newer change.
 //!
-//! A connector that may not write has the positions in the log before and after the query as its watermarks.
+//! A connector that may not write has the positions in the log before and after the query as its
+//! watermarks.
 //!
-//! Source: "DBLog: A Watermark Based Change-Data-Capture Framework" by Andreakis and Papapanagiotou.
+//! Source: "DBLog: A Watermark Based Change-Data-Capture Framework" by Andreakis and
+//! Papapanagiotou.
 
 use super::{
     database::{Database, rows},
@@ -206,7 +209,8 @@ impl Incremental {
             && self.postponed_until.is_none_or(|at| at <= Instant::now())
     }
 
-    /// Selects the next chunk. A request that the database refuses is dropped with a warning, so that changes go on.
+    /// Selects the next chunk. A request that the database refuses is dropped with a warning, so
+    /// that changes go on.
     pub(super) async fn select_chunk(&mut self, database: &mut dyn Database) -> Result<()> {
         let Some(request) = self.requests.front().cloned() else {
             return Ok(());
@@ -281,7 +285,8 @@ impl Incremental {
                 .as_ref()
                 .and_then(|name| table.position(name));
             let column = column.filter(|index| !table.columns[*index].optional);
-            let advice = "it has no primary key that orders its rows; name a unique column with NOT NULL in the signal's `surrogate-key`";
+            let advice = "it has no primary key that orders its rows; name a unique column with NOT NULL \
+                 in the signal's `surrogate-key`";
             scan.order = vec![column.ok_or_else(|| missing(advice))?];
         }
 
@@ -349,7 +354,8 @@ impl Incremental {
             .filter(|chunk| chunk.is_open && chunk.scan.table.id() == table)
     }
 
-    /// Takes a changed row out of the chunk. If the change lacks a large value, or is not sent, the row stays and gets the new values.
+    /// Takes a changed row out of the chunk. If the change lacks a large value, or is not sent, the
+    /// row stays and gets the new values.
     pub(super) fn replace(
         &mut self,
         table: &Description,

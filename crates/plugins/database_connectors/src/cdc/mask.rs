@@ -44,7 +44,8 @@ pub(super) fn parse(settings: &Settings) -> Result<Vec<(Patterns, Mask)>, Findin
         };
 
         let message = "is not one of column.truncate.to.N.chars, column.mask.with.N.chars and \
-                       column.mask.hash[.v2].ALGORITHM.with.salt.SALT, with SHA-1, SHA-256, SHA-384 or SHA-512";
+             column.mask.hash[.v2].ALGORITHM.with.salt.SALT, with SHA-1, SHA-256, SHA-384 or \
+             SHA-512";
         let mask = mask.ok_or_else(|| Finding {
             key: key.clone(),
             message: message.to_owned(),

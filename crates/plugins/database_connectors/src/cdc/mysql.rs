@@ -1,7 +1,7 @@
 //! MySQL and MariaDB: the binary log in row format.
 //!
-//! With `binlog_row_metadata=FULL`, the log has the names, types and keys of the columns beside each change. So no DDL is parsed, and no
-//! history of the schemas is kept.
+//! With `binlog_row_metadata=FULL`, the log has the names, types and keys of the columns beside
+//! each change. So no DDL is parsed, and no history of the schemas is kept.
 
 #[cfg(feature = "mariadb")]
 mod catalog;
@@ -64,7 +64,8 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// Reads an integer of MySQL's serialization library, whose lowest bits count its further bytes.
+    /// Reads an integer of MySQL's serialization library, whose lowest bits count its further
+    /// bytes.
     fn variable(&mut self) -> Option<u64> {
         match self.0.first()?.trailing_ones() as usize {
             8 => self.byte().and_then(|_| self.little(8)),

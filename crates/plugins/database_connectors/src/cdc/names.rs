@@ -100,7 +100,8 @@ impl Patterns {
         unmatched.map(|pattern| pattern.as_str().trim_start_matches("(?i)"))
     }
 
-    /// Whether a name that begins with `prefix`, which ends in a dot, can match. Then a beginning of the expression matches the prefix.
+    /// Whether a name that begins with `prefix`, which ends in a dot, can match. Then a beginning
+    /// of the expression matches the prefix.
     fn may_match_below(&self, prefix: &str) -> bool {
         let matches = |head: &str| {
             // The cut can lie within groups, or within a counted repetition.

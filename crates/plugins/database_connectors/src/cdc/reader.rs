@@ -1,4 +1,5 @@
-//! Reads the snapshot and the log through one connection. After any error it is dropped, and the next one begins at the last offset.
+//! Reads the snapshot and the log through one connection. After any error it is dropped, and the
+//! next one begins at the last offset.
 
 use super::{
     database::{self, Change, Database, Entry, GAP, Operation, Review, rows},
@@ -141,7 +142,8 @@ impl Reader {
         })
     }
 
-    /// Returns where to go on after all events so far. `None` in the middle of a table that has no order.
+    /// Returns where to go on after all events so far. `None` in the middle of a table that has no
+    /// order.
     pub(super) fn offset(&self) -> Option<Document> {
         let mut offset = self.database.offset();
         offset.insert(GENERATION.to_owned(), self.generation.as_str().into());
@@ -293,7 +295,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Gives the first `count` events an offset if a failure follows them. Otherwise each restart would send them again.
+    /// Gives the first `count` events an offset if a failure follows them. Otherwise each restart
+    /// would send them again.
     fn cover_before_failure(&mut self, count: usize) {
         if count > 0
             && self

@@ -1,4 +1,5 @@
-//! Collects what the status of a task shows although the task goes on: warnings, and the number of dropped changes.
+//! Collects what the status of a task shows although the task goes on: warnings, and the number of
+//! dropped changes.
 
 use super::names::TableId;
 use connect_api::{connector::Finding, progress::Progress};
@@ -36,7 +37,8 @@ impl Report {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Logs a message, unless the status has it already. It stays there until newer ones replace it.
+    /// Logs a message, unless the status has it already. It stays there until newer ones replace
+    /// it.
     pub(super) fn warn(&self, message: String) {
         let incidents = &mut self.state().incidents;
         if !incidents.contains(&message) {
@@ -57,12 +59,18 @@ impl Report {
     }
 
     pub(super) fn note_moved_rows(&self, table: &TableId) {
-        self.note_divergence(format!("`{table}` has lost or got rows by a statement such as DROP, RENAME or ATTACH, which gives no events for them"));
+        self.note_divergence(format!(
+            "`{table}` has lost or got rows by a statement such as DROP, RENAME or ATTACH, which \
+             gives no events for them"
+        ));
     }
 
     pub(super) fn note_skipped_before_gap(&self, table: &TableId) {
         self.count_dropped();
-        self.warn(format!("inserts and updates of `{table}` from before the loss are skipped; the snapshot has the rows that are left"));
+        self.warn(format!(
+            "inserts and updates of `{table}` from before the loss are skipped; the snapshot has \
+             the rows that are left"
+        ));
     }
 
     /// Returns the first divergence since the previous call.

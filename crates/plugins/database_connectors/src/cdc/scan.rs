@@ -1,4 +1,5 @@
-//! Reads the rows of a table in the order of its key, from any key on. Both kinds of snapshots do that.
+//! Reads the rows of a table in the order of its key, from any key on. Both kinds of snapshots do
+//! that.
 
 use super::{
     database::Database,
@@ -66,7 +67,8 @@ impl Scan {
         }
     }
 
-    /// Returns the query for the rows behind a key. A key of other columns than today's is left out.
+    /// Returns the query for the rows behind a key. A key of other columns than today's is left
+    /// out.
     pub(super) fn select(
         &self,
         flavor: Flavor,

@@ -97,7 +97,8 @@ pub(super) struct Settings {
     /// Whether new rows of the signal table count as signals.
     pub(super) obeys_signal_table: bool,
     pub(super) signal_topic: Option<String>,
-    /// Whether incremental snapshots take their watermarks from the log's position, and write nothing.
+    /// Whether incremental snapshots take their watermarks from the log's position, and write
+    /// nothing.
     pub(super) is_read_only: bool,
     /// MySQL's servers, by their part of a GTID.
     pub(super) gtid_sources: Filter,
@@ -278,7 +279,8 @@ impl Settings {
         !is_system && self.namespaces.allows(&id.namespace) && self.tables.allows(&id.to_string())
     }
 
-    /// Returns the converter's setting without which a null becomes the default of its field, unless the connector has it.
+    /// Returns the converter's setting without which a null becomes the default of its field,
+    /// unless the connector has it.
     pub(super) fn missing_null_setting(&self) -> Option<&'static str> {
         let given = |key: &str| {
             self.config
@@ -289,7 +291,8 @@ impl Settings {
         let setting = match given("value.converter") {
             "" => {
                 return Some(
-                    "the converter has replace.null.with.default=false or ignore.default.for.nullables=true",
+                    "the converter has replace.null.with.default=false or \
+                     ignore.default.for.nullables=true",
                 );
             }
             class if class.ends_with("JsonConverter") => {

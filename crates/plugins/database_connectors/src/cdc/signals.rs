@@ -1,6 +1,7 @@
 //! Signals, from rows of the signal table and from a Kafka topic.
 //!
-//! The position in the topic is a part of the connector's offset. So a signal and the snapshot that it starts are committed together.
+//! The position in the topic is a part of the connector's offset. So a signal and the snapshot that
+//! it starts are committed together.
 
 use super::{
     settings::optional,
@@ -95,7 +96,8 @@ impl SignalChannel {
 /// A signal with its partition and offset.
 type Received = (i32, i64, Signal);
 
-/// The signals in `signal.kafka.topic`. A task of its own reads them, so that changes go on while that cluster is away.
+/// The signals in `signal.kafka.topic`. A task of its own reads them, so that changes go on while
+/// that cluster is away.
 pub struct SignalTopic {
     received: mpsc::Receiver<Received>,
     handled: Positions,

@@ -1,7 +1,9 @@
-//! The first snapshot. It reads the tables in the order of their names, and the rows in the order of their keys.
+//! The first snapshot. It reads the tables in the order of their names, and the rows in the order
+//! of their keys.
 //!
-//! An offset says which tables are finished and which row was read last, so an interrupted snapshot goes on there. It then sees a later state of the database. The
-//! reader first sends the changes up to that state, so no change is lost and no row goes back in time.
+//! An offset says which tables are finished and which row was read last, so an interrupted snapshot
+//! goes on there. It then sees a later state of the database. The reader first sends the changes up
+//! to that state, so no change is lost and no row goes back in time.
 
 use super::{
     database::Database,
@@ -42,7 +44,8 @@ impl Progress {
         }
     }
 
-    /// Returns `None` if the offset lies behind the snapshot. One that Debezium left unfinished begins again.
+    /// Returns `None` if the offset lies behind the snapshot. One that Debezium left unfinished
+    /// begins again.
     pub(super) fn of(offset: &Document) -> Option<Self> {
         let is_true = |key: &str| {
             offset
@@ -159,7 +162,8 @@ impl Snapshot {
         self.progress.is_none()
     }
 
-    /// Returns the table of which some rows were sent, if the snapshot cannot be resumed among them.
+    /// Returns the table of which some rows were sent, if the snapshot cannot be resumed among
+    /// them.
     pub(super) fn indivisible_table(&self) -> Option<&TableId> {
         let open = self
             .open
@@ -205,7 +209,8 @@ impl Snapshot {
         );
     }
 
-    /// Adds the record of the next row. Returns its size, and the argument for [`Snapshot::advance`].
+    /// Adds the record of the next row. Returns its size, and the argument for
+    /// [`Snapshot::advance`].
     pub(super) async fn read(
         &mut self,
         database: &mut dyn Database,

@@ -173,7 +173,8 @@ impl Table {
             .any(|field| field.column == column)
     }
 
-    /// Makes each column optional that is null in this row. The catalog can be newer than the log, and then says `NOT NULL` too early.
+    /// Makes each column optional that is null in this row. The catalog can be newer than the log,
+    /// and then says `NOT NULL` too early.
     pub(super) fn admit(&mut self, row: &Row) -> Result<()> {
         let columns = &self.description.columns;
         for index in self
@@ -279,7 +280,8 @@ impl Table {
         let id = self.id();
         let name = &self.description.columns[index].name;
         format!(
-            "the log does not have the value of `{id}.{name}`; skip this change with event.processing.failure.handling.mode=warn, and for later ones run: {}",
+            "the log does not have the value of `{id}.{name}`; skip this change with \
+             event.processing.failure.handling.mode=warn, and for later ones run: {}",
             self.settings.flavor.full_rows(id)
         )
     }
@@ -347,7 +349,8 @@ fn value_columns(description: &Description, settings: &Settings) -> Vec<usize> {
         if !is_known {
             tracing::warn!(
                 target: LOG_TARGET,
-                "events leave out `{name}`, whose type {type_name} has no mapping; include.unknown.datatypes=true includes it as bytes"
+                "events leave out `{name}`, whose type {type_name} has no mapping; \
+                 include.unknown.datatypes=true includes it as bytes"
             );
         }
         is_known

@@ -1,7 +1,9 @@
-//! The one task of a connector: it connects, hands out the events of its reader, and connects again after an outage.
+//! The one task of a connector: it connects, hands out the events of its reader, and connects again
+//! after an outage.
 //!
-//! Each offset has a generation, which names the unbroken series of changes that it belongs to. A loss ends the generation, and is named
-//! after it. So accepting a loss counts wherever the last commit was, and covers no later loss.
+//! Each offset has a generation, which names the unbroken series of changes that it belongs to. A
+//! loss ends the generation, and is named after it. So accepting a loss counts wherever the last
+//! commit was, and covers no later loss.
 
 use super::{
     database::{self, GAP, IMPASSABLE_GAP},
@@ -47,14 +49,15 @@ pub(super) struct Task {
     generation: String,
     accepted: AcceptedLosses,
     last_contact: Option<Instant>,
-    /// It doubles after each timeout until records come, because a server is also silent while it skips much log.
+    /// It doubles after each timeout until records come, because a server is also silent while it
+    /// skips much log.
     silence_timeout: Duration,
 }
 
 enum Phase {
     Connecting(Occasion),
-    /// Rows wait until the worker has committed where the log begins for this connector. After a crash without that offset,
-    /// nobody would delete the rows that the first snapshot has sent.
+    /// Rows wait until the worker has committed where the log begins for this connector. After a
+    /// crash without that offset, nobody would delete the rows that the first snapshot has sent.
     AwaitingFirstCommit(Reader),
     Reading {
         reader: Reader,
@@ -304,7 +307,8 @@ impl SourceTask for Task {
         })
     }
 
-    /// The log also moves while no captured table changes. Without these positions, the database would have to keep it.
+    /// The log also moves while no captured table changes. Without these positions, the database
+    /// would have to keep it.
     fn take_positions(&mut self) -> SourceOffsets {
         let is_idle = match &self.phase {
             Phase::Connecting(_) => false,

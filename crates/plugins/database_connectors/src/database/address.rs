@@ -1,7 +1,7 @@
 //! Pure: reads `jdbc:` addresses as the JDBC drivers of PostgreSQL, MySQL, MariaDB and SQLite do.
 //!
-//! An address can have a password. So nothing here prints one: errors and [`Address`]' own text leave out everything
-//! behind `?` and before `@`.
+//! An address can have a password. So nothing here prints one: errors and [`Address`]' own text
+//! leave out everything behind `?` and before `@`.
 
 use base::CollectOrdered;
 use std::{collections::BTreeMap, fmt};
@@ -18,7 +18,8 @@ pub(crate) enum Dialect {
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Address {
     pub(crate) dialect: Dialect,
-    /// Whether the URL begins with `jdbc:mariadb:`. Some parameters mean more to MariaDB's driver than to MySQL's.
+    /// Whether the URL begins with `jdbc:mariadb:`. Some parameters mean more to MariaDB's driver
+    /// than to MySQL's.
     pub(crate) is_mariadb: bool,
     /// Servers to try in turn. Empty for SQLite.
     pub(crate) hosts: Vec<(String, u16)>,
@@ -35,22 +36,27 @@ pub(crate) enum Error {
     #[error("must begin with `jdbc:`, as in jdbc:postgresql://localhost:5432/shop")]
     NotJdbc,
     #[error(
-        "databases of `jdbc:{0}:` are not supported; use jdbc:postgresql:, jdbc:mysql:, jdbc:mariadb: or jdbc:sqlite:, or run the connector in Apache Kafka's worker with `mainstem.java.worker.url`"
+        "databases of `jdbc:{0}:` are not supported; use jdbc:postgresql:, jdbc:mysql:, \
+         jdbc:mariadb: or jdbc:sqlite:, or run the connector in Apache Kafka's worker with \
+         `mainstem.java.worker.url`"
     )]
     Unsupported(String),
     // What stands in the place of the port can be the beginning of a password.
     #[error(
-        "has a port that is not a number; if a password stands before the host, put it into connection.password"
+        "has a port that is not a number; if a password stands before the host, put it into \
+         connection.password"
     )]
     Port,
     #[error(
-        "has parameters without `?` before them, as in jdbc:mysql://localhost/shop?user=me&sslMode=REQUIRED"
+        "has parameters without `?` before them, as in \
+         jdbc:mysql://localhost/shop?user=me&sslMode=REQUIRED"
     )]
     Parameters,
     #[error("names no file, as in jdbc:sqlite:/var/lib/shop.db")]
     NoFile,
     #[error(
-        "this failover mode is not supported; use `sequential:`, `failover:`, `loadbalance:` or `replication:` before `//`"
+        "this failover mode is not supported; use `sequential:`, `failover:`, `loadbalance:` or \
+         `replication:` before `//`"
     )]
     Mode,
 }
@@ -178,7 +184,8 @@ fn hosts_in_mode(dialect: Dialect, mode: &str) -> Result<usize, Error> {
         (Dialect::Mysql, "sequential" | "failover" | "loadbalance" | "load-balance") => {
             Ok(usize::MAX)
         }
-        // The other hosts are replicas, which the drivers use only for connections that are read-only.
+        // The other hosts are replicas, which the drivers use only for connections that are
+        // read-only.
         (Dialect::Mysql, "replication") => Ok(1),
         _ => Err(Error::Mode),
     }

@@ -1,6 +1,7 @@
 //! Pure: a value as databases know it.
 //!
-//! Drivers read and write [`Cell`]s. [`to_value`] makes the value of a record of one, and [`fit()`] goes the other way.
+//! Drivers read and write [`Cell`]s. [`to_value`] makes the value of a record of one, and [`fit()`]
+//! goes the other way.
 mod fit;
 mod read;
 #[cfg(test)]
@@ -14,7 +15,8 @@ pub(crate) use read::{Granularity, to_value};
 use schema::data::{Blob, Decimal, Text};
 use std::{fmt, fmt::Write};
 
-/// A value in a row or in a parameter. The greatest and the least day, time or instant are PostgreSQL's `infinity` and `-infinity`.
+/// A value in a row or in a parameter. The greatest and the least day, time or instant are
+/// PostgreSQL's `infinity` and `-infinity`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Cell {
     Null,
@@ -173,7 +175,8 @@ fn plain(value: &Decimal) -> String {
 /// The scale that Confluent's connector gives to numbers whose column declares none.
 pub(crate) const UNDECLARED_SCALE: i32 = 127;
 
-/// Writes a day, and returns what follows after the time: PostgreSQL counts years before the first one with `BC`.
+/// Writes a day, and returns what follows after the time: PostgreSQL counts years before the first
+/// one with `BC`.
 fn date(f: &mut impl Write, days: i64) -> Result<&'static str, fmt::Error> {
     let (year, month, day) = date_from_days(days);
     let (year, end) = if year > 0 {

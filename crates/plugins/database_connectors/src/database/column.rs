@@ -1,7 +1,7 @@
 //! Pure: the types of columns, and the schemas that records get from them.
 //!
-//! They are those of Confluent's connector: a column that can be null is an optional field, numbers with decimals are
-//! Connect's `Decimal` unless `numeric.mapping` says otherwise.
+//! They are those of Confluent's connector: a column that can be null is an optional field, numbers
+//! with decimals are Connect's `Decimal` unless `numeric.mapping` says otherwise.
 
 use super::cell::{self, Cell, Granularity, TypeMismatch, UNDECLARED_SCALE, Zone};
 use schema::data::{Error, Schema, Value};

@@ -1,7 +1,7 @@
 //! Connections to databases. A cargo feature brings the driver of each.
 //!
-//! A driver knows nothing of records: it takes statements and [`Cell`]s, and returns rows of them. Dropping a
-//! connection ends what it does, and an open transaction is rolled back.
+//! A driver knows nothing of records: it takes statements and [`Cell`]s, and returns rows of them.
+//! Dropping a connection ends what it does, and an open transaction is rolled back.
 
 #[cfg(feature = "mariadb")]
 pub(crate) mod mysql;
@@ -22,10 +22,12 @@ use super::{
 use std::{collections::VecDeque, fmt::Display, pin::Pin};
 use tokio::sync::mpsc;
 
-/// Both keys of the advisory lock that marks the transactions in which connectors read from PostgreSQL. It is "Main" in ASCII.
+/// Both keys of the advisory lock that marks the transactions in which connectors read from
+/// PostgreSQL. It is "Main" in ASCII.
 pub(crate) const READER_LOCK: i32 = 0x4d61_696e;
 
-/// After this time without traffic, the system probes a connection. So firewalls keep it, and a lost server is noticed.
+/// After this time without traffic, the system probes a connection. So firewalls keep it, and a
+/// lost server is noticed.
 #[cfg(any(feature = "mariadb", feature = "postgres"))]
 const KEEPALIVE: std::time::Duration = std::time::Duration::from_secs(60);
 
@@ -44,14 +46,15 @@ pub(crate) trait Database: Send + Sync {
     /// Runs a query with a short result, and returns all of its rows.
     fn query<'a>(&'a mut self, statement: &'a Statement) -> Step<'a, Vec<Row>>;
 
-    /// Begins to read rows. They come while they are asked for, so that a long result takes little memory. Who drops them before their
-    /// end must drop the connection, too.
+    /// Begins to read rows. They come while they are asked for, so that a long result takes little
+    /// memory. Who drops them before their end must drop the connection, too.
     fn read<'a>(&'a mut self, statement: &'a Statement) -> Step<'a, RowStream>;
 
     /// Changes a table.
     fn define<'a>(&'a mut self, sql: &'a str) -> Step<'a, ()>;
 
-    /// Writes all rows in one transaction, or none. Fails with [`ErrorClass::Changed`] if a table is no longer as it was `planned_for`.
+    /// Writes all rows in one transaction, or none. Fails with [`ErrorClass::Changed`] if a table
+    /// is no longer as it was `planned_for`.
     fn write<'a>(
         &'a mut self,
         planned_for: &'a [(&'a TableName, &'a Table)],
@@ -71,7 +74,8 @@ pub(crate) struct Statement {
 pub(crate) struct Write {
     pub(crate) sql: String,
     pub(crate) parameters: Vec<Row>,
-    /// If it has types, the statement runs once, with each column of `parameters` as an array. See [`Table::element_types`].
+    /// If it has types, the statement runs once, with each column of `parameters` as an array. See
+    /// [`Table::element_types`].
     pub(crate) arrays: Vec<ElementType>,
 }
 
@@ -115,7 +119,8 @@ async fn dial((host, port): &(String, u16)) -> std::io::Result<tokio::net::TcpSt
     Ok(socket)
 }
 
-/// Returns the columns of each index. The rows have an index and a column, and are ordered by the index.
+/// Returns the columns of each index. The rows have an index and a column, and are ordered by the
+/// index.
 fn unique_keys(rows: &[Row]) -> Vec<Vec<String>> {
     let indexes = rows.chunk_by(|a, b| a.first() == b.first());
     indexes
@@ -215,7 +220,8 @@ impl Error {
     #[cfg(any(feature = "mariadb", feature = "postgres"))]
     fn class_of_state(state: &str) -> Option<ErrorClass> {
         Some(match state.get(..2)? {
-            // The states of transactions say that the server has become a standby, or has ended an idle one.
+            // The states of transactions say that the server has become a standby, or has ended an
+            // idle one.
             "08" | "25" | "53" | "57" | "58" => ErrorClass::Unavailable,
             "40" | "55" => ErrorClass::Busy,
             _ if state == "23505" => ErrorClass::Duplicate,
@@ -283,7 +289,8 @@ impl Part {
         full.then(|| std::mem::take(self).rows)
     }
 
-    /// Hands over the last part that `read` returns and then the end, or its error. It gives up when nobody reads any more.
+    /// Hands over the last part that `read` returns and then the end, or its error. It gives up
+    /// when nobody reads any more.
     async fn finish(
         read: impl Future<Output = Result<Self, Error>>,
         parts: &mpsc::Sender<Result<Vec<Row>, Error>>,

@@ -1,5 +1,5 @@
-//! Pure: names of tables and columns: how people write them, how SQL needs them, and which tables a configuration
-//! selects.
+//! Pure: names of tables and columns: how people write them, how SQL needs them, and which tables a
+//! configuration selects.
 
 use super::address::Dialect;
 use java::regex::AnchoredPattern;
@@ -14,7 +14,8 @@ pub(crate) struct TableName {
 }
 
 impl fmt::Display for TableName {
-    /// `schema.table`, without quotes: the form in which Confluent's connector stores source offsets.
+    /// `schema.table`, without quotes: the form in which Confluent's connector stores source
+    /// offsets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for part in [&self.catalog, &self.schema].into_iter().flatten() {
             write!(f, "{part}.")?;
@@ -126,7 +127,8 @@ pub(crate) fn split_list(text: &str) -> Vec<String> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Quoting {
     pub(crate) dialect: Dialect,
-    /// `quote.sql.identifiers`: if `false`, the database sees simple names as they are and may change their case.
+    /// `quote.sql.identifiers`: if `false`, the database sees simple names as they are and may
+    /// change their case.
     pub(crate) always: bool,
 }
 
@@ -189,7 +191,8 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
-    /// Fails if a pattern cannot be evaluated, so that an exclude list never lets a table through by accident.
+    /// Fails if a pattern cannot be evaluated, so that an exclude list never lets a table through
+    /// by accident.
     pub(crate) fn contains(&self, dialect: Dialect, table: &TableName) -> Result<bool, String> {
         let named = |list: &[String]| {
             list.iter()
@@ -238,7 +241,8 @@ pub(crate) fn pattern(text: &str) -> Result<AnchoredPattern, String> {
     AnchoredPattern::new(text).map_err(|_| format!("`{text}` is not a regular expression"))
 }
 
-/// Tables that share their last name, which is the name of their topic. They would mix in one topic.
+/// Tables that share their last name, which is the name of their topic. They would mix in one
+/// topic.
 pub(crate) fn duplicates(tables: &[TableName]) -> Vec<&TableName> {
     let shared = |table: &&TableName| {
         tables

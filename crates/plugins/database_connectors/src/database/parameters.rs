@@ -1,6 +1,8 @@
-//! Pure: decides whether each parameter of a JDBC URL is obeyed, named as having no effect, or refused.
+//! Pure: decides whether each parameter of a JDBC URL is obeyed, named as having no effect, or
+//! refused.
 //!
-//! The names are those of pgjdbc, MySQL Connector/J, MariaDB Connector/J and Xerial's SQLite driver. Their case does not count.
+//! The names are those of pgjdbc, MySQL Connector/J, MariaDB Connector/J and Xerial's SQLite
+//! driver. Their case does not count.
 
 use super::address::Dialect;
 use connect_api::config_def::{Policy, Verdict};
@@ -25,13 +27,15 @@ const ONLY_FALSE: &str = "the connector behaves as with `false`; remove it";
 const ONLY_TRUE: &str = "the connector behaves as with `true`; remove it";
 
 const POSTGRES: Parameters = Parameters {
-    obeyed: "ApplicationName connectTimeout currentSchema loadBalanceHosts loginTimeout options readOnly ssl sslcert sslkey sslmode \
-             sslrootcert targetServerType",
+    obeyed: "ApplicationName connectTimeout currentSchema loadBalanceHosts loginTimeout options \
+         readOnly ssl sslcert sslkey sslmode sslrootcert targetServerType",
     without_effect: &[
         (
-            "adaptiveFetch assumeMinServerVersion autosave binaryTransfer cleanupSavepoints defaultRowFetchSize hostRecheckSeconds \
-             localSocketAddress loggerFile loggerLevel preferQueryMode preparedStatementCacheQueries prepareThreshold protocolVersion \
-             readOnlyMode receiveBufferSize reWriteBatchedInserts sendBufferSize sslNegotiation sslResponseTimeout tcpKeepAlive tcpNoDelay",
+            "adaptiveFetch assumeMinServerVersion autosave binaryTransfer cleanupSavepoints \
+             defaultRowFetchSize hostRecheckSeconds localSocketAddress loggerFile loggerLevel \
+             preferQueryMode preparedStatementCacheQueries prepareThreshold protocolVersion \
+             readOnlyMode receiveBufferSize reWriteBatchedInserts sendBufferSize sslNegotiation \
+             sslResponseTimeout tcpKeepAlive tcpNoDelay",
             TUNING,
         ),
         ("queryTimeout socketTimeout", TIMEOUT),
@@ -46,7 +50,8 @@ const POSTGRES: Parameters = Parameters {
     ],
     refused: &[
         (
-            "authenticationPluginClassName socketFactory socketFactoryArg sslfactoryarg sslhostnameverifier sslpasswordcallback",
+            "authenticationPluginClassName socketFactory socketFactoryArg sslfactoryarg \
+             sslhostnameverifier sslpasswordcallback",
             &[],
             JAVA_CLASS,
         ),
@@ -63,7 +68,8 @@ const POSTGRES: Parameters = Parameters {
         (
             "ssl*",
             &[],
-            "no such parameter for TLS exists; use `sslmode`, `sslrootcert`, `sslcert` and `sslkey`",
+            "no such parameter for TLS exists; use `sslmode`, `sslrootcert`, `sslcert` and \
+             `sslkey`",
         ),
         (
             "channelBinding",
@@ -87,13 +93,16 @@ const POSTGRES: Parameters = Parameters {
 };
 
 const MYSQL: Parameters = Parameters {
-    obeyed: "connectTimeout disableSslHostnameVerification initSql requireSSL serverSslCert sessionVariables sslCa sslMode trustServerCertificate useSSL \
-             verifyServerCertificate zeroDateTimeBehavior",
+    obeyed: "connectTimeout disableSslHostnameVerification initSql requireSSL serverSslCert \
+         sessionVariables sslCa sslMode trustServerCertificate useSSL verifyServerCertificate \
+         zeroDateTimeBehavior",
     without_effect: &[
         (
-            "allowLoadLocalInfile allowLocalInfile allowMultiQueries autoReconnect cachePrepStmts defaultFetchSize failOverReadOnly \
-             maxAllowedPacket maxReconnects nullCatalogMeansCurrent nullDatabaseMeansCurrent prepStmtCacheSize prepStmtCacheSqlLimit \
-             rewriteBatchedStatements tcpKeepAlive tcpNoDelay useAffectedRows useBulkStmts useCompression useCursorFetch useServerPrepStmts",
+            "allowLoadLocalInfile allowLocalInfile allowMultiQueries autoReconnect \
+             cachePrepStmts defaultFetchSize failOverReadOnly maxAllowedPacket maxReconnects \
+             nullCatalogMeansCurrent nullDatabaseMeansCurrent prepStmtCacheSize \
+             prepStmtCacheSqlLimit rewriteBatchedStatements tcpKeepAlive tcpNoDelay \
+             useAffectedRows useBulkStmts useCompression useCursorFetch useServerPrepStmts",
             TUNING,
         ),
         ("socketTimeout", TIMEOUT),
@@ -102,7 +111,8 @@ const MYSQL: Parameters = Parameters {
             "the connector always asks for UTF-8",
         ),
         (
-            "connectionTimeZone preserveInstants serverTimezone useJDBCCompliantTimezoneShift useLegacyDatetimeCode useTimezone",
+            "connectionTimeZone preserveInstants serverTimezone useJDBCCompliantTimezoneShift \
+             useLegacyDatetimeCode useTimezone",
             "the setting `db.timezone` is the time zone in which times are read and written",
         ),
         ("tinyInt1isBit", "`TINYINT(1)` is always INT8"),
@@ -110,19 +120,20 @@ const MYSQL: Parameters = Parameters {
     ],
     refused: &[
         (
-            "connectionLifecycleInterceptors credentialType propertiesTransform queryInterceptors socketFactory tlsSocketType",
+            "connectionLifecycleInterceptors credentialType propertiesTransform \
+             queryInterceptors socketFactory tlsSocketType",
             &[],
             JAVA_CLASS,
         ),
         (
-            "trustCertificateKeyStoreUrl trustCertificateKeyStorePassword trustCertificateKeyStoreType trustStore trustStorePassword \
-             trustStoreType",
+            "trustCertificateKeyStoreUrl trustCertificateKeyStorePassword \
+             trustCertificateKeyStoreType trustStore trustStorePassword trustStoreType",
             &[],
             "the connector reads no trust stores; name a PEM file in `serverSslCert`",
         ),
         (
-            "clientCertificateKeyStoreUrl clientCertificateKeyStorePassword clientCertificateKeyStoreType keyPassword keyStore \
-             keyStorePassword keyStoreType",
+            "clientCertificateKeyStoreUrl clientCertificateKeyStorePassword \
+             clientCertificateKeyStoreType keyPassword keyStore keyStorePassword keyStoreType",
             &[],
             "the connector has no client certificates for this database; remove it",
         ),
@@ -147,8 +158,8 @@ const MYSQL: Parameters = Parameters {
             "no such parameter for TLS exists; use `sslMode` and `serverSslCert`",
         ),
         (
-            "authenticationPlugins defaultAuthenticationPlugin disabledAuthenticationPlugins password1 password2 password3 restrictedAuth \
-             serverRsaPublicKeyFile",
+            "authenticationPlugins defaultAuthenticationPlugin disabledAuthenticationPlugins \
+             password1 password2 password3 restrictedAuth serverRsaPublicKeyFile",
             &[],
             AUTHENTICATION,
         ),
@@ -168,13 +179,15 @@ const MYSQL: Parameters = Parameters {
             "set `time_zone` in `sessionVariables` in its place",
         ),
         (
-            "blobsAreStrings dnsSrv forceConnectionTimeZoneToSession functionsNeverReturnBlobs noDatetimeStringSync padCharsWithSpace \
-             paranoid transformedBitIsBoolean useOldAliasMetadataBehavior",
+            "blobsAreStrings dnsSrv forceConnectionTimeZoneToSession functionsNeverReturnBlobs \
+             noDatetimeStringSync padCharsWithSpace paranoid transformedBitIsBoolean \
+             useOldAliasMetadataBehavior",
             &["false"],
             ONLY_FALSE,
         ),
         (
-            "allowPublicKeyRetrieval autocommit fallbackToSystemTrustStore jdbcCompliantTruncation sendFractionalSeconds yearIsDateType",
+            "allowPublicKeyRetrieval autocommit fallbackToSystemTrustStore \
+             jdbcCompliantTruncation sendFractionalSeconds yearIsDateType",
             &["true"],
             ONLY_TRUE,
         ),
@@ -184,7 +197,8 @@ const MYSQL: Parameters = Parameters {
 const SQLITE: Parameters = Parameters {
     obeyed: "busy_timeout foreign_keys query_only",
     without_effect: &[(
-        "cache cache_size journal_mode locking_mode page_size shared_cache synchronous temp_store transaction_mode",
+        "cache cache_size journal_mode locking_mode page_size shared_cache synchronous \
+         temp_store transaction_mode",
         "SQLite's defaults apply, and what is stored in the file",
     )],
     refused: &[

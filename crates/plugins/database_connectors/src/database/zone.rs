@@ -43,7 +43,8 @@ impl Zone {
     }
 }
 
-/// Returns a time with the same offset that `jiff` can hold. Its range ends before the last day of 9999, which is the usual "valid until".
+/// Returns a time with the same offset that `jiff` can hold. Its range ends before the last day of
+/// 9999, which is the usual "valid until".
 fn within_range(micros: i64) -> Timestamp {
     let alike = if micros.unsigned_abs() < 10 * CYCLE.unsigned_abs() {
         micros

@@ -14,7 +14,8 @@ pub(crate) struct MissingTable {
 }
 
 impl MissingTable {
-    /// Searches the tables that were found, and all others with their kinds, for the names in `table.whitelist`.
+    /// Searches the tables that were found, and all others with their kinds, for the names in
+    /// `table.whitelist`.
     pub(crate) fn find(
         settings: &Source,
         tables: &[TableName],

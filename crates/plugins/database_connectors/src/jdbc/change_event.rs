@@ -1,4 +1,5 @@
-//! Pure: reads the change events of Debezium's format for the sink: their operation, their row, and the types of their fields.
+//! Pure: reads the change events of Debezium's format for the sink: their operation, their row, and
+//! the types of their fields.
 
 use crate::{
     cdc::{Operation, parse_iso_timestamp},
@@ -206,7 +207,8 @@ pub(crate) fn meaning(field: View<'_>, column: &Column, target: Target<'_>) -> O
     )
 }
 
-/// Returns the type of a new column for one of Debezium's types, if its plain type would lose the meaning.
+/// Returns the type of a new column for one of Debezium's types, if its plain type would lose the
+/// meaning.
 pub(crate) fn column_type(schema: &Schema, dialect: Dialect) -> Option<&'static str> {
     use Dialect::{Mysql, Postgres, Sqlite};
     Some(match (semantic_type(schema)?, dialect) {

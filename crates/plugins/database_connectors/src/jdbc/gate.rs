@@ -1,16 +1,17 @@
 //! Pure: decides up to which row a table can be read, so that no row is missed that commits late.
 //!
-//! A transaction draws its id, or takes the time, before it commits. So a row can appear below rows that were read
-//! already, and a query for what is greater than the last row never finds it. The gate therefore first looks at the
-//! newest row that is visible. Every row that will ever appear below it belongs to a transaction that is open now.
-//! When all of these have ended, the rows up to that newest one are complete and can be read. `CREATE INDEX
-//! CONCURRENTLY` waits in the same way.
+//! A transaction draws its id, or takes the time, before it commits. So a row can appear below rows
+//! that were read already, and a query for what is greater than the last row never finds it. The
+//! gate therefore first looks at the newest row that is visible. Every row that will ever appear
+//! below it belongs to a transaction that is open now. When all of these have ended, the rows up to
+//! that newest one are complete and can be read. `CREATE INDEX CONCURRENTLY` waits in the same way.
 //!
-//! PostgreSQL shows which transactions are open. Elsewhere a delay takes their place, and a transaction that stays
-//! open for longer can be missed.
+//! PostgreSQL shows which transactions are open. Elsewhere a delay takes their place, and a
+//! transaction that stays open for longer can be missed.
 //!
-//! A standby of PostgreSQL knows the transactions of its primary by their numbers, and each only from its first change on. A transaction can
-//! have drawn an id a moment before. So the gate counts all that show themselves during a delay.
+//! A standby of PostgreSQL knows the transactions of its primary by their numbers, and each only
+//! from its first change on. A transaction can have drawn an id a moment before. So the gate counts
+//! all that show themselves during a delay.
 //!
 //! Not covered: ids that a program draws in one transaction and uses in a later one.
 
@@ -27,7 +28,8 @@ use std::{
 pub(crate) enum Transactions {
     /// The names that the database gives to them.
     Named(BTreeSet<String>),
-    /// On a standby, the number of the oldest one, and the number that the next one will get. Those between them may be open.
+    /// On a standby, the number of the oldest one, and the number that the next one will get. Those
+    /// between them may be open.
     Numbered(Range<i64>),
 }
 
@@ -76,7 +78,8 @@ impl Transactions {
             (Self::Numbered(known), Self::Numbered(open)) => {
                 known.start = known.start.max(open.start)
             }
-            // The standby has become a primary. The transactions of the one before have ended with it.
+            // The standby has become a primary. The transactions of the one before have ended with
+            // it.
             _ => *self = Self::default(),
         }
     }
@@ -116,7 +119,8 @@ const MAX_STEP: Duration = Duration::from_secs(1);
 const STANDBY_DELAY: Duration = Duration::from_secs(1);
 
 impl Gate {
-    /// Records the newest value that is visible, and the transactions that were open after it had been read.
+    /// Records the newest value that is visible, and the transactions that were open after it had
+    /// been read.
     pub(crate) fn look(&mut self, now: Instant, newest: Cell, open: Transactions, delay: Duration) {
         let delay = if matches!(open, Transactions::Numbered(_)) {
             delay.max(STANDBY_DELAY)
@@ -173,9 +177,11 @@ impl Gate {
     }
 }
 
-/// How long more rows may come with the same time as the newest one. Both times are in microseconds.
+/// How long more rows may come with the same time as the newest one. Both times are in
+/// microseconds.
 ///
-/// Many columns have whole seconds, or milliseconds. Once such a row has been read, another one with its time would never be.
+/// Many columns have whole seconds, or milliseconds. Once such a row has been read, another one
+/// with its time would never be.
 pub(crate) fn rest_of_unit(newest: i64, now: i64) -> Duration {
     /// The clocks of the database and of this machine can differ by so much.
     const SKEW: i64 = 10_000_000;
@@ -214,7 +220,8 @@ mod tests {
         Transactions::Named(names.iter().map(|name| (*name).to_owned()).collect())
     }
 
-    /// Looks with these transactions open, and plays `(ms, open transactions)`. Returns when reading may begin.
+    /// Looks with these transactions open, and plays `(ms, open transactions)`. Returns when
+    /// reading may begin.
     fn play(at_first: &[&str], delay_ms: u64, later: &[(u64, &[&str])]) -> Option<u64> {
         let start = Instant::now();
         let mut gate = Gate::default();

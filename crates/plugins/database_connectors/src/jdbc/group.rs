@@ -1,4 +1,5 @@
-//! Pure: rows that are written together. Records keep their order, so these are neighbours that change one table in one way.
+//! Pure: rows that are written together. Records keep their order, so these are neighbours that
+//! change one table in one way.
 
 use super::write::{Change, Shape};
 use crate::database::cell::Cell;
@@ -13,7 +14,8 @@ pub(crate) struct Group {
     pub(crate) rows: Vec<Vec<Cell>>,
 }
 
-/// Puts a row behind the others: with the last ones, or into a new group if it has a shape of its own.
+/// Puts a row behind the others: with the last ones, or into a new group if it has a shape of its
+/// own.
 pub(crate) fn append(groups: &mut Vec<Group>, shape: Option<Shape>, parameters: Vec<Cell>) {
     match (shape, groups.last_mut()) {
         (Some(shape), _) => groups.push(Group {
@@ -41,7 +43,8 @@ impl Group {
         self.rows.retain(|_| is_last.pop().unwrap_or(true));
     }
 
-    /// Returns the lengths of the runs in which no key is upserted twice. PostgreSQL changes no row twice in one statement.
+    /// Returns the lengths of the runs in which no key is upserted twice. PostgreSQL changes no row
+    /// twice in one statement.
     pub(crate) fn runs(&self) -> Vec<usize> {
         if self.shape.change != Change::Upsert {
             return vec![self.rows.len()];

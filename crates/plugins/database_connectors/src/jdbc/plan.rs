@@ -51,7 +51,8 @@ pub(crate) struct Rules {
     /// The database that the connector is connected to. Empty if that is the user's default.
     pub(crate) database: String,
     pub(crate) table_format: String,
-    /// Whether simple names of tables go without quotes to a database that makes small letters of them.
+    /// Whether simple names of tables go without quotes to a database that makes small letters of
+    /// them.
     pub(crate) folds_case: bool,
     pub(crate) normalize: bool,
     pub(crate) insert_mode: InsertMode,
@@ -67,7 +68,8 @@ pub(crate) struct Rules {
     pub(crate) delete: bool,
     pub(crate) zone: Zone,
     pub(crate) epoch_fields: EpochFields,
-    /// Whether the connector has the class of Debezium's sink. Its records are change events, whole or flattened.
+    /// Whether the connector has the class of Debezium's sink. Its records are change events, whole
+    /// or flattened.
     pub(crate) is_debezium: bool,
     pub(crate) truncate: bool,
     /// `field.include.list` and `field.exclude.list`. A field without a topic counts for all.
@@ -98,7 +100,8 @@ impl Table {
         self.unique.iter().any(same)
     }
 
-    /// Whether a row with these columns can have a unique value of another row although its key is new.
+    /// Whether a row with these columns can have a unique value of another row although its key is
+    /// new.
     fn has_other_key(&self, keys: &[String], others: &[String]) -> bool {
         let is_other = |unique: &&Vec<String>| {
             unique.len() != keys.len() || unique.iter().any(|name| !keys.contains(name))
@@ -236,7 +239,8 @@ impl Rules {
                 .for_each(|part| part.make_ascii_lowercase());
         }
 
-        // PostgreSQL reaches no other database, so what is before the schema belongs to the name, too.
+        // PostgreSQL reaches no other database, so what is before the schema belongs to the name,
+        // too.
         let is_elsewhere = self.dialect == Dialect::Postgres
             && !self.database.is_empty()
             && table
@@ -353,7 +357,8 @@ impl Rules {
         };
 
         if operation == Some(Operation::Truncate) {
-            let advice = "the record is a truncate event; use Debezium's sink class with truncate.enabled=true";
+            let advice = "the record is a truncate event; use Debezium's sink class with \
+                 truncate.enabled=true";
             return self
                 .truncate
                 .then(|| row(Change::Delete, Vec::new(), Vec::new()))
@@ -371,11 +376,13 @@ impl Rules {
                     ))
                 }
                 _ if event.is_some() => Err(refuse(
-                    "the record is a delete event; set delete.enabled=true and pk.mode=record_key to delete its row",
+                    "the record is a delete event; set delete.enabled=true and \
+                     pk.mode=record_key to delete its row",
                 )),
                 _ => Err(refuse(
-                    "the record has no value; set delete.enabled=true and pk.mode=record_key to delete its row, \
-                     or drop such records with a Filter and the predicate RecordIsTombstone",
+                    "the record has no value; set delete.enabled=true and pk.mode=record_key to \
+                     delete its row, or drop such records with a Filter and the predicate \
+                     RecordIsTombstone",
                 )),
             };
         }
@@ -425,7 +432,8 @@ impl Rules {
             operation == Some(Operation::Create) && self.insert_mode != InsertMode::Insert
         }) {
             return Err(Reason::Record(format!(
-                "the key of a row has changed, and its event lacks the large value of `{}`; give the source table REPLICA IDENTITY FULL",
+                "the key of a row has changed, and its event lacks the large value of `{}`; give \
+                 the source table REPLICA IDENTITY FULL",
                 field.name
             )));
         }
@@ -481,7 +489,8 @@ impl Rules {
             _ => match self.key_fields.as_slice() {
                 [name] => Ok(vec![FieldValue { name, value: key }]),
                 _ => Err(refuse(
-                    "the record's key is a plain value; name its column with a single name in pk.fields",
+                    "the record's key is a plain value; name its column with a single name in \
+                     pk.fields",
                 )),
             },
         }
@@ -532,7 +541,8 @@ fn fields<'a>(data: View<'a>, part: &str) -> Result<Vec<FieldValue<'a>>, Reason>
         other => {
             let text: String = other.to_string().chars().take(100).collect();
             Err(Reason::Record(format!(
-                "the record's {part} is `{text}`, not an object with fields; put it into one with HoistField"
+                "the record's {part} is `{text}`, not an object with fields; put it into one \
+                 with HoistField"
             )))
         }
     }
@@ -560,7 +570,8 @@ impl<'a> Row<'a> {
             .collect()
     }
 
-    /// Makes the parameters for a table that the database has. The shape is `None` if it is that of the last row.
+    /// Makes the parameters for a table that the database has. The shape is `None` if it is that of
+    /// the last row.
     pub(crate) fn fit(
         &self,
         table: Option<&Table>,
@@ -570,7 +581,8 @@ impl<'a> Row<'a> {
         let table = table.ok_or_else(|| Reason::NoTable(self.table.clone()))?;
         let fields = || self.keys.iter().chain(&self.others);
 
-        // Fields mostly have the order of the columns, so a wide table needs no search for each of them.
+        // Fields mostly have the order of the columns, so a wide table needs no search for each of
+        // them.
         let mut rest = table.columns.iter();
         let mut columns = Vec::with_capacity(self.keys.len() + self.others.len());
         let mut missing = Vec::new();
@@ -613,8 +625,9 @@ impl<'a> Row<'a> {
         if !same && self.change == Change::Upsert && !table.is_unique(&names(keys)) {
             let keys = list(&names(keys));
             return Err(Reason::Table(format!(
-                "table `{}` has no primary key or unique index on {keys}, which insert.mode=upsert needs; create one, or name \
-                 the columns of its key in pk.fields",
+                "table `{}` has no primary key or unique index on {keys}, which \
+                 insert.mode=upsert needs; create one, or name the columns of its key in \
+                 pk.fields",
                 self.table
             )));
         }

@@ -1,15 +1,17 @@
-//! Pure: how far a table has been read, in the form in which Confluent's connector stores it in the offset topic.
+//! Pure: how far a table has been read, in the form in which Confluent's connector stores it in the
+//! offset topic.
 //!
 //! ```text
 //! {"protocol":"1","table":"public.users"}     {"incrementing":3,"timestamp":1790818723729,"timestamp_nanos":729000000}
 //! {"query":"query"}                           {"incrementing":3}
 //! ```
-//! So a connector that ran in Java goes on here, and the reverse. Java's driver for PostgreSQL names the table
-//! without its database until version 42.7.4 and with it since then, and very old connectors stored the table's name
-//! alone. All of these are found.
+//! So a connector that ran in Java goes on here, and the reverse. Java's driver for PostgreSQL
+//! names the table without its database until version 42.7.4 and with it since then, and very old
+//! connectors stored the table's name alone. All of these are found.
 //!
-//! MySQL's `TIMESTAMP` is stored as the session's clock shows it, read in `db.timezone`. Earlier releases stored the true instant, in the same
-//! form. So of the two readings the earlier one counts, unless the offset has `"session_time":1`. Java ignores that key.
+//! MySQL's `TIMESTAMP` is stored as the session's clock shows it, read in `db.timezone`. Earlier
+//! releases stored the true instant, in the same form. So of the two readings the earlier one
+//! counts, unless the offset has `"session_time":1`. Java ignores that key.
 
 use crate::database::names::TableName;
 use connect_api::record::{Document, SourceOffset, SourceOffsets, SourcePartition, document};
@@ -63,7 +65,8 @@ impl Position {
     }
 }
 
-/// The names under which the positions of a table may be stored. The first is the one for a table that has none.
+/// The names under which the positions of a table may be stored. The first is the one for a table
+/// that has none.
 pub(crate) fn partitions_of_table(table: &TableName) -> Vec<SourcePartition> {
     let without_database = match &table.schema {
         Some(_) => TableName {

@@ -1,6 +1,7 @@
 //! Pure: the statements with which a source reads rows.
 //!
-//! A custom query is put into brackets, so it can have conditions of its own. Values are parameters, never text.
+//! A custom query is put into brackets, so it can have conditions of its own. Values are
+//! parameters, never text.
 
 use crate::database::{
     address::Dialect,
@@ -27,7 +28,8 @@ impl Rows {
         }
     }
 
-    /// Whether a column can be null although its table says NOT NULL. The words of outer joins and of subtotals tell.
+    /// Whether a column can be null although its table says NOT NULL. The words of outer joins and
+    /// of subtotals tell.
     pub(crate) fn may_add_nulls(&self) -> bool {
         let words = ["left", "right", "full", "rollup", "cube", "grouping"];
         matches!(self, Self::Query(query) if has_word(query, &words))
@@ -43,7 +45,8 @@ pub(crate) struct Order {
 }
 
 impl Order {
-    /// Finds the columns in the table, whatever their case, and the one that the database numbers if none was named.
+    /// Finds the columns in the table, whatever their case, and the one that the database numbers
+    /// if none was named.
     pub(crate) fn resolve(
         &self,
         incrementing: bool,
@@ -82,7 +85,8 @@ impl Order {
 
         if let Some(name) = can_be_null.filter(|_| validate_non_null) {
             return Err(format!(
-                "has rows that would be missed if `{name}` is null; declare the column NOT NULL, or set validate.non.null=false"
+                "has rows that would be missed if `{name}` is null; declare the column NOT NULL, \
+                 or set validate.non.null=false"
             ));
         }
 
@@ -159,8 +163,8 @@ impl Select {
         }
     }
 
-    /// Asks for the greatest value of the column that orders rows first, if it is beyond the last row. Values above
-    /// `limit` do not count.
+    /// Asks for the greatest value of the column that orders rows first, if it is beyond the last
+    /// row. Values above `limit` do not count.
     pub(crate) fn newest(&self, last: &Last, limit: Option<Cell>) -> Statement {
         let mut builder = Builder::new(self.quoting.dialect);
         let column = self.leading_column();
@@ -211,8 +215,9 @@ impl Select {
         self.finish(sql, builder.parameters)
     }
 
-    /// Asks for the time of the last row within the limit of the suffix. [`Select::next`] then reads up to it without the limit, because
-    /// the position cannot lie between rows with the same time. `None` if there is no need.
+    /// Asks for the time of the last row within the limit of the suffix. [`Select::next`] then
+    /// reads up to it without the limit, because the position cannot lie between rows with the same
+    /// time. `None` if there is no need.
     pub(crate) fn last_within_limit(&self, last: &Last, newest: Cell) -> Option<Statement> {
         if !self.may_cut_a_time() {
             return None;
@@ -226,7 +231,8 @@ impl Select {
         let conditions = builder.conditions();
         let suffix = without_end(&self.suffix);
         let sql = format!(
-            "SELECT MAX(time_) FROM (SELECT {column} AS time_ FROM {from}{conditions} ORDER BY {column} {suffix}) AS times_"
+            "SELECT MAX(time_) FROM (SELECT {column} AS time_ FROM {from}{conditions} ORDER BY \
+             {column} {suffix}) AS times_"
         );
         Some(Statement {
             sql,
@@ -429,9 +435,10 @@ mod tests {
         check(
             &select(Dialect::Mysql, &["changed", "created"], None),
             &last,
-            "SELECT MAX(COALESCE(`changed`,`created`)) FROM `public`.`users` WHERE COALESCE(`changed`,`created`) > ?",
-            "SELECT * FROM `public`.`users` WHERE COALESCE(`changed`,`created`) > ? AND COALESCE(`changed`,`created`) <= ? \
-             ORDER BY COALESCE(`changed`,`created`)",
+            "SELECT MAX(COALESCE(`changed`,`created`)) FROM `public`.`users` WHERE \
+             COALESCE(`changed`,`created`) > ?",
+            "SELECT * FROM `public`.`users` WHERE COALESCE(`changed`,`created`) > ? AND \
+             COALESCE(`changed`,`created`) <= ? ORDER BY COALESCE(`changed`,`created`)",
         );
         check(
             &select(Dialect::Postgres, &["changed"], Some("id")),

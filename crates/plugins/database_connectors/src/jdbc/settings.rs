@@ -1,4 +1,5 @@
-//! The settings of the source and the sink: Confluent's names, defaults and meanings. Here are those that both have.
+//! The settings of the source and the sink: Confluent's names, defaults and meanings. Here are
+//! those that both have.
 mod definitions;
 mod sink;
 mod source;

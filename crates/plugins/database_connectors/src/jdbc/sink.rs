@@ -1,8 +1,9 @@
 //! `JdbcSinkConnector`: writes the records of topics into tables.
 //!
-//! A call of `put` returns when all rows are committed, so everything that it took is safe. Records that the database
-//! refuses for their values are found and rejected. The others are written with `errors.tolerance=all`. Without it the task
-//! fails, so nothing after the first rejected record is written: it would come again at each restart.
+//! A call of `put` returns when all rows are committed, so everything that it took is safe. Records
+//! that the database refuses for their values are found and rejected. The others are written with
+//! `errors.tolerance=all`. Without it the task fails, so nothing after the first rejected record is
+//! written: it would come again at each restart.
 
 use super::{
     change_event::ChangeEvent,
@@ -152,23 +153,28 @@ pub(crate) struct Task {
     database: Option<Box<dyn Database>>,
     /// The tables that were written to.
     tables: Tables,
-    /// Whether somebody else has changed a table while the last plan was made. Its first rows then rest on the old description.
+    /// Whether somebody else has changed a table while the last plan was made. Its first rows then
+    /// rest on the old description.
     has_changed: bool,
-    /// Whether rows go as arrays where a table allows it. That ends when a server refuses such a statement.
+    /// Whether rows go as arrays where a table allows it. That ends when a server refuses such a
+    /// statement.
     uses_arrays: bool,
     /// Calls that failed in a row because the database was unavailable or busy.
     failures: u32,
     /// When the next attempt may begin.
     pause: Option<Instant>,
-    /// Where to go on in each partition if the same records come again, as only some of them were written.
+    /// Where to go on in each partition if the same records come again, as only some of them were
+    /// written.
     written: HashMap<TopicPartition, i64>,
     /// Records that can never be written, by partition and offset, until the worker hears of them.
     refused: HashMap<(TopicPartition, i64), Error>,
     /// The settings because of which records were skipped. Each is logged once.
     skipping: BTreeSet<&'static str>,
-    /// The last row of each partition that has ended a transaction. They are looked up with each new connection.
+    /// The last row of each partition that has ended a transaction. They are looked up with each
+    /// new connection.
     last_rows: HashMap<TopicPartition, StoredRow>,
-    /// With `pk.mode=kafka`: how many more of each partition's first records are compared with the rows of their offsets.
+    /// With `pk.mode=kafka`: how many more of each partition's first records are compared with the
+    /// rows of their offsets.
     comparisons: HashMap<TopicPartition, u32>,
     progress: Progress,
 }
@@ -240,10 +246,14 @@ impl Task {
 
     /// Others may delete rows, so this does not fail the task.
     fn warn_of_lost_rows(&mut self, table: &TableName) {
-        self.warn(format!("rows that were written to `{table}` are gone; if it was restored or dropped, reset the offsets to write them again"));
+        self.warn(format!(
+            "rows that were written to `{table}` are gone; if it was restored or dropped, reset \
+             the offsets to write them again"
+        ));
     }
 
-    /// Makes sure that a row with the offset of a record is that record, and not one of another topic with the same name.
+    /// Makes sure that a row with the offset of a record is that record, and not one of another
+    /// topic with the same name.
     async fn compare_offset(
         &mut self,
         database: &mut dyn Database,
@@ -274,12 +284,14 @@ impl Task {
 
         if comparison == Comparison::Different {
             let problem = format!(
-                "`{}` has other values for the offset {} of {}, as from a topic that was created again or from another cluster",
+                "`{}` has other values for the offset {} of {}, as from a topic that was created \
+                 again or from another cluster",
                 shape.table, record.offset, record.at
             );
             if self.settings.rules.insert_mode == InsertMode::Insert {
                 return Err(Failure::Settings(format!(
-                    "{problem}; write to another table, or replace such rows with insert.mode=upsert"
+                    "{problem}; write to another table, or replace such rows with \
+                     insert.mode=upsert"
                 )));
             }
             self.warn(format!("{problem}; such rows are replaced"));
@@ -333,8 +345,8 @@ impl Task {
 
     /// Writes records in one transaction. If some cannot be written, it finds them by halves.
     ///
-    /// Neither a value nor a refusal may rest on an old description of a table. So the first transaction on each table compares it, and
-    /// refusals count only after that.
+    /// Neither a value nor a refusal may rest on an old description of a table. So the first
+    /// transaction on each table compares it, and refusals count only after that.
     async fn write_batch(
         &mut self,
         database: &mut dyn Database,
@@ -412,7 +424,8 @@ impl Task {
                     parts.push(part);
                     continue;
                 }
-                // Not every server with PostgreSQL's protocol has `unnest`, or lets this user call it.
+                // Not every server with PostgreSQL's protocol has `unnest`, or lets this user call
+                // it.
                 (Err(error), _)
                     if error.class == ErrorClass::Statement
                         && writes.iter().any(|write| !write.arrays.is_empty()) =>
@@ -516,14 +529,16 @@ impl Task {
                 if self.skipping.insert(setting) {
                     tracing::warn!(
                         target: LOG_TARGET,
-                        "records of `{topic}` that remove rows are skipped, because {setting} is false"
+                        "records of `{topic}` that remove rows are skipped, because {setting} is \
+                         false"
                     );
                 }
                 continue;
             }
 
             let fitted = match rules.row(table, record, event, &coordinates) {
-                // A table that the sink has yet to create has no rows. The key of a delete does not say which columns it needs.
+                // A table that the sink has yet to create has no rows. The key of a delete does not
+                // say which columns it needs.
                 Ok(row)
                     if row.is_delete()
                         && self.settings.auto_create
@@ -626,8 +641,8 @@ impl Task {
 
         let Some(columns) = row.columns() else {
             return Err(Failure::Settings(format!(
-                "table `{}` cannot be {}, as the records have no schema that tells the types; do it by hand, or use a converter \
-                 with schemas",
+                "table `{}` cannot be {}, as the records have no schema that tells the types; do \
+                 it by hand, or use a converter with schemas",
                 row.table,
                 if table.is_none() {
                     "created"

@@ -1,7 +1,8 @@
 //! `JdbcSourceConnector`: copies the rows of tables, or of a query, into topics.
 //!
-//! The connector looks for tables and divides them among tasks. A task reads its tables in turn over one connection. A table that cannot be
-//! read is named in the status and tried again, while the others go on. The task fails if it can read none, or at a row that it may not skip.
+//! The connector looks for tables and divides them among tasks. A task reads its tables in turn
+//! over one connection. A table that cannot be read is named in the status and tried again, while
+//! the others go on. The task fails if it can read none, or at a row that it may not skip.
 mod clock;
 mod connector;
 mod history;

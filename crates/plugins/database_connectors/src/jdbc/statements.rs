@@ -12,14 +12,16 @@ use crate::database::{
     table::ElementType,
 };
 
-/// A statement with several rows has at most so many bytes of values. MySQL's `max_allowed_packet` can be as low as 1 MiB.
+/// A statement with several rows has at most so many bytes of values. MySQL's `max_allowed_packet`
+/// can be as low as 1 MiB.
 const MAX_STATEMENT_BYTES: usize = 512 << 10;
 /// Fewer rows are written as a list of values, whose errors name the value.
 const MIN_ARRAY_ROWS: usize = 16;
 /// More rows gain nothing, and `statement_timeout` counts for all of them.
 const MAX_ARRAY_ROWS: usize = 512;
 
-/// Returns the statements for these rows. With `tables`, it uses arrays where a table takes them, which PostgreSQL reads faster.
+/// Returns the statements for these rows. With `tables`, it uses arrays where a table takes them,
+/// which PostgreSQL reads faster.
 pub(super) fn statements(
     groups: Vec<Group>,
     quoting: Quoting,

@@ -1,4 +1,5 @@
-//! Looks up a row that the sink writes. That shows a table that was restored, and offsets that belong to another topic.
+//! Looks up a row that the sink writes. That shows a table that was restored, and offsets that
+//! belong to another topic.
 
 use super::{
     select::placeholder,
@@ -28,7 +29,8 @@ pub(crate) enum Comparison {
 }
 
 impl StoredRow {
-    /// Returns `None` unless the row is sure to be there after its write, and can be found by its key.
+    /// Returns `None` unless the row is sure to be there after its write, and can be found by its
+    /// key.
     pub(crate) fn new(quoting: Quoting, shape: &Shape, parameters: &[Cell]) -> Option<Self> {
         let (key, values) = parameters.split_at_checked(shape.keys.len())?;
         let is_exact = key
@@ -64,7 +66,8 @@ impl StoredRow {
         })
     }
 
-    /// Returns the table and the key for the commit of an offset. Others can read that, so a key with a text other than the topic has none.
+    /// Returns the table and the key for the commit of an offset. Others can read that, so a key
+    /// with a text other than the topic has none.
     pub(crate) fn bookmark(&self, topic: &str) -> Option<String> {
         let value = |cell: &Cell| match cell {
             Cell::Integer(number) => Some(json!(number)),

@@ -1,8 +1,11 @@
-//! Pure: notices that a table gives out numbers again which were read already (`mode=incrementing`).
+//! Pure: notices that a table gives out numbers again which were read already
+//! (`mode=incrementing`).
 //!
-//! A table has no log with an identity, and its rows may be changed or deleted. So the offset describes the last two rows up to the position,
-//! and the epoch in which they were seen: the server's start and the table's files. Other rows there in another epoch mean that the table was
-//! restored or created again. What an update can explain only gives a warning, and a delete gives none.
+//! A table has no log with an identity, and its rows may be changed or deleted. So the offset
+//! describes the last two rows up to the position, and the epoch in which they were seen: the
+//! server's start and the table's files. Other rows there in another epoch mean that the table was
+//! restored or created again. What an update can explain only gives a warning, and a delete gives
+//! none.
 
 use super::select::{Rows, Select};
 use crate::database::{
@@ -23,7 +26,8 @@ pub(crate) struct Witness {
     pub(crate) epoch: i64,
     /// The number of the last row up to the position.
     pub(crate) number: i64,
-    /// The result of [`hash_columns`]. 0 if the row at the position was never seen, or shares its number.
+    /// The result of [`hash_columns`]. 0 if the row at the position was never seen, or shares its
+    /// number.
     pub(crate) columns: i64,
     /// Hashes of the row at the position, and of the one before it or else 0.
     pub(crate) values: [i64; 2],
@@ -82,7 +86,8 @@ pub(crate) fn epoch_query(select: &Select) -> Statement {
     let (sql, parameters) = match (select.quoting.dialect, &select.rows) {
         (Dialect::Postgres, Rows::Table(table)) => (
             format!(
-                "{POSTGRES_START}, $1::regclass::oid, pg_catalog.pg_relation_filenode($1::regclass)"
+                "{POSTGRES_START}, $1::regclass::oid, \
+                 pg_catalog.pg_relation_filenode($1::regclass)"
             ),
             vec![text(&select.quoting.table(table))],
         ),
@@ -100,7 +105,8 @@ pub(crate) fn epoch_query(select: &Select) -> Statement {
     Statement { sql, parameters }
 }
 
-/// Returns what must run before [`counter_query`]. MySQL 8 would otherwise answer from a cache that is up to a day old.
+/// Returns what must run before [`counter_query`]. MySQL 8 would otherwise answer from a cache that
+/// is up to a day old.
 pub(crate) fn counter_setup(select: &Select) -> Option<&'static str> {
     matches!(select.quoting.dialect, Dialect::Mysql)
         .then_some("SET @mainstem_unused = 0 /*!80003 , information_schema_stats_expiry = 0 */")
@@ -115,22 +121,24 @@ pub(crate) fn counter_query(select: &Select) -> Option<Statement> {
     let column = text(select.order.incrementing.as_deref()?);
     let (sql, parameters) = match select.quoting.dialect {
         Dialect::Postgres => (
-            "SELECT pg_catalog.pg_sequence_last_value(pg_catalog.pg_get_serial_sequence($1, $2)::regclass)"
+            "SELECT pg_catalog.pg_sequence_last_value(pg_catalog.pg_get_serial_sequence($1, \
+             $2)::regclass)"
                 .to_owned(),
             vec![text(&select.quoting.table(table)), column],
         ),
         Dialect::Mysql => (
             format!(
-                "SELECT COALESCE(/*M! CAST(auto_increment AS SIGNED) - 1, */ \
-                 /*!80003 CAST(auto_increment AS SIGNED) - 1, */ NULL) FROM {MYSQL_TABLE} \
-                 AND EXISTS (SELECT 1 FROM information_schema.columns c WHERE c.table_schema = COALESCE(?, DATABASE()) \
-                 AND c.table_name = ? AND c.column_name = ? AND c.extra LIKE '%auto_increment%')"
+                "SELECT COALESCE(/*M! CAST(auto_increment AS SIGNED) - 1, */ /*!80003 \
+                 CAST(auto_increment AS SIGNED) - 1, */ NULL) FROM {MYSQL_TABLE} AND EXISTS \
+                 (SELECT 1 FROM information_schema.columns c WHERE c.table_schema = COALESCE(?, \
+                 DATABASE()) AND c.table_name = ? AND c.column_name = ? AND c.extra LIKE \
+                 '%auto_increment%')"
             ),
             [mysql_names(table), mysql_names(table), vec![column]].concat(),
         ),
         Dialect::Sqlite => (
-            "SELECT seq FROM sqlite_sequence WHERE name = ? COLLATE NOCASE \
-             AND EXISTS (SELECT 1 FROM pragma_table_info(?) c WHERE c.name = ? COLLATE NOCASE AND c.pk)"
+            "SELECT seq FROM sqlite_sequence WHERE name = ? COLLATE NOCASE AND EXISTS (SELECT 1 \
+             FROM pragma_table_info(?) c WHERE c.name = ? COLLATE NOCASE AND c.pk)"
                 .to_owned(),
             vec![text(&table.name), text(&table.name), column],
         ),

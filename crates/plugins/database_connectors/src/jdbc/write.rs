@@ -12,8 +12,8 @@ use schema::data::{Kind, Logical, Schema};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Change {
     Insert,
-    /// Inserts a row unless it is there. For rows that are named after their record, so that a repeated one changes
-    /// nothing.
+    /// Inserts a row unless it is there. For rows that are named after their record, so that a
+    /// repeated one changes nothing.
     InsertOnce,
     Upsert,
     Update,
@@ -27,7 +27,8 @@ pub(crate) struct Shape {
     pub(crate) change: Change,
     pub(crate) keys: Vec<String>,
     pub(crate) others: Vec<String>,
-    /// Whether the table has another unique index, so that a row with a new key can be like one that is there.
+    /// Whether the table has another unique index, so that a row with a new key can be like one
+    /// that is there.
     pub(crate) has_other_key: bool,
 }
 
@@ -37,8 +38,8 @@ impl Shape {
         !matches!(self.change, Change::Update | Change::Delete)
     }
 
-    /// Writes the statement for `rows` rows. Each has the values of the keys and then the others; an update has them
-    /// the other way round.
+    /// Writes the statement for `rows` rows. Each has the values of the keys and then the others;
+    /// an update has them the other way round.
     pub(crate) fn statement(&self, quoting: Quoting, rows: usize) -> String {
         let table = quoting.table(&self.table);
         let dialect = quoting.dialect;
@@ -117,11 +118,12 @@ impl Shape {
         )
     }
 
-    /// The statements that write a row one after the other, each with the places of its parameters in the row. `None` if
-    /// [`Shape::statement`] does.
+    /// The statements that write a row one after the other, each with the places of its parameters
+    /// in the row. `None` if [`Shape::statement`] does.
     ///
-    /// MySQL's `ON DUPLICATE KEY UPDATE` changes the row with any of the unique values, which can be one with another key. These
-    /// statements change the row with this key only. They fail if another row has one of the unique values, as on PostgreSQL.
+    /// MySQL's `ON DUPLICATE KEY UPDATE` changes the row with any of the unique values, which can
+    /// be one with another key. These statements change the row with this key only. They fail if
+    /// another row has one of the unique values, as on PostgreSQL.
     pub(crate) fn steps(&self, quoting: Quoting) -> Option<Vec<(String, Vec<usize>)>> {
         if quoting.dialect != Dialect::Mysql || !self.has_other_key {
             return None;
@@ -137,7 +139,8 @@ impl Shape {
             .map(|key| format!("{} = ?", quoting.identifier(key)))
             .collect();
         let insert = format!(
-            "INSERT INTO {table} ({names}) SELECT {} FROM DUAL WHERE NOT EXISTS (SELECT 1 FROM {table} WHERE {})",
+            "INSERT INTO {table} ({names}) SELECT {} FROM DUAL WHERE NOT EXISTS (SELECT 1 FROM \
+             {table} WHERE {})",
             vec!["?"; count].join(","),
             same.join(" AND ")
         );
@@ -200,11 +203,13 @@ impl Shape {
     }
 }
 
-/// How many rows the next statement takes of `left`: a power of two, so that few different statements are needed.
+/// How many rows the next statement takes of `left`: a power of two, so that few different
+/// statements are needed.
 pub(crate) fn rows_at_once(dialect: Dialect, left: usize, columns: usize) -> usize {
     /// PostgreSQL, MySQL and SQLite all take this many parameters.
     const MAX_PARAMETERS: usize = 32_000;
-    // PostgreSQL plans a statement anew for its first five runs, and takes many runs without a round trip.
+    // PostgreSQL plans a statement anew for its first five runs, and takes many runs without a
+    // round trip.
     let max_rows = if dialect == Dialect::Postgres {
         32
     } else {
@@ -231,7 +236,8 @@ pub(crate) struct NewColumn<'a> {
 /// A type that no column of this database can hold.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "field `{name}` has the type {kind}, for which there is no column type; flatten or remove it with a transformation"
+    "field `{name}` has the type {kind}, for which there is no column type; flatten or remove it \
+     with a transformation"
 )]
 pub(crate) struct NoType {
     name: String,
@@ -297,11 +303,12 @@ fn can_be_null(schema: &Schema) -> bool {
     schema.is_optional() || schema.default().is_some()
 }
 
-/// The types of Confluent's connector, except where they would cut a value off or change it. `texts` is how many columns of the key
-/// have texts.
+/// The types of Confluent's connector, except where they would cut a value off or change it.
+/// `texts` is how many columns of the key have texts.
 ///
-/// MySQL's texts say their character set, because that of the server or of an older table may lack characters. Those of keys are
-/// compared as they are, as Kafka compares keys: `a` and `A` are two rows.
+/// MySQL's texts say their character set, because that of the server or of an older table may lack
+/// characters. Those of keys are compared as they are, as Kafka compares keys: `a` and `A` are two
+/// rows.
 fn type_name(dialect: Dialect, column: &NewColumn<'_>, texts: usize) -> Result<String, NoType> {
     use Dialect::{Mysql, Postgres, Sqlite};
     let schema = column.schema;
@@ -440,7 +447,8 @@ mod tests {
             Change::Upsert,
             &["a", "b"],
             1,
-            "INSERT INTO `t` (`id`,`a`,`b`) VALUES (?,?,?) ON DUPLICATE KEY UPDATE `a`=VALUES(`a`),`b`=VALUES(`b`)",
+            "INSERT INTO `t` (`id`,`a`,`b`) VALUES (?,?,?) ON DUPLICATE KEY UPDATE \
+             `a`=VALUES(`a`),`b`=VALUES(`b`)",
         );
         check(
             Mysql,
@@ -482,7 +490,8 @@ mod tests {
             assert_eq!(steps.as_deref(), expected);
         };
 
-        let insert = "INSERT INTO `t` (`id`,`a`) SELECT ?,? FROM DUAL WHERE NOT EXISTS (SELECT 1 FROM `t` WHERE `id` = ?)";
+        let insert = "INSERT INTO `t` (`id`,`a`) SELECT ?,? FROM DUAL WHERE NOT EXISTS (SELECT 1 FROM `t` \
+             WHERE `id` = ?)";
         let update = "UPDATE `t` SET `a` = ? WHERE `id` = ?";
         check(
             Dialect::Mysql,
@@ -565,8 +574,8 @@ mod tests {
         );
         check(
             Dialect::Mysql,
-            "CREATE TABLE `t` (`id` VARCHAR(255) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL, `price` DECIMAL(65,2) NULL, \
-             PRIMARY KEY(`id`)) CHARACTER SET utf8mb4",
+            "CREATE TABLE `t` (`id` VARCHAR(255) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT \
+             NULL, `price` DECIMAL(65,2) NULL, PRIMARY KEY(`id`)) CHARACTER SET utf8mb4",
         );
         check(
             Dialect::Sqlite,

@@ -216,7 +216,8 @@ impl Block {
                     return damaged(&error);
                 }
                 Fault::Invalid(format!(
-                    "a block is damaged, or a record needs more than {MAX_MEMORY_KEY}={max_memory}: {error}"
+                    "a block is damaged, or a record needs more than \
+                     {MAX_MEMORY_KEY}={max_memory}: {error}"
                 ))
             })?;
             total += values;

@@ -6,7 +6,8 @@ use crate::settings::refusal;
 use connect_api::config_def::Config;
 use encoding_rs::{DecoderResult, Encoding};
 
-/// Stands for bytes that the character set lacks. It is not UTF-8 either, so that its record is a bad one.
+/// Stands for bytes that the character set lacks. It is not UTF-8 either, so that its record is a
+/// bad one.
 const MALFORMED: u8 = 0xff;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,12 +27,19 @@ pub enum Charset {
 }
 
 impl Charset {
-    pub const DOC: &str = "The character set by its name in Java, such as `UTF-16`, `windows-1250`, `Shift_JIS` or `IBM037`. A byte order mark wins.";
+    pub const DOC: &str = "The character set by its name in Java, such as `UTF-16`, `windows-1250`, `Shift_JIS` or \
+         `IBM037`. A byte order mark wins.";
 
     pub fn from_setting(config: &Config, key: &str) -> connect_api::Result<Self> {
         let name = config.non_empty_string(key).unwrap_or("UTF-8");
         Self::parse(name).ok_or_else(|| {
-            refusal(key, format!("is {name}, which is not available; use a name such as UTF-8, ISO-8859-2, windows-1252, Shift_JIS, GBK or IBM037"))
+            refusal(
+                key,
+                format!(
+                    "is {name}, which is not available; use a name such as UTF-8, ISO-8859-2, \
+                 windows-1252, Shift_JIS, GBK or IBM037"
+                ),
+            )
         })
     }
 
@@ -84,7 +92,8 @@ impl Charset {
         find(label).or_else(|| find(&short)).map(Self::Standard)
     }
 
-    /// Returns the character set that the first bytes of a file show, or else this one, and the length of the byte order mark.
+    /// Returns the character set that the first bytes of a file show, or else this one, and the
+    /// length of the byte order mark.
     pub(super) fn detect(self, head: &[u8]) -> (Self, usize) {
         match head {
             _ if self == Self::Binary => (self, 0),

@@ -98,7 +98,8 @@ impl Codec {
         // Downloads often undo gzip and keep the name.
         if found.is_none() && named.is_some_and(|it| it != Self::Gzip) {
             return Err(Fault::Invalid(format!(
-                "the name ends in {}, but the file does not begin as Hadoop writes that codec; decompress it beforehand",
+                "the name ends in {}, but the file does not begin as Hadoop writes that codec; \
+                 decompress it beforehand",
                 &input.name[stem.len()..]
             )));
         }
@@ -168,7 +169,8 @@ pub(super) fn read_bounded(
     }
 }
 
-/// Reads as many bytes as a file claims to have. Beyond the size of a usual block, memory grows only with those that it has.
+/// Reads as many bytes as a file claims to have. Beyond the size of a usual block, memory grows
+/// only with those that it has.
 pub(super) fn read_exactly(source: &mut dyn Read, length: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::with_capacity(length.min(256 << 10));
     if source.take(length as u64).read_to_end(&mut bytes)? < length {
@@ -227,7 +229,8 @@ impl Read for Lz4Frames<'_> {
     }
 }
 
-/// Fails at its end, since the library takes a frame that is cut between two blocks for a whole one.
+/// Fails at its end, since the library takes a frame that is cut between two blocks for a whole
+/// one.
 struct StrictEnd<'a>(io::BufReader<Source<'a>>);
 
 impl Read for StrictEnd<'_> {

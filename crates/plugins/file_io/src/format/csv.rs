@@ -1,4 +1,5 @@
-//! CSV as people save it. A row that does not fit the header is a bad record, and is never cut or padded.
+//! CSV as people save it. A row that does not fit the header is a bad record, and is never cut or
+//! padded.
 
 mod detect;
 mod layout;
@@ -22,7 +23,8 @@ use schema::data::{Data, Kind, Schema, Text, Value};
 use split::{Cell, Split};
 use std::{borrow::Cow, sync::Arc};
 
-/// After a stray quote, the text behind its line is read again. This bounds how much of that one file may cause.
+/// After a stray quote, the text behind its line is read again. This bounds how much of that one
+/// file may cause.
 const MAX_REREAD_BYTES: usize = 16 * MAX_RECORD_SIZE;
 const ESCAPE_NOTE: &str = r"\t, \n, \r and \\ stay as they are; set format.escape to a backslash if they are escapes, or else to an empty text";
 

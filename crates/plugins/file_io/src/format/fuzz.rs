@@ -69,7 +69,8 @@ pub fn avro(bytes: &[u8]) {
     read(&ReadFormat::Avro, bytes);
 }
 
-/// Reads the bytes as a Parquet file. A page may claim 2 GiB, which is more than the fuzzers allow, so only tests use this.
+/// Reads the bytes as a Parquet file. A page may claim 2 GiB, which is more than the fuzzers allow,
+/// so only tests use this.
 pub fn parquet(bytes: &[u8]) {
     read(&ReadFormat::Parquet(Precision::Milliseconds), bytes);
 }
@@ -87,7 +88,8 @@ pub fn open(format: &ReadFormat, input: Input) -> Result<Box<dyn Reader>, Fault>
     Ok(reader)
 }
 
-/// Checks that each value fits its schema, and that a reader which goes on after the first record returns the same.
+/// Checks that each value fits its schema, and that a reader which goes on after the first record
+/// returns the same.
 fn read(format: &ReadFormat, bytes: &[u8]) {
     let open = || open(format, Input::from_bytes(Bytes::copy_from_slice(bytes))).ok();
     let (Some(mut whole), Some(mut resumed)) = (open(), open()) else {

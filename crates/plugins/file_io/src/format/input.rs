@@ -18,7 +18,8 @@ const MAX_MEMORY: usize = 512 << 20;
 #[derive(Clone)]
 pub struct Input {
     content: Content,
-    /// Libraries wrap errors in their own, so the store's are kept here. They say nothing about the file.
+    /// Libraries wrap errors in their own, so the store's are kept here. They say nothing about the
+    /// file.
     outage: Arc<OnceLock<store::Error>>,
     notes: Arc<Mutex<Vec<String>>>,
     pub size: u64,
@@ -91,7 +92,8 @@ impl Input {
         self.outage.get().cloned()
     }
 
-    /// Notes for the status what a reader has detected or left out, with the setting that changes it.
+    /// Notes for the status what a reader has detected or left out, with the setting that changes
+    /// it.
     pub fn note(&self, text: &str) {
         if let Ok(mut notes) = self.notes.lock()
             && !notes.iter().any(|known| known == text)

@@ -1,4 +1,5 @@
-//! JSON: one value in each line, values with white space between them, or the elements of one array.
+//! JSON: one value in each line, values with white space between them, or the elements of one
+//! array.
 
 mod frames;
 mod history;
@@ -42,7 +43,8 @@ impl Options {
         flag(
             "json.lines",
             false,
-            "Whether each line of JSON is one record, even if it is the file's only array. Otherwise the form is detected.",
+            "Whether each line of JSON is one record, even if it is the file's only array. \
+             Otherwise the form is detected.",
         )
     }
 
@@ -120,7 +122,10 @@ impl JsonReader {
                 }
                 let own = inference.own_schema(json).and_then(decode);
                 let data = own.map_or_else(|| parse(false).map(Data::schemaless), Ok)?;
-                text.input.note("no one schema fits all records, so some have their own or none (file_reader.json.schema declares one)");
+                text.input.note(
+                    "no one schema fits all records, so some have their own or none \
+                     (file_reader.json.schema declares one)",
+                );
                 Ok(data)
             }
             Typing::Strings(_) => {

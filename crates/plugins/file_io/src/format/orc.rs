@@ -1,7 +1,8 @@
 //! Reads ORC, Hive's main format.
 //!
-//! A file has stripes of rows, and a footer with the types. In a stripe, each column has a few streams: whether a value is present,
-//! the values, and their lengths. Rows are put together from one decompressed chunk of each stream.
+//! A file has stripes of rows, and a footer with the types. In a stripe, each column has a few
+//! streams: whether a value is present, the values, and their lengths. Rows are put together from
+//! one decompressed chunk of each stream.
 //!
 //! Not here: indexes, encrypted columns, and the merging of Hive's transactional tables.
 
@@ -61,7 +62,8 @@ impl OrcReader {
         let footer = Message::parse(&footer)?;
         if footer.parts(ENCRYPTION).next().is_some() {
             return Err(invalid(
-                "has encrypted columns, of which only masks could be read; export it without encryption",
+                "has encrypted columns, of which only masks could be read; export it without \
+                 encryption",
             ));
         }
 
@@ -71,7 +73,8 @@ impl OrcReader {
             .all(|it| root.schema.field(it).is_some())
         {
             return Err(invalid(
-                "has the changes of a transactional table of Hive, and not its rows; copy the table into an external one",
+                "has the changes of a transactional table of Hive, and not its rows; copy the \
+                 table into an external one",
             ));
         }
 
@@ -167,7 +170,8 @@ fn read_footer(input: &Input) -> Result<(Compression, Vec<u8>)> {
         || Fault::Incomplete("the ORC file has no footer, so it is truncated".to_owned());
     let tail = input.read(input.size.saturating_sub(256)..input.size)?;
     let Some((length, rest)) = tail.split_last() else {
-        // Hive leaves an empty file for a bucket without rows. This footer has a struct without fields.
+        // Hive leaves an empty file for a bucket without rows. This footer has a struct without
+        // fields.
         return Ok((Compression::new(0, 0)?, vec![0x22, 2, 0x08, 12]));
     };
 

@@ -1,7 +1,9 @@
-//! Parquet. The library encodes pages of single columns; rows are taken apart and put together here.
+//! Parquet. The library encodes pages of single columns; rows are taken apart and put together
+//! here.
 //!
-//! Each value of a column has a definition level, which says how many of the optional or repeated fields above it are there, and a
-//! repetition level, which says at which repeated field a new element begins.
+//! Each value of a column has a definition level, which says how many of the optional or repeated
+//! fields above it are there, and a repetition level, which says at which repeated field a new
+//! element begins.
 //!
 //! Source: `LogicalTypes.md` of parquet-format, with its rules for older lists and maps.
 

@@ -5,7 +5,8 @@ use schema::data::{Schema, Value};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Precision {
-    /// They are integers in their own unit. Those that have no unit are microseconds, since nanoseconds end in 2262.
+    /// They are integers in their own unit. Those that have no unit are microseconds, since
+    /// nanoseconds end in 2262.
     Exact,
     /// Like `Exact`, but those that have no unit are nanoseconds.
     Nanoseconds,
@@ -18,7 +19,9 @@ impl Precision {
         keys::choice(
             "time.precision.mode",
             &["adaptive", "nanoseconds", "connect"],
-            "How fine times in Parquet and ORC are read. `adaptive` gives integers in their unit, and microseconds for ORC and INT96. `nanoseconds` gives nanoseconds for those two. `connect` gives Connect's times and timestamps, which are cut to milliseconds.",
+            "How fine times in Parquet and ORC are read. `adaptive` gives integers in their \
+             unit, and microseconds for ORC and INT96. `nanoseconds` gives nanoseconds for those \
+             two. `connect` gives Connect's times and timestamps, which are cut to milliseconds.",
         )
     }
 

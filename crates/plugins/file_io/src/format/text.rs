@@ -12,7 +12,8 @@ use std::{io::Read, sync::Arc};
 /// Maximum size of one record.
 pub(super) const MAX_RECORD_SIZE: usize = 16 << 20;
 const WINDOW_SIZE: usize = 256 << 10;
-pub(super) const NOT_UTF8: &str = "the text is not UTF-8, or not in the character set that is configured; set that of the file, such as windows-1252";
+pub(super) const NOT_UTF8: &str = "the text is not UTF-8, or not in the character set that is configured; set that of the \
+     file, such as windows-1252";
 
 /// Like [`first_line`].
 type FindLine = fn(&[u8], bool) -> Option<(usize, usize)>;
@@ -213,7 +214,8 @@ pub(super) fn first_line(bytes: &[u8], is_final: bool) -> Option<(usize, usize)>
     }
 }
 
-/// Returns the length of the line break that `bytes` begin with. `None` if only more bytes can tell.
+/// Returns the length of the line break that `bytes` begin with. `None` if only more bytes can
+/// tell.
 pub(super) fn line_break(bytes: &[u8], is_final: bool) -> Option<usize> {
     match bytes {
         [b'\r', b'\n', ..] => Some(2),

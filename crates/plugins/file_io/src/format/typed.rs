@@ -1,4 +1,5 @@
-//! Gives text and plain JSON the types of a schema. Nothing is guessed: `1,5` and `01/02/2024` need a setting or are errors.
+//! Gives text and plain JSON the types of a schema. Nothing is guessed: `1,5` and `01/02/2024` need
+//! a setting or are errors.
 
 use super::{excerpt, json};
 use java::time::DateTimeFormatter;
@@ -118,7 +119,8 @@ pub fn from_text(schema: &Schema, whole: &str, dates: &Dates) -> Result<Value, S
     value.ok_or_else(|| format!("is {}, which is no {}", excerpt(whole), type_name(schema)))
 }
 
-/// Converts plain JSON, whose numbers with a fraction are decimals. Members that the schema does not name are left out.
+/// Converts plain JSON, whose numbers with a fraction are decimals. Members that the schema does
+/// not name are left out.
 pub(super) fn from_json(schema: &Schema, value: &Value, dates: &Dates) -> Result<Value, String> {
     Ok(match (schema.kind(), value) {
         (_, Value::Null) => absent(schema)?,

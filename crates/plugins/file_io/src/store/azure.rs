@@ -39,7 +39,8 @@ impl Settings {
             ),
             secret(
                 KEY,
-                "A key of the account. Default: the login in the environment, then the managed identity.",
+                "A key of the account. Default: the login in the environment, then the managed \
+                 identity.",
             ),
             secret(SAS_TOKEN, "A shared access signature, in place of the key."),
             optional(

@@ -40,7 +40,8 @@ impl Settings {
         let own = vec![
             optional(
                 PATH,
-                "File on each worker with Google's credentials, in JSON. Default: the application default credentials.",
+                "File on each worker with Google's credentials, in JSON. Default: the \
+                 application default credentials.",
             ),
             secret(JSON, "The content of that file, in place of its path."),
             optional("gcs.endpoint", "URL of the server. Default: Google's."),

@@ -1,4 +1,5 @@
-//! HDFS, through its own protocol. The library loads `libgssapi_krb5` only if Kerberos is configured.
+//! HDFS, through its own protocol. The library loads `libgssapi_krb5` only if Kerberos is
+//! configured.
 
 use super::{
     Entry, Error, ErrorKind, REQUEST_TIMEOUT, RangeReader, Result, Store, next_part, temporary,
@@ -20,7 +21,8 @@ const LOG_TARGET: &str = "mainstem_files::store::hdfs";
 
 const PART_SIZE: usize = 4 << 20;
 const KEY_PROVIDER: &str = "hadoop.security.key.provider.path";
-/// In the messages about a move across the border of such a zone, and about a key provider that is missing.
+/// In the messages about a move across the border of such a zone, and about a key provider that is
+/// missing.
 const ZONE: &str = "encryption zone";
 
 #[derive(Clone, Default)]
@@ -55,7 +57,8 @@ impl Settings {
             ),
             optional(
                 "connect.hdfs.principal",
-                "The Kerberos principal, with `_HOST` for the name of the worker's machine. Default: that of the ticket cache.",
+                "The Kerberos principal, with `_HOST` for the name of the worker's machine. \
+                 Default: that of the ticket cache.",
             ),
             optional("connect.hdfs.keytab", "The keytab file of that principal."),
         ]
@@ -123,7 +126,8 @@ impl Hdfs {
             .entry("dfs.client.failover.max.attempts".to_owned())
             .or_insert_with(|| "3".to_owned());
 
-        // The client of the key management server takes the provider of the process. An error means that there is one.
+        // The client of the key management server takes the provider of the process. An error means
+        // that there is one.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut builder = ClientBuilder::new()
             .with_url(format!("{url}/"))
@@ -265,7 +269,8 @@ impl Store for Hdfs {
         })
     }
 
-    /// An open file keeps its time, and mostly its size. But the name node names the lease when it refuses to create the file again.
+    /// An open file keeps its time, and mostly its size. But the name node names the lease when it
+    /// refuses to create the file again.
     fn is_being_written(&self, path: &str) -> Result<bool> {
         let create = async {
             match self.client.create(path, WriteOptions::default()).await {

@@ -137,13 +137,15 @@ impl Settings {
             ),
             secret(
                 names.keys[0],
-                "The access key id. Default: AWS's default chain, which ends with the role of the pod or the machine.",
+                "The access key id. Default: AWS's default chain, which ends with the role of \
+                 the pod or the machine.",
             ),
             secret(names.keys[1], "The secret key."),
             secret(names.keys[2], "The session token of temporary keys."),
             optional(
                 names.provider,
-                "Credentials providers by their Java names, with commas between them. Default: `DefaultCredentialsProvider`.",
+                "Credentials providers by their Java names, with commas between them. Default: \
+                 `DefaultCredentialsProvider`.",
             ),
             optional(
                 names.role[0],
@@ -156,7 +158,8 @@ impl Settings {
             optional(names.role[2], "The external id that the role demands."),
             optional(
                 names.role[3],
-                "URL of the Security Token Service. Default: `$AWS_ENDPOINT_URL_STS`, then that of the region.",
+                "URL of the Security Token Service. Default: `$AWS_ENDPOINT_URL_STS`, then that \
+                 of the region.",
             ),
             flag(
                 names.path_style,
@@ -185,7 +188,8 @@ impl Settings {
             refusal(
                 names.provider,
                 format!(
-                    "is {classes}, which is not available; give keys, or name providers of AWS's SDK"
+                    "is {classes}, which is not available; give keys, or name providers of AWS's \
+                     SDK"
                 ),
             )
         };

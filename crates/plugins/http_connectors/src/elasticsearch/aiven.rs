@@ -1,4 +1,5 @@
-//! The settings that only Aiven's connector for OpenSearch has, and what they mean in those of Confluent's.
+//! The settings that only Aiven's connector for OpenSearch has, and what they mean in those of
+//! Confluent's.
 
 use super::{TLS_PREFIX, sink::Task};
 use connect_api::{

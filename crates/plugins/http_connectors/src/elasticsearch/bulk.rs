@@ -1,4 +1,5 @@
-//! Pure: reads the response of the bulk API, which has the status 200 also when actions have failed.
+//! Pure: reads the response of the bulk API, which has the status 200 also when actions have
+//! failed.
 
 use connect_api::{Error, Result};
 use serde_json::Value;
@@ -24,7 +25,8 @@ pub(super) enum Outcome {
     Refused(String),
 }
 
-/// Returns the outcome of each of `count` actions. A problem that is not the fault of a document is an error.
+/// Returns the outcome of each of `count` actions. A problem that is not the fault of a document is
+/// an error.
 pub(super) fn outcomes(response: &Value, count: usize) -> Result<Vec<Outcome>> {
     let items = response["items"]
         .as_array()

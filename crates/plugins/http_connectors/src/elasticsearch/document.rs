@@ -31,7 +31,8 @@ pub(super) struct Layout {
     ignores_key: TopicFlag,
     ignores_schema: TopicFlag,
     has_generated_ids: bool,
-    /// Whether the sink reads several topics. A transformation can give them one name, under which their offsets repeat.
+    /// Whether the sink reads several topics. A transformation can give them one name, under which
+    /// their offsets repeat.
     has_many_topics: bool,
     deletes: bool,
     ignores_tombstones: bool,
@@ -104,7 +105,8 @@ impl Layout {
         self.has_offset_versions(topic) || self.ignores_key.holds(topic) && !self.has_generated_ids
     }
 
-    /// Returns a field whose stored value a record replaces by the placeholder of change data capture.
+    /// Returns a field whose stored value a record replaces by the placeholder of change data
+    /// capture.
     pub(super) fn overwritten_field(&self, record: &SinkRecord) -> Option<String> {
         let members = json::members(record.record.value.view())
             .filter(|_| self.operation == Operation::Index && self.reads_keys())?;
@@ -250,7 +252,8 @@ fn id(key: &Value) -> Result<String> {
         }
         _ => {
             return Err(Error::new(format!(
-                "the key is a {}, but an id is a string or an integer; take one field with ExtractField$Key, or set key.ignore=true",
+                "the key is a {}, but an id is a string or an integer; take one field with \
+                 ExtractField$Key, or set key.ignore=true",
                 key.java_class()
             )));
         }

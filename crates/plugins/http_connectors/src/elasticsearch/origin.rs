@@ -1,7 +1,8 @@
 //! Pure: whose offsets the ids and versions in an index are.
 //!
-//! The field `_meta` of the mapping has the id of the first topic of each name that was written to the index. The offsets of another topic of
-//! that name would overwrite its documents, or lose against their versions.
+//! The field `_meta` of the mapping has the id of the first topic of each name that was written to
+//! the index. The offsets of another topic of that name would overwrite its documents, or lose
+//! against their versions.
 
 use serde_json::{Value, json};
 
@@ -39,7 +40,8 @@ pub(super) fn first_topic_id<'a>(response: &'a Value, topic: &str) -> Option<&'a
     mappings(response).find_map(|mapping| mapping["_meta"][TOPIC_IDS][topic].as_str())
 }
 
-/// Returns the request that notes a topic. It replaces all of `_meta`, so there is none if the indexes behind an alias differ in that.
+/// Returns the request that notes a topic. It replaces all of `_meta`, so there is none if the
+/// indexes behind an alias differ in that.
 pub(super) fn claim(response: &Value, topic: &str, topic_id: &str) -> Option<Value> {
     let mut meta = mappings(response).next()?["_meta"].clone();
     let is_open = |value: &Value| value.is_null() || value.is_object();

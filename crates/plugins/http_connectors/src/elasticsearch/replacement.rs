@@ -1,6 +1,7 @@
 //! Pure: notices that an index was deleted, created again or restored from a snapshot.
 //!
-//! Each of these changes its `uuid` or its `history.uuid`. They are committed with the offsets, so the next task compares them too.
+//! Each of these changes its `uuid` or its `history.uuid`. They are committed with the offsets, so
+//! the next task compares them too.
 
 use serde_json::Value;
 use std::{
@@ -10,7 +11,8 @@ use std::{
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(20);
-/// A user who has never seen the ids probably lacks the right, and each refusal is a line in an audit log.
+/// A user who has never seen the ids probably lacks the right, and each refusal is a line in an
+/// audit log.
 const REFUSAL_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The index to which each topic was written last.

@@ -1,4 +1,5 @@
-//! Creates indexes, and sends the records of each `put` to the bulk API, one request after the other.
+//! Creates indexes, and sends the records of each `put` to the bulk API, one request after the
+//! other.
 
 use super::{
     PROXY, TLS_PREFIX,
@@ -45,7 +46,8 @@ pub(super) struct Task {
     prepared: HashMap<(String, Arc<str>), Preparation>,
     topic_ids: HashMap<String, String>,
     watch: IndexWatch,
-    /// Partitions whose logs have lost their ends, so that their offsets come again with other records.
+    /// Partitions whose logs have lost their ends, so that their offsets come again with other
+    /// records.
     truncated: Vec<TopicPartition>,
     has_seen_placeholder: bool,
     accepted: AcceptedLosses,
@@ -151,7 +153,8 @@ impl Task {
         warnings.push(warning);
     }
 
-    /// Warns of indexes that were replaced. That is no loss, because people also delete indexes on purpose.
+    /// Warns of indexes that were replaced. That is no loss, because people also delete indexes on
+    /// purpose.
     async fn check_indexes(&mut self) -> Result<()> {
         let started = Instant::now();
         while let Some((_, index)) = self.watch.next_check().filter(|(at, _)| *at <= started) {
@@ -188,7 +191,8 @@ impl Task {
             {
                 self.prepared.retain(|(known, _), _| *known != index);
                 let warning = format!(
-                    "the index {index} was deleted or restored, and may lack documents; reset the connector's offsets to write them again"
+                    "the index {index} was deleted or restored, and may lack documents; reset \
+                     the connector's offsets to write them again"
                 );
                 tracing::warn!(target: LOG_TARGET, "{warning}");
                 self.show(warning);
@@ -197,7 +201,8 @@ impl Task {
         Ok(())
     }
 
-    /// Creates an index if it is missing, and gives it a mapping if neither a template nor a document has done that.
+    /// Creates an index if it is missing, and gives it a mapping if neither a template nor a
+    /// document has done that.
     async fn prepare(&mut self, index: &str, record: &SinkRecord) -> Result<Option<Successor>> {
         let name = percent_encode(index);
         let mapping_path = format!("/{name}/_mapping");
@@ -272,14 +277,16 @@ impl Task {
                     index,
                     topic,
                     reason,
-                    "cannot note the topic's id in the mapping, so a topic that is created again goes unnoticed"
+                    "cannot note the topic's id in the mapping, so a topic that is created again \
+                     goes unnoticed"
                 );
             }
         }
         Ok(None)
     }
 
-    /// Returns the lines for a record, once its index is prepared. The inner error is that of a bad record.
+    /// Returns the lines for a record, once its index is prepared. The inner error is that of a bad
+    /// record.
     async fn action(&mut self, record: &SinkRecord) -> Result<Result<Option<String>>> {
         let key = (
             self.indexes.name(&record.record.topic)?,
@@ -325,8 +332,9 @@ impl Task {
         };
 
         let message = format!(
-            "the index {} refuses offset {offset} of {at}, because its versions are offsets of an earlier topic, of another cluster \
-             or of records that Kafka has lost; the sink would go on without versions, and replace those documents",
+            "the index {} refuses offset {offset} of {at}, because its versions are offsets of \
+             an earlier topic, of another cluster or of records that Kafka has lost; the sink \
+             would go on without versions, and replace those documents",
             key.0
         );
         Err(Error::loss(
@@ -335,7 +343,8 @@ impl Task {
         ))
     }
 
-    /// Sends actions. Returns how many records it has dropped. They go in order, each with the index of its record. A request that is too large is halved.
+    /// Sends actions. Returns how many records it has dropped. They go in order, each with the
+    /// index of its record. A request that is too large is halved.
     async fn write(
         &mut self,
         records: &[SinkRecord],
@@ -387,11 +396,12 @@ impl Task {
 
         if let Some(first) = superseded.first() {
             let message = if self.indexes.are_data_streams {
-                "the data stream already has these ids, and skips the records; that is right after a restart, but if keys repeat, \
-                 set key.ignore=true"
+                "the data stream already has these ids, and skips the records; that is right \
+                 after a restart, but if keys repeat, set key.ignore=true"
             } else {
-                "the index already has these versions or higher ones; that is right after a restart, but if keys have moved to \
-                 another partition or Kafka was restored from a backup, write to a new index"
+                "the index already has these versions or higher ones; that is right after a \
+                 restart, but if keys have moved to another partition or Kafka was restored from \
+                 a backup, write to a new index"
             };
             tracing::warn!(target: LOG_TARGET, records = superseded.len(), partition = %first.at, offset = first.offset, "{message}");
             self.show(format!(
@@ -466,7 +476,8 @@ impl SinkTask for Task {
                     && let Some(field) = self.layout.overwritten_field(record)
                 {
                     let warning = format!(
-                        "the placeholder for an unchanged value replaces the field `{field}`; set write.method=upsert"
+                        "the placeholder for an unchanged value replaces the field `{field}`; \
+                         set write.method=upsert"
                     );
                     tracing::warn!(target: LOG_TARGET, partition = %record.at, offset = record.offset, "{warning}");
                     self.has_seen_placeholder = true;

@@ -1,4 +1,5 @@
-//! Requests to a service of Google, with the connector's credentials or the application default credentials.
+//! Requests to a service of Google, with the connector's credentials or the application default
+//! credentials.
 
 use bucket::{
     Connection, ErrorKind,
@@ -27,7 +28,8 @@ pub(super) struct Session {
     google: google::Config,
     /// The setting to blame for a refused login.
     setting: &'static str,
-    /// `None` while the server is taken for an emulator: it has no TLS, and has not asked for a login.
+    /// `None` while the server is taken for an emulator: it has no TLS, and has not asked for a
+    /// login.
     login: Option<Login>,
 }
 
@@ -90,7 +92,8 @@ impl Session {
         self.login.as_ref()?.project()
     }
 
-    /// Sends a request. Returns its response, unless that says that the service is away or that the login is refused.
+    /// Sends a request. Returns its response, unless that says that the service is away or that the
+    /// login is refused.
     pub(super) async fn send(
         &mut self,
         method: Method,
@@ -117,7 +120,8 @@ impl Session {
             if !std::mem::take(&mut may_renew) {
                 let (service, reason) = (self.service, service::describe(&response));
                 let message = format!(
-                    "is refused by {service}: {reason}; give the service account the right to write"
+                    "is refused by {service}: {reason}; give the service account the right to \
+                     write"
                 );
                 return Err(refusal(self.setting, message));
             }

@@ -78,7 +78,8 @@ impl Layout {
     }
 }
 
-/// Returns a text as the id of a document or a collection. With a slash in it, it would name a document in another collection.
+/// Returns a text as the id of a document or a collection. With a slash in it, it would name a
+/// document in another collection.
 pub(super) fn id(text: &str) -> String {
     let is_reserved = matches!(text, "." | "..") || is_reserved(text);
     names::escape(text, |index, character| {

@@ -1,10 +1,12 @@
 //! Writes documents to Firestore with `documents:commit`, which is atomic.
 //!
-//! Each partition has a position document. A task writes it when it gets the partition, and again in each commit, on the condition
-//! that nobody else has written it since. So a task that was replaced cannot put an old value over a newer one.
+//! Each partition has a position document. A task writes it when it gets the partition, and again
+//! in each commit, on the condition that nobody else has written it since. So a task that was
+//! replaced cannot put an old value over a newer one.
 //!
-//! The position is not used to skip records. A reset of the offsets, or a topic that was created again, would then lose them.
-//! Its revision is also committed to Kafka. A lower one in Firestore shows that the database was restored or emptied.
+//! The position is not used to skip records. A reset of the offsets, or a topic that was created
+//! again, would then lose them. Its revision is also committed to Kafka. A lower one in Firestore
+//! shows that the database was restored or emptied.
 
 use super::{
     credentials::Session,
@@ -152,7 +154,10 @@ impl Task {
                 return Err(error);
             }
             tracing::warn!(target: LOG_TARGET, partition = %at, %error, "cannot read a position document");
-            self.warn("a restore of Firestore may go unnoticed; give the account the right to read firestore.positions.collection");
+            self.warn(
+                "a restore of Firestore may go unnoticed; give the account the right to read \
+                 firestore.positions.collection",
+            );
         }
 
         let response = self.commit(at, None, &[]).await?;
@@ -177,7 +182,10 @@ impl Task {
             return Err(failure(&response));
         }
         if revision.as_ref() < self.revisions.get(at) {
-            self.warn("Firestore was restored or emptied, and may lack documents; reset the connector's offsets to write them again");
+            self.warn(
+                "Firestore was restored or emptied, and may lack documents; reset the \
+                 connector's offsets to write them again",
+            );
         }
         Ok(response)
     }
@@ -189,7 +197,8 @@ impl Task {
         }
     }
 
-    /// Finds out why a position document has changed. A commit whose response was lost is the task's own change.
+    /// Finds out why a position document has changed. A commit whose response was lost is the
+    /// task's own change.
     async fn recover(&mut self, at: &TopicPartition) -> Result<()> {
         let response = self.read_position(at).await?;
         let document = service::body(&response);
@@ -203,14 +212,16 @@ impl Task {
                 "Firestore has refused a commit although its condition holds",
             )),
             Some(_) => Err(Error::new(format!(
-                "another task writes {at} to Firestore now; if this one was not replaced, two connectors have the same name"
+                "another task writes {at} to Firestore now; if this one was not replaced, two \
+                 connectors have the same name"
             ))),
             None if response.status == StatusCode::NOT_FOUND => self.fence(at).await,
             None => Err(failure(&response)),
         }
     }
 
-    /// Writes the records of one partition in order. If Firestore finds a commit invalid, halves of it show which record is to blame.
+    /// Writes the records of one partition in order. If Firestore finds a commit invalid, halves of
+    /// it show which record is to blame.
     async fn write(
         &mut self,
         records: &[SinkRecord],

@@ -7,7 +7,8 @@ use ring::digest::{SHA256, digest};
 use schema::data::{Value, View};
 use std::fmt::Write;
 
-/// Returns a record's key as text, or `None` if it has none. A struct with one field counts as that field.
+/// Returns a record's key as text, or `None` if it has none. A struct with one field counts as that
+/// field.
 pub(super) fn key_text(key: View<'_>) -> Result<Option<String>> {
     let only_field = json::members(key)
         .filter(|members| members.len() == 1)
@@ -29,7 +30,8 @@ pub(super) fn key_text(key: View<'_>) -> Result<Option<String>> {
     Ok(Some(text))
 }
 
-/// Returns a name for a record without a key. Such names do not rise, because rising ones all go to one of Firestore's servers.
+/// Returns a name for a record without a key. Such names do not rise, because rising ones all go to
+/// one of Firestore's servers.
 ///
 /// The timestamp keeps a topic that was created again from overwriting the records of the old one.
 pub(super) fn of_place(record: &SinkRecord) -> String {

@@ -18,8 +18,10 @@ use connector_support::service::{self, refusal};
 use web::{Method, Response, StatusCode, Url};
 
 const REFERENCE: &str = "gcp.firebase.database.reference";
-const SCOPES: &str = "https://www.googleapis.com/auth/firebase.database https://www.googleapis.com/auth/userinfo.email";
-/// An update takes no further record beyond this size. The database does nothing else while it writes one.
+const SCOPES: &str = "https://www.googleapis.com/auth/firebase.database \
+     https://www.googleapis.com/auth/userinfo.email";
+/// An update takes no further record beyond this size. The database does nothing else while it
+/// writes one.
 const MAX_UPDATE_BYTES: usize = 1 << 20;
 
 pub(super) struct Task {
@@ -64,7 +66,8 @@ impl Task {
         })
     }
 
-    /// Writes changes in order. If the database finds an update invalid, halves of it show which record is to blame.
+    /// Writes changes in order. If the database finds an update invalid, halves of it show which
+    /// record is to blame.
     async fn write(
         &mut self,
         mut changes: &[(usize, Change)],

@@ -1,4 +1,5 @@
-//! Pure: turns records into one update of the Realtime Database, which names many paths and is atomic.
+//! Pure: turns records into one update of the Realtime Database, which names many paths and is
+//! atomic.
 
 use super::names;
 use connect_api::{Error, Result, record::SinkRecord};
@@ -101,8 +102,8 @@ impl Change {
 
 /// Returns the body of a `PATCH` with the effect of the leading changes, and their number.
 ///
-/// The database refuses an update in which one path lies below another. So changes of one node are merged, and the update ends before a
-/// change of a node above or below an earlier one.
+/// The database refuses an update in which one path lies below another. So changes of one node are
+/// merged, and the update ends before a change of a node above or below an earlier one.
 pub(super) fn update<'a>(changes: impl Iterator<Item = &'a Change>) -> (String, usize) {
     let mut nodes: BTreeMap<&str, Node> = BTreeMap::new();
     let mut count = 0;
@@ -209,7 +210,8 @@ fn check(view: View<'_>, depth: usize) -> Result<()> {
         names::check_length(&name, MAX_KEY_BYTES)?;
         if name.is_empty() || name.contains(is_forbidden) {
             return Err(Error::new(format!(
-                "the Realtime Database allows no field `{name}`: a name is not empty and has none of .$#[]/; rename it with ReplaceField"
+                "the Realtime Database allows no field `{name}`: a name is not empty and has \
+                 none of .$#[]/; rename it with ReplaceField"
             )));
         }
         check(member, depth + 1)?;

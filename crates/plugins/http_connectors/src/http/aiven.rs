@@ -19,7 +19,8 @@ pub(super) fn definition() -> ConfigDef {
     let keys = vec![
         required(
             "http.url",
-            "The URL that gets a POST request for each record. Certificates are set with Kafka's `ssl.*` settings behind `http.`.",
+            "The URL that gets a POST request for each record. Certificates are set with Kafka's \
+             `ssl.*` settings behind `http.`.",
         ),
         choice(
             "http.authorization.type",
@@ -33,7 +34,8 @@ pub(super) fn definition() -> ConfigDef {
         optional("http.headers.content.type", "The header `Content-Type`."),
         secret(
             "http.headers.additional",
-            "More headers, as `NAME:VALUE` with commas between them. They are hidden, because they often have a token.",
+            "More headers, as `NAME:VALUE` with commas between them. They are hidden, because \
+             they often have a token.",
         ),
         optional("oauth2.access.token.url", "The URL that issues tokens."),
         optional("oauth2.client.id", "The client's id."),
@@ -88,7 +90,8 @@ pub(super) fn definition() -> ConfigDef {
         .obey(["http.ssl.*"])
         .without_effect(
             ["max.retries", "retry.backoff.ms", "kafka.retry.backoff.ms"],
-            "the worker retries after 408, 429 and 5xx, as long as the outage lasts; see status.500.max.retries",
+            "the worker retries after 408, 429 and 5xx, as long as the outage lasts; see \
+             status.500.max.retries",
         )
         .refuse_unless(
             "http.ssl.trust.all.certs",

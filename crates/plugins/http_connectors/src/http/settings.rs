@@ -21,7 +21,8 @@ pub(super) fn definition() -> ConfigDef {
     let keys = vec![
         required(
             "http.api.url",
-            "The URL. In its path and query, `${topic}` and `${key}` stand for the record's. Certificates are set with Kafka's `ssl.*` settings behind `https.`.",
+            "The URL. In its path and query, `${topic}` and `${key}` stand for the record's. \
+             Certificates are set with Kafka's `ssl.*` settings behind `https.`.",
         ),
         flag(
             "ssl.enabled",
@@ -36,14 +37,16 @@ pub(super) fn definition() -> ConfigDef {
         ),
         secret(
             "headers",
-            "Headers of each request, as `NAME:VALUE`. They are hidden, because they often have a token.",
+            "Headers of each request, as `NAME:VALUE`. They are hidden, because they often have \
+             a token.",
         ),
         secret("sensitive.headers", "More headers."),
         text("header.separator", "|", "The text between two headers.").importance(Low),
         choice(
             "request.body.format",
             &["string", "json"],
-            "`string` sends text and bytes as they are, and other values as JSON. `json` sends only JSON.",
+            "`string` sends text and bytes as they are, and other values as JSON. `json` sends \
+             only JSON.",
         ),
         int(
             "batch.max.size",
@@ -54,7 +57,8 @@ pub(super) fn definition() -> ConfigDef {
         flag(
             "batch.json.as.array",
             true,
-            "With the format `json`: whether the records of a request are in an array, even a single one.",
+            "With the format `json`: whether the records of a request are in an array, even a \
+             single one.",
         ),
         optional("batch.prefix", "The text before the records of a request."),
         optional("batch.suffix", "The text behind them."),
@@ -76,12 +80,14 @@ pub(super) fn definition() -> ConfigDef {
         choice(
             "behavior.on.null.values",
             &["ignore", "delete", "log", "fail"],
-            "What a tombstone does. `delete` sends a DELETE request. With `fail`, it is a bad record.",
+            "What a tombstone does. `delete` sends a DELETE request. With `fail`, it is a bad \
+             record.",
         ),
         choice(
             "behavior.on.error",
             &["fail", "log", "ignore"],
-            "With `fail`, a record that the service refuses is a bad record. The others skip it with a warning.",
+            "With `fail`, a record that the service refuses is a bad record. The others skip it \
+             with a warning.",
         ),
         choice(
             "auth.type",
@@ -113,7 +119,8 @@ pub(super) fn definition() -> ConfigDef {
         .importance(Low),
         optional(
             "reporter.result.topic.name",
-            "Topic for the responses to records that were taken. `${connector}` is the connector's name.",
+            "Topic for the responses to records that were taken. `${connector}` is the \
+             connector's name.",
         ),
         optional(
             "reporter.error.topic.name",
@@ -121,7 +128,8 @@ pub(super) fn definition() -> ConfigDef {
         ),
         optional(
             "reporter.bootstrap.servers",
-            "The cluster of these topics, with its settings behind `reporter.producer.`. Default: the worker's.",
+            "The cluster of these topics, with its settings behind `reporter.producer.`. \
+             Default: the worker's.",
         ),
         max_retries(),
         int(
@@ -142,18 +150,37 @@ pub(super) fn definition() -> ConfigDef {
 
     let policy = Policy::new()
         .obey(["https.*", "reporter.producer.*"])
-        .without_effect(["confluent.license", "confluent.topic", "confluent.topic.*"], "no licence is needed")
         .without_effect(
-            ["max.retries", "retry.backoff.ms", "retry.backoff.policy", "retry.on.status.codes"],
-            "the worker retries after 408, 429 and 5xx, as long as the outage lasts; see status.500.max.retries",
+            ["confluent.license", "confluent.topic", "confluent.topic.*"],
+            "no licence is needed",
+        )
+        .without_effect(
+            [
+                "max.retries",
+                "retry.backoff.ms",
+                "retry.backoff.policy",
+                "retry.on.status.codes",
+            ],
+            "the worker retries after 408, 429 and 5xx, as long as the outage lasts; see \
+             status.500.max.retries",
         )
         .without_effect(
             ["report.errors.as"],
             "a report has the body of the response, and its status in a header",
         )
-        .without_effect(["reporter.*"], "reports are text, in topics with the cluster's defaults")
-        .refuse_unless("oauth2.jwt.enabled", &["false"], "this grant is not supported; use a client secret")
-        .refuse(["batch.key.pattern"], "records are batched by partition and URL; remove it");
+        .without_effect(
+            ["reporter.*"],
+            "reports are text, in topics with the cluster's defaults",
+        )
+        .refuse_unless(
+            "oauth2.jwt.enabled",
+            &["false"],
+            "this grant is not supported; use a client secret",
+        )
+        .refuse(
+            ["batch.key.pattern"],
+            "records are batched by partition and URL; remove it",
+        );
     ConfigDef::of([keys, PROXY.keys()].concat())
         .with_policy(policy)
         .with_review(|settings| endpoint::review_tls(TLS_PREFIX, settings))
@@ -184,6 +211,7 @@ pub(super) fn headers(
 }
 
 pub(super) fn max_retries() -> Key {
-    let doc = "If bad records are skipped, one that gets the status 500 is bad after so many retries. With -1, and in any other outage, retries never end.";
+    let doc = "If bad records are skipped, one that gets the status 500 is bad after so many retries. \
+         With -1, and in any other outage, retries never end.";
     int("status.500.max.retries", -1, doc).at_least(-1)
 }

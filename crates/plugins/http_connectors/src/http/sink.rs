@@ -45,7 +45,8 @@ pub(super) struct Task {
     progress: Progress,
 }
 
-/// How far a `put` has come. After an outage, the same records come again, and those that were taken are not sent twice.
+/// How far a `put` has come. After an outage, the same records come again, and those that were
+/// taken are not sent twice.
 #[derive(Default)]
 struct BatchState {
     first: Option<(TopicPartition, i64)>,
@@ -147,7 +148,8 @@ impl Task {
         Ok(Part::Skip)
     }
 
-    /// Returns the body for the first record and those behind it that can share its request, and their number.
+    /// Returns the body for the first record and those behind it that can share its request, and
+    /// their number.
     fn batch(&self, records: &[SinkRecord], path: &str, first: Vec<u8>) -> (Vec<u8>, usize) {
         let mut bytes = first.len();
         let mut parts = vec![first];
@@ -218,7 +220,8 @@ impl Task {
         }
     }
 
-    /// Whether a status blames the records, and not the login, the URL or the headers, which all records share.
+    /// Whether a status blames the records, and not the login, the URL or the headers, which all
+    /// records share.
     fn blames_records(&self, status: StatusCode) -> bool {
         match status.as_u16() {
             500 => {
@@ -233,7 +236,8 @@ impl Task {
         }
     }
 
-    /// Sends the next request. If the service refuses several records, halves of them show which one is to blame.
+    /// Sends the next request. If the service refuses several records, halves of them show which
+    /// one is to blame.
     async fn step(&mut self, records: &[SinkRecord], max_records: &mut usize) -> Result<()> {
         let index = self.batch.done;
         let next = &records[index..records.len().min(index.saturating_add(*max_records))];

@@ -1,7 +1,8 @@
 //! Polls a service for pages of JSON, and makes a record of each item.
 //!
-//! A service has no id for its history. So each position names the last record and the request that returned it. That request is repeated
-//! with each page: if the record is gone, the offset may point into other data. An edit looks the same, so by default that is a warning.
+//! A service has no id for its history. So each position names the last record and the request that
+//! returned it. That request is repeated with each page: if the record is gone, the offset may
+//! point into other data. An edit looks the same, so by default that is a warning.
 
 mod json;
 mod paging;
@@ -37,7 +38,8 @@ const LOG_TARGET: &str = "mainstem_connectors::http::source";
 const MAX_WAIT: Duration = Duration::from_secs(1);
 /// The time between two pages of a backlog, unless a setting gives one.
 const PAGE_INTERVAL: Duration = Duration::from_millis(100);
-/// An earlier page is not requested for so long after that has failed, so that a rate limit is left to new pages.
+/// An earlier page is not requested for so long after that has failed, so that a rate limit is left
+/// to new pages.
 const CHECK_BACKOFF: Duration = Duration::from_secs(600);
 
 pub(super) struct Task {
@@ -45,7 +47,8 @@ pub(super) struct Task {
     service: Service,
     paging: Paging,
     entities: Vec<Entity>,
-    /// The records of the last page that were not returned yet, each with its share of the page's bytes.
+    /// The records of the last page that were not returned yet, each with its share of the page's
+    /// bytes.
     queue: VecDeque<(SourceRecord, usize)>,
     /// Positions behind pages without records.
     positions: SourceOffsets,
@@ -194,8 +197,10 @@ impl Task {
                     let entity = &mut self.entities[index];
                     entity.check_due = Instant::now() + CHECK_BACKOFF;
                     if !error.is_retriable() {
-                        entity
-                            .warn("an earlier page cannot be read again, so a restore would not be noticed");
+                        entity.warn(
+                            "an earlier page cannot be read again, so a restore would not be \
+                                 noticed",
+                        );
                     }
                     return Ok(None);
                 }
@@ -211,20 +216,26 @@ impl Task {
             History::Changed if is_strict => {
                 let place = entity.place();
                 let text = format!(
-                    "{place}, the last record has changed or moved, so others may be skipped. To accept that reads all pages again"
+                    "{place}, the last record has changed or moved, so others may be skipped. To \
+                     accept that reads all pages again"
                 );
                 self.accepted
                     .check(&format!("http {place} {}", last.checksum), &text)?;
                 Ok(Some(self.paging.start()))
             }
             History::Changed => {
-                self.entities[index].warn("the last record has changed or moved, so others may be skipped. After a restore, reset the offsets; if records are edited, set mainstem.id.json.pointer");
+                self.entities[index].warn(
+                    "the last record has changed or moved, so others may be skipped. After a \
+                     restore, reset the offsets; if records are edited, set \
+                     mainstem.id.json.pointer",
+                );
                 Ok(None)
             }
         }
     }
 
-    /// Only the last record of a page has a position, because a service may order the page differently the next time.
+    /// Only the last record of a page has a position, because a service may order the page
+    /// differently the next time.
     fn enqueue(&mut self, index: usize, page: Page, bytes: usize) -> Result<()> {
         let batch = self.paging.advance(&self.entities[index].position, page)?;
         let pause = if batch.has_more {

@@ -1,4 +1,5 @@
-//! The requests to Snowflake: login with a key pair, the SQL API for tables, and the channels of Snowpipe Streaming.
+//! The requests to Snowflake: login with a key pair, the SQL API for tables, and the channels of
+//! Snowpipe Streaming.
 
 use super::{
     channel::{Channel, Rows},
@@ -153,9 +154,11 @@ impl Api {
             .map(drop)
     }
 
-    /// Creates a table with these columns of the type `VARIANT`, unless it exists. Snowflake adds further columns as rows need them.
+    /// Creates a table with these columns of the type `VARIANT`, unless it exists. Snowflake adds
+    /// further columns as rows need them.
     ///
-    /// Also looks for a pipe of the table's name. Rows then go through it, since it can transform or mask them.
+    /// Also looks for a pipe of the table's name. Rows then go through it, since it can transform
+    /// or mask them.
     pub(super) async fn prepare_table(&mut self, table: &str, columns: &[&str]) -> Result<()> {
         let name = [&self.database, &self.schema, table]
             .map(names::quote)
@@ -183,7 +186,8 @@ impl Api {
             .map(|column| format!("{column} variant"))
             .collect();
         let statement = format!(
-            "create table if not exists {name} ({}) enable_schema_evolution = true error_logging = true",
+            "create table if not exists {name} ({}) enable_schema_evolution = true error_logging \
+             = true",
             columns.join(", ")
         );
         success(
@@ -223,7 +227,8 @@ impl Api {
         Ok(described)
     }
 
-    /// Asks as Snowflake's SDK does. The manual of the REST API lacks this request, so a refusal is no error.
+    /// Asks as Snowflake's SDK does. The manual of the REST API lacks this request, so a refusal is
+    /// no error.
     async fn binary_format(&mut self, table: &str) -> Result<Option<BinaryFormat>> {
         if self.binary_format.is_some() {
             return Ok(self.binary_format);
@@ -245,13 +250,15 @@ impl Api {
             .unwrap_or("BASE64");
         let unknown = || {
             Error::new(format!(
-                "the pipe of {table} reads bytes as {name}; set its BINARY_INPUT_FORMAT to BASE64 or HEX"
+                "the pipe of {table} reads bytes as {name}; set its BINARY_INPUT_FORMAT to \
+                 BASE64 or HEX"
             ))
         };
         BinaryFormat::parse(name).map(Some).ok_or_else(unknown)
     }
 
-    /// Gives a channel the offset of one of Snowpipe Streaming Classic. Returns whether that one exists, and its offset.
+    /// Gives a channel the offset of one of Snowpipe Streaming Classic. Returns whether that one
+    /// exists, and its offset.
     pub(super) async fn migrate(
         &self,
         channel: &Channel,
@@ -291,7 +298,8 @@ impl Api {
         success(&response, &format!("describe the {object}")).map(|_| true)
     }
 
-    /// Opens a channel, which fences whoever has it. `options` is the body of the request. Returns the continuation token.
+    /// Opens a channel, which fences whoever has it. `options` is the body of the request. Returns
+    /// the continuation token.
     pub(super) async fn open(
         &mut self,
         Channel {
@@ -396,7 +404,8 @@ impl Api {
             .try_collect_map()
     }
 
-    /// Returns the path of a table's pipe. Snowflake reads each name in it as an identifier, so only quotes keep lower case.
+    /// Returns the path of a table's pipe. Snowflake reads each name in it as an identifier, so
+    /// only quotes keep lower case.
     fn pipe(&self, table: &str) -> String {
         let pipe = self.pipe_name(table);
         let [database, schema, pipe] =
@@ -517,7 +526,8 @@ impl Api {
         ))
     }
 
-    /// Returns the text of a response. The manual shows it as a member of an object, and Snowflake sends it bare.
+    /// Returns the text of a response. The manual shows it as a member of an object, and Snowflake
+    /// sends it bare.
     async fn ask(&self, request: Request, member: &str) -> Result<String> {
         let response = self.logged_in(
             service::send("Snowflake", request)
@@ -566,7 +576,8 @@ impl Api {
         Err(refusal(
             KEY,
             format!(
-                "is refused for {user}: {reason}; `DESCRIBE USER` must show the fingerprint SHA256:{fingerprint}"
+                "is refused for {user}: {reason}; `DESCRIBE USER` must show the fingerprint \
+                 SHA256:{fingerprint}"
             ),
         ))
     }
@@ -584,7 +595,8 @@ impl ChannelStatus {
         let offset = |token: &str| {
             let message = || {
                 format!(
-                    "the channel has the offset token `{token}`, so another program uses it; rename the connector"
+                    "the channel has the offset token `{token}`, so another program uses it; \
+                     rename the connector"
                 )
             };
             OffsetToken::parse(token).ok_or_else(|| Error::new(message()))
@@ -607,7 +619,8 @@ impl ChannelStatus {
     }
 }
 
-/// Returns the JSON of a successful response. A conflict passes: the channel is still committing, or being opened.
+/// Returns the JSON of a successful response. A conflict passes: the channel is still committing,
+/// or being opened.
 fn success(response: &Response, action: &str) -> Result<Value> {
     let message = || format!("Snowflake cannot {action}: {}", service::describe(response));
     match response.status {

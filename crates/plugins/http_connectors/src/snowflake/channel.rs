@@ -1,7 +1,9 @@
-//! Pure: what a task knows of one partition's channel, and where it goes on after the channel was opened.
+//! Pure: what a task knows of one partition's channel, and where it goes on after the channel was
+//! opened.
 //!
-//! Snowflake commits rows seconds after it has accepted them, and drops those that are not committed when the channel is opened again.
-//! So the task keeps no accepted row. It reads them from Kafka again.
+//! Snowflake commits rows seconds after it has accepted them, and drops those that are not
+//! committed when the channel is opened again. So the task keeps no accepted row. It reads them
+//! from Kafka again.
 
 use super::{row::MAX_REQUEST_BYTES, token::OffsetToken};
 use connect_api::loss::{Fingerprint, TopicIdentity};
@@ -11,10 +13,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A channel that commits nothing for so long is opened again. Another task may have opened it, which drops rows without a word.
+/// A channel that commits nothing for so long is opened again. Another task may have opened it,
+/// which drops rows without a word.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Opening waits so long for rows that are not committed. Then it drops them, because a replaced task may go on writing.
+/// Opening waits so long for rows that are not committed. Then it drops them, because a replaced
+/// task may go on writing.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Back-pressure makes requests smaller, down to this size.
 const MIN_REQUEST_BYTES: usize = 64_000;
@@ -35,7 +39,8 @@ pub(super) struct Channel {
     durable: i64,
     /// The offset after the last row that was queued.
     next: i64,
-    /// The offset after the last row that Snowflake has accepted, and since when it has committed none.
+    /// The offset after the last row that Snowflake has accepted, and since when it has committed
+    /// none.
     accepted: Option<(i64, Instant)>,
     /// The rows that are not sent yet.
     queue: VecDeque<Row>,
@@ -104,7 +109,8 @@ impl Channel {
             .map(|token| token.offset)
     }
 
-    /// Notes an attempt to open the channel. Returns whether it must spare rows that are not committed.
+    /// Notes an attempt to open the channel. Returns whether it must spare rows that are not
+    /// committed.
     pub(super) fn begin_opening(&mut self, now: Instant) -> bool {
         now < *self.opening_since.get_or_insert(now) + OPEN_TIMEOUT
     }
@@ -152,7 +158,8 @@ impl Channel {
         self.queued_bytes
     }
 
-    /// Returns the rows for one request. They stay queued until they are accepted. All are before the offset `end`.
+    /// Returns the rows for one request. They stay queued until they are accepted. All are before
+    /// the offset `end`.
     pub(super) fn next_rows(&self, end: i64) -> Option<Rows> {
         let sizes = self
             .queue

@@ -1,4 +1,5 @@
-//! Pure: which values a column takes with `snowflake.validation=client_side`, and the form in which they are sent.
+//! Pure: which values a column takes with `snowflake.validation=client_side`, and the form in which
+//! they are sent.
 
 use base::hex::from_hex;
 use connector_support::service::json;
@@ -135,7 +136,8 @@ impl ColumnType {
     }
 }
 
-/// Whether a number has at most `precision` digits after it was rounded to `scale`. `None` if it is no number.
+/// Whether a number has at most `precision` digits after it was rounded to `scale`. `None` if it is
+/// no number.
 fn is_in_range(text: &str, precision: usize, scale: usize) -> Option<bool> {
     let text = text.trim();
     let magnitude: Decimal = text

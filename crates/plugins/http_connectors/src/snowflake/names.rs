@@ -1,4 +1,5 @@
-//! Pure: the names of tables, columns and channels. They equal those of Snowflake's connector, so that a pipeline can move over.
+//! Pure: the names of tables, columns and channels. They equal those of Snowflake's connector, so
+//! that a pipeline can move over.
 
 use client::TopicPartition;
 use regex::Regex;
@@ -88,7 +89,8 @@ pub(super) fn channel(connector: &str, at: &TopicPartition) -> String {
     format!("{}_{}_{}", sanitize(connector), at.topic, at.partition)
 }
 
-/// Returns an identifier that needs no quotes. A hash keeps names apart that differ only in the replaced characters.
+/// Returns an identifier that needs no quotes. A hash keeps names apart that differ only in the
+/// replaced characters.
 pub(super) fn sanitize(name: &str) -> String {
     let is_start = |character: char| character == '_' || character.is_ascii_alphabetic();
     let is_part =

@@ -1,4 +1,5 @@
-//! Pure: what a task does about rows that Snowflake has accepted and then refused or lost. It tells only how many it has refused.
+//! Pure: what a task does about rows that Snowflake has accepted and then refused or lost. It tells
+//! only how many it has refused.
 
 use super::{api::ChannelStatus, channel::Channel, names, table::Table};
 use connect_api::{Error, Result, loss::AcceptedLosses};
@@ -28,7 +29,8 @@ impl Refusals {
         let message = match committed {
             Some(committed) => {
                 let message = format!(
-                    "the channel {name} is back from offset {known} at {committed}, so {table} lacks the rows between them"
+                    "the channel {name} is back from offset {known} at {committed}, so {table} \
+                     lacks the rows between them"
                 );
                 self.accepted.check(
                     &format!("{name} from {known} back at {}", channel.token(committed)),
@@ -38,7 +40,8 @@ impl Refusals {
             }
             // Snowflake also drops a channel that has been idle for long.
             None => format!(
-                "the channel {name} was gone; if {table} was created again, it lacks the rows up to offset {known}"
+                "the channel {name} was gone; if {table} was created again, it lacks the rows up \
+                 to offset {known}"
             ),
         };
         tracing::warn!(target: LOG_TARGET, "{message}");
@@ -46,7 +49,8 @@ impl Refusals {
         Ok(())
     }
 
-    /// Reports the rows that were refused since the last status, or since the channel's token was written.
+    /// Reports the rows that were refused since the last status, or since the channel's token was
+    /// written.
     pub(super) fn check(
         &mut self,
         channel: &mut Channel,
@@ -71,7 +75,8 @@ impl Refusals {
             );
             let id = format!("{} refused rows of {name} in {quoted}", status.refused_rows);
 
-            // A token without a count says nothing about the rows for which an earlier task has failed.
+            // A token without a count says nothing about the rows for which an earlier task has
+            // failed.
             let is_past =
                 channel.refused_rows.is_none() && (known.is_none() || self.accepted.contains(&id));
             if !self.are_tolerated && !is_past {

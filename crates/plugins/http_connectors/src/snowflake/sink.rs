@@ -1,8 +1,9 @@
 //! The task, which keeps one channel for each partition.
 //!
-//! A call of `put` first sends the rows of earlier calls, and then only queues its own. So a call that fails has taken no record. And no
-//! row behind a rejected record is sent before the worker has written the dead letter or failed the task: the channel's offset would
-//! pass that record, and a restart would skip it.
+//! A call of `put` first sends the rows of earlier calls, and then only queues its own. So a call
+//! that fails has taken no record. And no row behind a rejected record is sent before the worker
+//! has written the dead letter or failed the task: the channel's offset would pass that record, and
+//! a restart would skip it.
 
 use super::{
     api::{Api, Append},
@@ -110,7 +111,8 @@ impl Task {
         })
     }
 
-    /// Finds the channel of each record. Its table is only known from a record, because transformations can change the topic.
+    /// Finds the channel of each record. Its table is only known from a record, because
+    /// transformations can change the topic.
     fn add_channels(&mut self, records: &[SinkRecord]) -> Result<()> {
         let connector = self.settings.get("name").map_or("", String::as_str);
         for run in records.chunk_by(|a, b| a.at == b.at && a.record.topic == b.record.topic) {
@@ -129,7 +131,8 @@ impl Task {
             let known = &self.channels.entry(at.clone()).or_insert_with(new).table;
             if *known != table {
                 return Err(Error::new(format!(
-                    "records of {at} go to the tables {known} and {table}, but a partition has one channel; use a connector for each table"
+                    "records of {at} go to the tables {known} and {table}, but a partition has \
+                     one channel; use a connector for each table"
                 )));
             }
         }
@@ -243,7 +246,8 @@ impl Task {
             while let Some(rows) =
                 channel.next_rows(self.rejected.get(at).copied().unwrap_or(i64::MAX))
             {
-                // Without a response, nobody knows what has arrived. The channel is then opened again.
+                // Without a response, nobody knows what has arrived. The channel is then opened
+                // again.
                 let continuation = channel.continuation.take().unwrap_or_default();
                 let last = rows.last;
                 match self.api.append(channel, &continuation, rows).await? {
@@ -325,7 +329,8 @@ impl Task {
 
             if record.offset < channel.next_offset() {
                 return Err(Error::new(format!(
-                    "{} is back at offset {}, but the channel {} is at {}; if the topic was created again, rename the connector",
+                    "{} is back at offset {}, but the channel {} is at {}; if the topic was \
+                     created again, rename the connector",
                     record.at,
                     record.offset,
                     channel.name,
@@ -383,7 +388,8 @@ impl Migration {
             (false, _) if self.is_strict => Err(refusal(
                 MIGRATION,
                 format!(
-                    "is strict, but there is no classic channel {classic}; check {MIGRATION}.include.connector.name, or choose best_effort"
+                    "is strict, but there is no classic channel {classic}; check \
+                     {MIGRATION}.include.connector.name, or choose best_effort"
                 ),
             )),
             (_, offset) => Ok(offset),
@@ -453,7 +459,10 @@ impl SinkTask for Task {
                 .warnings
                 .extend((!table.has_error_logging).then(|| without_error_logging(name)));
             if table.binary_format.is_none() && table.has_binary_column() {
-                progress.warnings.push(format!("bytes for {name} are sent as hex, which some accounts read as Base64; set snowflake.binary.format"));
+                progress.warnings.push(format!(
+                    "bytes for {name} are sent as hex, which some accounts read as Base64; set \
+                     snowflake.binary.format"
+                ));
             }
         }
         progress

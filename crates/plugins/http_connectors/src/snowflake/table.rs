@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub(super) struct Table {
-    /// By their names in upper case. Empty if rows go through a pipe of the user, which can do anything with their fields.
+    /// By their names in upper case. Empty if rows go through a pipe of the user, which can do
+    /// anything with their fields.
     columns: BTreeMap<String, Column>,
     /// Whether Snowflake adds columns and drops `NOT NULL` as rows need it.
     evolves: bool,
@@ -89,7 +90,8 @@ impl Table {
             .any(|column| matches!(column.kind, ColumnType::Binary { .. }))
     }
 
-    /// Checks the names of a row's fields, in upper case. Each comes with whether its value is null.
+    /// Checks the names of a row's fields, in upper case. Each comes with whether its value is
+    /// null.
     pub(super) fn check_fields(&self, fields: &[(String, bool)]) -> Result<()> {
         if self.evolves || self.columns.is_empty() {
             return Ok(());

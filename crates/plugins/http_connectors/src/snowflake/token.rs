@@ -1,6 +1,7 @@
 //! Pure: the offset token, which Snowflake commits together with the rows of a channel.
 //!
-//! It is `OFFSET:REFUSED:CHECKSUM:TOPIC_ID:CLUSTER_ID`. Snowflake's connector and earlier releases write only the offset.
+//! It is `OFFSET:REFUSED:CHECKSUM:TOPIC_ID:CLUSTER_ID`. Snowflake's connector and earlier releases
+//! write only the offset.
 
 use connect_api::loss::{Fingerprint, TopicIdentity};
 use std::fmt;
@@ -9,7 +10,8 @@ use std::fmt;
 pub(super) struct OffsetToken {
     /// The offset of the last row.
     pub offset: i64,
-    /// How many refused rows of the channel had been dealt with. So a task finds those that its predecessor never saw.
+    /// How many refused rows of the channel had been dealt with. So a task finds those that its
+    /// predecessor never saw.
     pub refused_rows: Option<u64>,
     /// From the fingerprint of the last row's record.
     pub checksum: Option<u32>,

@@ -1,6 +1,7 @@
 //! The catalog without a service, in the layout of Iceberg's `HadoopCatalog`.
 //!
-//! Whoever creates `vN.metadata.json` first has made commit N. `version-hint.text` only says where to begin the search.
+//! Whoever creates `vN.metadata.json` first has made commit N. `version-hint.text` only says where
+//! to begin the search.
 
 use super::{Catalog, Version, WAREHOUSE};
 use crate::{
@@ -81,7 +82,10 @@ impl FolderCatalog {
             },
         )?;
         foreign.map_or(Ok(newest), |file| {
-            Err(Error::new(format!("the table {name} has the metadata file {file}, which is compressed or of another catalog; use a REST catalog")))
+            Err(Error::new(format!(
+                "the table {name} has the metadata file {file}, which is compressed or of \
+                 another catalog; use a REST catalog"
+            )))
         })
     }
 
@@ -95,7 +99,8 @@ impl FolderCatalog {
     }
 
     fn write_hint(&self, name: &str, number: i64) -> Result<()> {
-        // Hadoop's client for local files would compare the hint with the checksum of an earlier one.
+        // Hadoop's client for local files would compare the hint with the checksum of an earlier
+        // one.
         if self.warehouse.starts_with("file:") {
             self.storage.delete(&format!(
                 "{}/metadata/.version-hint.text.crc",
@@ -129,7 +134,8 @@ impl Catalog for FolderCatalog {
             number += 1;
         }
 
-        // Each commit is followed by a load. So this also repairs the hint after a crash, for readers that trust it.
+        // Each commit is followed by a load. So this also repairs the hint after a crash, for
+        // readers that trust it.
         if hint != Some(number) {
             self.write_hint(name, number)?;
         }
@@ -162,7 +168,8 @@ impl Catalog for FolderCatalog {
             self.storage.delete(&self.file(name, 1))?;
             return Err(refusal(
                 WAREHOUSE,
-                "is in a store that ignores conditional writes, so commits could be lost; use a REST catalog",
+                "is in a store that ignores conditional writes, so commits could be lost; use a \
+                 REST catalog",
             ));
         }
         Ok(())
@@ -180,7 +187,8 @@ impl Catalog for FolderCatalog {
             self.storage.delete(&self.file(name, oldest))?;
         }
 
-        // A task that was frozen can find a deleted number free again. No load finds that version, so the task sees that it has lost.
+        // A task that was frozen can find a deleted number free again. No load finds that version,
+        // so the task sees that it has lost.
         self.create_version(
             name,
             number + 1,

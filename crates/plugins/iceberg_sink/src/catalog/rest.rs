@@ -99,7 +99,8 @@ impl RestCatalog {
         Ok(self.effective.get_or_init(|| settings))
     }
 
-    /// Returns the paths of all namespaces, of the tables in a table's namespace, and of that table.
+    /// Returns the paths of all namespaces, of the tables in a table's namespace, and of that
+    /// table.
     fn paths(&self, name: &str) -> Result<[String; 3]> {
         let settings = self.settings()?;
         let prefix = settings

@@ -5,7 +5,8 @@ use connect_api::record::Record;
 use file_io::format::excerpt;
 use schema::data::View;
 
-/// The commit time and the log position of a change in its database. Both grow from one change of a row to the next.
+/// The commit time and the log position of a change in its database. Both grow from one change of a
+/// row to the next.
 pub(crate) type LogPosition = [i64; 2];
 
 #[derive(Clone, Copy)]
@@ -36,7 +37,8 @@ impl<'a> Event<'a> {
         }
     }
 
-    /// Understands tombstones, Debezium's change events, and rows with their operation in `cdc_field`.
+    /// Understands tombstones, Debezium's change events, and rows with their operation in
+    /// `cdc_field`.
     pub(crate) fn upsert(record: &'a Record, cdc_field: Option<&str>) -> Result<Self, String> {
         let key = record.key.view();
         let value = record.value.view();
@@ -53,7 +55,8 @@ impl<'a> Event<'a> {
                 (Some(source), Some(before).filter(|it| !it.value.is_null()));
             ("op", event.before.unwrap_or(key), after)
         } else {
-            // `DebeziumTransform` adds this header, and its deletes would otherwise be written as rows.
+            // `DebeziumTransform` adds this header, and its deletes would otherwise be written as
+            // rows.
             event.source = record
                 .header("__debezium.source")
                 .map(|source| source.view());
@@ -83,7 +86,8 @@ impl<'a> Event<'a> {
             Change::Truncate
         } else {
             return Err(format!(
-                "the operation in {field} is {}; the sink applies c, r, i, u and d, so filter the others out",
+                "the operation in {field} is {}; the sink applies c, r, i, u and d, so filter \
+                 the others out",
                 excerpt(operation)
             ));
         };
@@ -95,7 +99,8 @@ impl<'a> Event<'a> {
         Some([number("ts_ms")?, number("lsn").or_else(|| number("pos"))?])
     }
 
-    /// Returns the position if this is the delete or the create of an update that has changed the key. The two share it.
+    /// Returns the position if this is the delete or the create of an update that has changed the
+    /// key. The two share it.
     pub(crate) fn key_change(&self) -> Option<LogPosition> {
         self.record
             .header("__debezium.newkey")

@@ -38,7 +38,8 @@ impl Row {
     }
 }
 
-/// Returns the values of the id columns. They are fields of `view`, or `view` itself is the only one.
+/// Returns the values of the id columns. They are fields of `view`, or `view` itself is the only
+/// one.
 pub(crate) fn ids(columns: &[Column], view: View<'_>, rules: Rules) -> Result<Vec<Value>, String> {
     let mut converter = Converter {
         rules,
@@ -161,7 +162,8 @@ fn is_object(value: &Value) -> bool {
 #[cold]
 fn mismatch(view: View<'_>, kind: &str) -> String {
     format!(
-        " is {}, which the type {kind} cannot hold; convert it with a transform, or change the column",
+        " is {}, which the type {kind} cannot hold; convert it with a transform, or change the \
+         column",
         excerpt(&view.to_data().to_string())
     )
 }

@@ -1,4 +1,5 @@
-//! Derives columns from a record, and extends a schema so that a record fits. No field id is used twice.
+//! Derives columns from a record, and extends a schema so that a record fits. No field id is used
+//! twice.
 
 use super::{Rules, debezium_name, members, part, scalar};
 use crate::spec::column::{Column, MAX_PRECISION, Type};
@@ -25,7 +26,11 @@ impl Evolution {
     pub(crate) fn create(&mut self, view: View<'_>) -> Result<Vec<Column>, String> {
         let columns = self.columns(view);
         if columns.is_empty() {
-            return Err("the value has no fields; choose a value.converter that decodes it, or wrap it with the transform HoistField".to_owned());
+            return Err(
+                "the value has no fields; choose a value.converter that decodes it, or wrap it \
+                 with the transform HoistField"
+                    .to_owned(),
+            );
         }
         self.check(&columns).map(|()| columns)
     }
@@ -43,13 +48,15 @@ impl Evolution {
     fn check(&self, columns: &[Column]) -> Result<(), String> {
         if self.last_id > MAX_COLUMN_ID || depth(columns) > MAX_DEPTH {
             return Err(format!(
-                "the table would have more than {MAX_COLUMN_ID} columns or {MAX_DEPTH} levels; give such a field a map or string column"
+                "the table would have more than {MAX_COLUMN_ID} columns or {MAX_DEPTH} levels; \
+                 give such a field a map or string column"
             ));
         }
         self.check_names(columns, "", &mut BTreeMap::new())
     }
 
-    /// Readers find a column by its path, some in any case. They cannot load a table with both `a.b` and a `b` in `a`.
+    /// Readers find a column by its path, some in any case. They cannot load a table with both
+    /// `a.b` and a `b` in `a`.
     fn check_names(
         &self,
         columns: &[Column],
@@ -63,7 +70,8 @@ impl Evolution {
                 || other.is_some_and(|other| other.max(column.id) > self.last_stored_id)
             {
                 return Err(format!(
-                    "the column name {} is empty or ambiguous; use ReplaceField, or iceberg.tables.schema-case-insensitive",
+                    "the column name {} is empty or ambiguous; use ReplaceField, or \
+                     iceberg.tables.schema-case-insensitive",
                     excerpt(&path)
                 ));
             }
@@ -79,7 +87,8 @@ impl Evolution {
             .collect()
     }
 
-    /// Returns `None` if the value does not tell its type, as a null or an empty array without a schema.
+    /// Returns `None` if the value does not tell its type, as a null or an empty array without a
+    /// schema.
     fn column(&mut self, name: &str, view: View<'_>) -> Option<Column> {
         if self.last_id > MAX_COLUMN_ID {
             return None;

@@ -166,7 +166,8 @@ fn timestamp(view: View<'_>) -> Option<i128> {
         Value::String(text) if text.as_str() == "infinity" => Some(i128::from(i64::MAX) * 1000),
         Value::String(text) if text.as_str() == "-infinity" => Some(i128::from(i64::MAX) * -1000),
         Value::String(text) => {
-            // The library's instants end before the last day of 9999, which databases often use for "never".
+            // The library's instants end before the last day of 9999, which databases often use for
+            // "never".
             let pieces = Pieces::parse(text.as_str()).ok()?;
             if pieces.offset().is_none() && pieces.time_zone_annotation().is_some() {
                 return None;

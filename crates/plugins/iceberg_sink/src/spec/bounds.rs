@@ -1,4 +1,5 @@
-//! The counts and bounds of a column, by which readers skip files. A bound that is too tight hides rows.
+//! The counts and bounds of a column, by which readers skip files. A bound that is too tight hides
+//! rows.
 
 use super::column::Type;
 use schema::data::Value;
@@ -62,7 +63,8 @@ impl Bounds {
         to_bytes(&prefix(&self.lower, length))
     }
 
-    /// Returns the upper bound. One that is shortened is rounded up, or left out if that is impossible.
+    /// Returns the upper bound. One that is shortened is rounded up, or left out if that is
+    /// impossible.
     pub(crate) fn upper(&self, length: usize) -> Option<Vec<u8>> {
         match prefix(&self.upper, length) {
             whole if whole == self.upper => to_bytes(&whole),

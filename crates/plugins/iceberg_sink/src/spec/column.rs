@@ -1,7 +1,7 @@
 //! Iceberg's columns and their types, in JSON and in Parquet.
 //!
-//! A value of a row has one form for each type: a date is `Int32`, times and timestamps are `Int64` in microseconds, a UUID is
-//! `Bytes`, and a decimal has the scale of its column.
+//! A value of a row has one form for each type: a date is `Int32`, times and timestamps are `Int64`
+//! in microseconds, a UUID is `Bytes`, and a decimal has the scale of its column.
 
 use super::{id, items, text};
 use connect_api::{Error, Result};
@@ -217,7 +217,8 @@ impl Type {
             })
     }
 
-    /// Gives a primitive value from a file its form in a row. The file may be older than a promotion of the type.
+    /// Gives a primitive value from a file its form in a row. The file may be older than a
+    /// promotion of the type.
     pub(crate) fn promote(&self, value: Value) -> Option<Value> {
         Some(match (self, value) {
             (_, Value::Null) => Value::Null,
@@ -281,7 +282,8 @@ impl Column {
         let name = text(json, "name")?;
         if !json["write-default"].is_null() || !json["initial-default"].is_null() {
             return Err(Error::new(format!(
-                "the column {name} has a default, which the sink cannot apply; use a table without defaults"
+                "the column {name} has a default, which the sink cannot apply; use a table \
+                 without defaults"
             )));
         }
 

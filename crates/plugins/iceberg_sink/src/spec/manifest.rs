@@ -1,4 +1,5 @@
-//! Manifests and manifest lists. Their Avro schemas are fixed text, because readers go by its names and field ids.
+//! Manifests and manifest lists. Their Avro schemas are fixed text, because readers go by its names
+//! and field ids.
 
 use super::{
     bounds::{Bounds, detached},
@@ -209,7 +210,8 @@ impl Manifest {
         })
     }
 
-    /// Returns a manifest with its bytes. There is at least one entry, all have the same spec, and all or none are deletes.
+    /// Returns a manifest with its bytes. There is at least one entry, all have the same spec, and
+    /// all or none are deletes.
     pub(crate) fn encode(
         path: String,
         entries: &[Entry],
@@ -330,7 +332,8 @@ pub(crate) fn encode_list(manifests: &[Manifest], version: i32, stamp: Stamp) ->
     )?)
 }
 
-/// Returns the details of a new file. Each column has its id, and its counts of values, nulls and NaNs and its bounds, or nulls.
+/// Returns the details of a new file. Each column has its id, and its counts of values, nulls and
+/// NaNs and its bounds, or nulls.
 pub(crate) fn encode_details(columns: &[(i32, [Value; 5])]) -> Vec<u8> {
     let mut details = vec![Value::Null; DETAILS.len()];
     for (index, detail) in details[1..=5].iter_mut().enumerate() {

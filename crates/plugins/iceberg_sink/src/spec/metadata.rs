@@ -68,7 +68,8 @@ impl Metadata {
 
         if !json["properties"]["encryption.key-id"].is_null() {
             return Err(Error::new(
-                "the table is encrypted, and the sink writes only plain files; use the encryption of the bucket",
+                "the table is encrypted, and the sink writes only plain files; use the \
+                 encryption of the bucket",
             ));
         }
 
@@ -194,7 +195,8 @@ impl Metadata {
             .take(self.snapshots.len())
     }
 
-    /// Returns the sequence numbers around one that a rollback has taken out of the history of `head`. Expired history proves nothing.
+    /// Returns the sequence numbers around one that a rollback has taken out of the history of
+    /// `head`. Expired history proves nothing.
     pub(crate) fn gap_around(&self, head: Option<i64>, sequence: i64) -> Option<[i64; 2]> {
         let mut after = self.counter("last-sequence-number") + 1;
         for snapshot in self.ancestors(head) {
@@ -287,7 +289,8 @@ impl Metadata {
             .max(1)
     }
 
-    /// Returns the metadata after an update, as a catalog service would. `file` is where this version is stored.
+    /// Returns the metadata after an update, as a catalog service would. `file` is where this
+    /// version is stored.
     pub(crate) fn apply(&self, update: &Update, file: &str, now_ms: i64) -> Json {
         let mut json = self.json.clone();
         let updated_ms = self.counter("last-updated-ms");

@@ -29,8 +29,9 @@ const EXPIRED: Verdict = (
 );
 const SIZE_UNKNOWN: Verdict = (
     Severity::Waiting,
-    "the target begins later than the source, and DescribeLogDirs does not tell whether retention.bytes explains that; \
-     allow Describe on both clusters, or wait until the source has deleted those records too",
+    "the target begins later than the source, and DescribeLogDirs does not tell whether \
+     retention.bytes explains that; allow Describe on both clusters, or wait until the source has \
+     deleted those records too",
 );
 
 impl Comparison {
@@ -105,7 +106,8 @@ impl Comparison {
         Ok(())
     }
 
-    /// Both clusters delete by the same retention at different times, so only a record that the source must keep counts.
+    /// Both clusters delete by the same retention at different times, so only a record that the
+    /// source must keep counts.
     async fn first_to_keep(
         &self,
         at: &TopicPartition,
@@ -140,7 +142,8 @@ impl Comparison {
     }
 }
 
-/// Retention never leaves less than `retention.bytes`. So a smaller source keeps all it has, and a smaller copy was cut by something else.
+/// Retention never leaves less than `retention.bytes`. So a smaller source keeps all it has, and a
+/// smaller copy was cut by something else.
 fn verdict_by_size(sizes: [Option<usize>; 2], limit: usize) -> Verdict {
     if sizes.iter().flatten().any(|size| *size < limit) {
         LOST
@@ -151,7 +154,8 @@ fn verdict_by_size(sizes: [Option<usize>; 2], limit: usize) -> Verdict {
     }
 }
 
-/// Returns the bytes that the leader of a partition has on its disks, if there is a leader and it tells.
+/// Returns the bytes that the leader of a partition has on its disks, if there is a leader and it
+/// tells.
 async fn size(admin: &Admin, at: &TopicPartition) -> Option<usize> {
     let topic = admin.describe_topic(&at.topic).await.ok()?;
     let leader = topic
@@ -196,7 +200,8 @@ struct CopyStart<'a> {
 }
 
 impl CopyStart<'_> {
-    /// Whether the copy begins behind a record of the source. Compaction removes old offset syncs, and then the records decide.
+    /// Whether the copy begins behind a record of the source. Compaction removes old offset syncs,
+    /// and then the records decide.
     fn lacks(&self, record: &FirstRecord) -> bool {
         let [source, target] = self.logs;
         let offset = record.sample.offset;
@@ -221,7 +226,8 @@ mod tests {
     use super::*;
     use crate::{position::Sample, translation::Run};
 
-    /// The source's records have their offsets as timestamps. The only offset sync says that its record 50 is the target's 40.
+    /// The source's records have their offsets as timestamps. The only offset sync says that its
+    /// record 50 is the target's 40.
     #[test]
     fn a_missing_beginning_is_found_without_its_offset_syncs() {
         let mut runs = Runs::default();

@@ -19,7 +19,8 @@ use connect_api::Result;
 use connector_support::kafka::failure;
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
-/// The protocols of schema registries and Connect workers. Each cluster can have such a group under the same name.
+/// The protocols of schema registries and Connect workers. Each cluster can have such a group under
+/// the same name.
 const WITHOUT_OFFSETS: [&str; 2] = ["sr", "connect"];
 
 /// What the offsets of all groups are compared with.
@@ -50,7 +51,8 @@ impl Comparison {
             .into_iter()
             .partition(|it| it.group_type == Some(GroupType::Share));
         for group in shared {
-            let message = "is a share group, whose state is not copied; set its offsets, and add it to `groups.exclude`";
+            let message = "is a share group, whose state is not copied; set its offsets, and add it to \
+                 `groups.exclude`";
             report.add(Severity::Conflict, &group.group_id, message);
         }
 
@@ -151,7 +153,8 @@ impl Comparison {
                 && *offset < copy.start
             {
                 let message = format!(
-                    "has not read records of {at} that only the source still has; let it read them there, or reset it to {} in the target",
+                    "has not read records of {at} that only the source still has; let it read \
+                     them there, or reset it to {} in the target",
                     copy.start
                 );
                 report.add(Severity::Conflict, group, &message);
@@ -162,7 +165,8 @@ impl Comparison {
                     &format!("{place}, and not yet at {}", safe.start()),
                 );
             } else if offset > safe.end() {
-                // A running mirror commits offsets for records that it has copied since the logs were listed.
+                // A running mirror commits offsets for records that it has copied since the logs
+                // were listed.
                 let now = self.target.logs(&|it| *it == remote).await?;
                 let severity = if now.get(&remote) == Some(copy) {
                     Severity::Conflict
@@ -228,7 +232,8 @@ impl Comparison {
     }
 }
 
-/// Returns the offsets in the target at which a group is known to miss no record, and to repeat no more than it must.
+/// Returns the offsets in the target at which a group is known to miss no record, and to repeat no
+/// more than it must.
 fn safe_offsets(
     upstream: i64,
     [source, target]: [&Log; 2],

@@ -1,4 +1,5 @@
-//! Compares the topics of two schema registries. Each gives its own ids, so a merge can make records read as another schema.
+//! Compares the topics of two schema registries. Each gives its own ids, so a merge can make
+//! records read as another schema.
 
 use super::{Comparison, Report, Severity};
 use client::consumer::ConsumedRecord;

@@ -173,7 +173,8 @@ fn compare_partitions(topic: &Topic, copy: &Topic, report: &mut Report) {
     let present = copy.partitions.len();
     if present > wanted {
         let message = format!(
-            "has {wanted} partitions, and {present} in the target, where new records would not follow their keys"
+            "has {wanted} partitions, and {present} in the target, where new records would not \
+             follow their keys"
         );
         report.add(Severity::Conflict, &topic.name, &message);
     }
@@ -203,6 +204,7 @@ fn describe(acl: &AclBinding) -> String {
         ..
     } = acl;
     format!(
-        "{permission} {operation} on the {pattern_type} {resource_type} {name} from the host {host}"
+        "{permission} {operation} on the {pattern_type} {resource_type} {name} from the host \
+         {host}"
     )
 }

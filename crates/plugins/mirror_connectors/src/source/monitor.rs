@@ -1,4 +1,5 @@
-//! Asks both clusters about a task's partitions in the background, so that its lag is known even if no record arrives.
+//! Asks both clusters about a task's partitions in the background, so that its lag is known even if
+//! no record arrives.
 
 use crate::logs::{LogReader, Logs};
 use client::{TopicId, TopicPartition};

@@ -81,7 +81,8 @@ pub(super) fn assigned(config: &Config) -> Result<Partitions> {
         .try_collect_map()
 }
 
-/// Forgets the positions that no longer hold, or fails with their loss. Returns how many offsets were deleted unread.
+/// Forgets the positions that no longer hold, or fails with their loss. Returns how many offsets
+/// were deleted unread.
 pub(super) fn pass_gaps(
     partitions: &mut Partitions,
     now: &Snapshot,

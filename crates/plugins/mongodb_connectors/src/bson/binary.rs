@@ -25,7 +25,8 @@ impl Document {
         .whole()
     }
 
-    /// Leaves the documents of a cursor's batch as [`Bson::Binary`], so that only one of them at a time is a tree in memory.
+    /// Leaves the documents of a cursor's batch as [`Bson::Binary`], so that only one of them at a
+    /// time is a tree in memory.
     pub(crate) fn decode_response(bytes: &[u8]) -> Result<Self> {
         Reader {
             rest: bytes,

@@ -1,4 +1,5 @@
-//! Reads both versions of Extended JSON, and the shell's syntax: bare names, single quotes, `/patterns/` and calls such as `ISODate(...)`.
+//! Reads both versions of Extended JSON, and the shell's syntax: bare names, single quotes,
+//! `/patterns/` and calls such as `ISODate(...)`.
 
 use super::{Bson, Document, MAX_DEPTH, UUID_SUBTYPE, decimal};
 use base::ColdSort;
@@ -232,7 +233,8 @@ fn call(name: &str, arguments: &[Bson]) -> Option<Bson> {
     })
 }
 
-/// Converts a wrapper such as `{"$oid": ...}`. An operator such as `{"$match": ...}` stays a document.
+/// Converts a wrapper such as `{"$oid": ...}`. An operator such as `{"$match": ...}` stays a
+/// document.
 fn unwrap(document: Document) -> Option<Bson> {
     if let [(name, value)] = document.0.as_slice() {
         let inner = value.as_document();

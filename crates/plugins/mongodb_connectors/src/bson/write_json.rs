@@ -1,4 +1,5 @@
-//! Writes JSON with the spaces and escapes of MongoDB's Java driver, because the bytes of a key decide its partition.
+//! Writes JSON with the spaces and escapes of MongoDB's Java driver, because the bytes of a key
+//! decide its partition.
 
 use super::{Bson, Document, decimal};
 use base::hex::to_hex;

@@ -1,4 +1,5 @@
-//! Pure: a position in a change stream, as a source offset of either original. Keys that begin with `mainstem_` are ours.
+//! Pure: a position in a change stream, as a source offset of either original. Keys that begin with
+//! `mainstem_` are ours.
 
 use crate::bson::{Bson, Document, read_json, write_json::JsonStyle};
 use base::hex::from_hex;
@@ -20,14 +21,17 @@ pub(crate) struct Position {
     pub(super) token: Option<Document>,
     /// Where the stream begins while there is no token.
     pub(super) start_time: Option<u64>,
-    /// A copy must end before the stream goes on. The text is the signal that asked for it, or empty.
+    /// A copy must end before the stream goes on. The text is the signal that asked for it, or
+    /// empty.
     pub(super) copy: Option<String>,
-    /// Changes with each fresh start. It is the id of a loss, so that accepting one accepts no later one.
+    /// Changes with each fresh start. It is the id of a loss, so that accepting one accepts no
+    /// later one.
     pub(super) generation: String,
     pub(super) replica_set: Option<String>,
     /// The cluster time of the last event. A restored server lacks that event.
     pub(super) last_event: Option<u64>,
-    /// The time of an entry of the oplog behind the last copy. It shows a restore also if there has been no event.
+    /// The time of an entry of the oplog behind the last copy. It shows a restore also if there has
+    /// been no event.
     pub(super) oplog_entry: Option<u64>,
 }
 

@@ -1,4 +1,5 @@
-//! What a source asks the server: change streams, copies, and whether its position still has a meaning.
+//! What a source asks the server: change streams, copies, and whether its position still has a
+//! meaning.
 
 use super::{
     Plan,
@@ -59,7 +60,8 @@ pub(super) fn watch(plan: &Plan, position: &Position, stages: &[Bson]) -> Reques
 pub(crate) async fn present_token(client: &mut Client, plan: &Plan) -> Result<Document> {
     if !client.is_replicated().await? {
         return Err(Error::new(
-            "a standalone MongoDB has no change streams; start it with --replSet, and run rs.initiate()",
+            "a standalone MongoDB has no change streams; start it with --replSet, and run \
+             rs.initiate()",
         ));
     }
     let cursor = Cursor::new(
@@ -89,14 +91,16 @@ pub(super) fn gap_in(response: &Document) -> Option<String> {
         CHANGE_STREAM_FATAL if describe(response).contains("modified by the pipeline") => None,
         INVALID_RESUME_TOKEN | CHANGE_STREAM_FATAL | HISTORY_LOST => Some(describe(response)),
         OBJECT_TOO_LARGE => Some(
-            "an event has more than 16 MB, and the pipeline does not end in $changeStreamSplitLargeEvent"
+            "an event has more than 16 MB, and the pipeline does not end in \
+             $changeStreamSplitLargeEvent"
                 .to_owned(),
         ),
         _ => None,
     }
 }
 
-/// Returns why the position belongs to another oplog. The server cannot tell that from the token of an idle stream, which is only a time.
+/// Returns why the position belongs to another oplog. The server cannot tell that from the token of
+/// an idle stream, which is only a time.
 pub(super) async fn other_history(
     client: &mut Client,
     plan: &Plan,
@@ -200,7 +204,8 @@ pub(super) async fn collections(client: &mut Client, scope: &Namespace) -> Resul
     Ok(found)
 }
 
-/// Reads a collection. The read sees all changes before the stream's position, and none that an election can undo.
+/// Reads a collection. The read sees all changes before the stream's position, and none that an
+/// election can undo.
 pub(super) async fn copy(
     client: &mut Client,
     plan: &Plan,

@@ -1,4 +1,5 @@
-//! The task of both sources. Each poll either takes one step towards a batch, or converts a part of one.
+//! The task of both sources. Each poll either takes one step towards a batch, or converts a part of
+//! one.
 
 use super::{
     CopyMode, Effect, Format, Plan,
@@ -36,7 +37,8 @@ const SERVER_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 enum Phase {
     /// There is no position yet.
     Fresh,
-    /// A crash must not forget where the changes behind a copy begin, or copied documents would miss their deletes.
+    /// A crash must not forget where the changes behind a copy begin, or copied documents would
+    /// miss their deletes.
     AwaitingFirstCommit,
     /// The position decides what comes next.
     Resuming,
@@ -58,7 +60,8 @@ pub(crate) struct Task {
     reported: Position,
     /// A bad record that waits until those before it are returned.
     failure: Option<Error>,
-    /// The newest record of a copy. It waits until it is known whether it is the last, whose offset ends the copy.
+    /// The newest record of a copy. It waits until it is known whether it is the last, whose offset
+    /// ends the copy.
     last_copied: Option<Record>,
     signals: Option<SignalTopic>,
     accepted: AcceptedLosses,
@@ -129,7 +132,8 @@ impl Task {
             self.apply(effect);
         }
 
-        // After an error the cursor is gone. The copy of the collection begins again, or the stream at its position.
+        // After an error the cursor is gone. The copy of the collection begins again, or the stream
+        // at its position.
         let cursor = self.cursor.take();
         let response = match (&mut self.phase, cursor) {
             (Phase::Fresh, _) => return self.begin().await,
@@ -161,7 +165,8 @@ impl Task {
                 };
                 requests::copy(&mut self.client, &self.plan, &self.position, next).await?
             }
-            // A drop or a rename closes the cursor of a stream. The next step opens it behind that event.
+            // A drop or a rename closes the cursor of a stream. The next step opens it behind that
+            // event.
             (Phase::AwaitingFirstCommit | Phase::Finished | Phase::Streaming(_), _) => {
                 sleep(IDLE_INTERVAL).await;
                 return Ok(());
@@ -370,7 +375,8 @@ impl Task {
         }
     }
 
-    /// The position also follows the changes of other collections, so that it stays within the oplog.
+    /// The position also follows the changes of other collections, so that it stays within the
+    /// oplog.
     fn end_batch(&mut self, records: &mut Vec<Record>) {
         let (Phase::Streaming(fragments), Some(cursor)) = (&self.phase, &mut self.cursor) else {
             return;
@@ -389,7 +395,8 @@ impl Task {
             records.push(self.format.heartbeat(&token));
         }
 
-        // Tokens are ordered as their texts. A stream that has just been opened can report an earlier one.
+        // Tokens are ordered as their texts. A stream that has just been opened can report an
+        // earlier one.
         if token.text("_data") >= self.position.token.as_ref().and_then(|it| it.text("_data")) {
             self.position.token = Some(token);
         }

@@ -1,4 +1,5 @@
-//! Looks for an entry in the oplog. A server that was restored or replaced lacks the entries that were seen before.
+//! Looks for an entry in the oplog. A server that was restored or replaced lacks the entries that
+//! were seen before.
 
 use super::{Client, Cursor, Request};
 use crate::bson::{Bson, Document};

@@ -126,7 +126,8 @@ mod tests {
     fn mode_tags_and_staleness_choose_the_member() {
         let members = [
             "{setName: 'r', ismaster: true}",
-            "{secondary: true, tags: {dc: 'a'}, localTime: Date(100000), lastWrite: {lastWriteDate: Date(0)}}",
+            "{secondary: true, tags: {dc: 'a'}, localTime: Date(100000), lastWrite: \
+             {lastWriteDate: Date(0)}}",
             "{secondary: true, tags: {dc: 'b', use: 'x'}}",
         ];
         for (options, expected) in [

@@ -1,4 +1,5 @@
-//! Resolves `mongodb+srv://`: the hosts are SRV records, and default options are a TXT record (RFC 1035, RFC 2782).
+//! Resolves `mongodb+srv://`: the hosts are SRV records, and default options are a TXT record (RFC
+//! 1035, RFC 2782).
 
 use super::Uri;
 use connect_api::{Error, Result};

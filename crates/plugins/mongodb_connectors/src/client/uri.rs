@@ -5,7 +5,8 @@ use connect_api::{Error, Result};
 use percent_encoding::percent_decode_str;
 use std::{collections::BTreeMap, time::Duration};
 
-const TEXTS: &str = "appname authsource replicaset srvservicename tlscafile tlscertificatekeyfile tlscertificatekeyfilepassword";
+const TEXTS: &str = "appname authsource replicaset srvservicename tlscafile tlscertificatekeyfile \
+     tlscertificatekeyfilepassword";
 const FLAGS: &str = "directconnection journal retrywrites tls tlsallowinvalidhostnames";
 const MILLISECONDS: &str = "connecttimeoutms sockettimeoutms wtimeoutms";
 const READ_PREFERENCE: &str = "maxstalenessseconds readpreference readpreferencetags";
@@ -24,7 +25,8 @@ pub(crate) struct Uri {
     pub(crate) password: String,
     pub(super) database: String,
     pub(super) read_preference: ReadPreference,
-    /// They tune pools or belong to other drivers. Java's driver also accepts options that it does not know.
+    /// They tune pools or belong to other drivers. Java's driver also accepts options that it does
+    /// not know.
     pub(crate) options_without_effect: Vec<String>,
     /// By their names in lower case.
     options: BTreeMap<String, String>,

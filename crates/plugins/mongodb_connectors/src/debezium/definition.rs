@@ -165,7 +165,8 @@ pub(crate) fn definition() -> ConfigDef {
         list(
             "snapshot.collection.filter.overrides",
             "",
-            "Collections with a query in `snapshot.collection.filter.overrides.DATABASE.COLLECTION`.",
+            "Collections with a query in \
+             `snapshot.collection.filter.overrides.DATABASE.COLLECTION`.",
         ),
         long(
             "capture.start.op.time",
@@ -260,17 +261,47 @@ pub(crate) fn definition() -> ConfigDef {
     ];
 
     let policy = common_policy()
-        .obey(["snapshot.collection.filter.overrides.*", "signal.consumer.*"])
-        .without_effect("mongodb.poll.interval.ms mongodb.poll.interval.sec mongodb.heartbeat.frequency.ms mongodb.server.selection.timeout.ms \
-             cursor.max.await.time.ms".split_whitespace(), "it tunes Java's driver, which this connector does not use")
-        .without_effect(["mongodb.ssl.keystore.type", "mongodb.ssl.truststore.type"], "the file tells its type")
-        .without_effect(["mongodb.connection.mode"], "a sharded cluster is read through its router")
+        .obey([
+            "snapshot.collection.filter.overrides.*",
+            "signal.consumer.*",
+        ])
+        .without_effect(
+            "mongodb.poll.interval.ms mongodb.poll.interval.sec mongodb.heartbeat.frequency.ms \
+             mongodb.server.selection.timeout.ms cursor.max.await.time.ms"
+                .split_whitespace(),
+            "it tunes Java's driver, which this connector does not use",
+        )
+        .without_effect(
+            ["mongodb.ssl.keystore.type", "mongodb.ssl.truststore.type"],
+            "the file tells its type",
+        )
+        .without_effect(
+            ["mongodb.connection.mode"],
+            "a sharded cluster is read through its router",
+        )
         .without_effect(["errors.max.retries"], "the worker retries an outage")
-        .without_effect(["field.name.adjustment.mode"], "documents are JSON texts; set it for the transformation")
-        .without_effect(["provide.transaction.metadata", "topic.transaction"], "`source.lsid` and `source.txnNumber` name an event's transaction")
-        .without_effect(["incremental.snapshot.*"], "changes wait while a signal's snapshot is read")
-        .refuse_unless("topic.naming.strategy", &["io.debezium.schema.DefaultTopicNamingStrategy"], NO_CLASSES)
-        .refuse_unless("mongodb.authentication.class", &["io.debezium.connector.mongodb.connection.DefaultMongoDbAuthProvider"], NO_CLASSES);
+        .without_effect(
+            ["field.name.adjustment.mode"],
+            "documents are JSON texts; set it for the transformation",
+        )
+        .without_effect(
+            ["provide.transaction.metadata", "topic.transaction"],
+            "`source.lsid` and `source.txnNumber` name an event's transaction",
+        )
+        .without_effect(
+            ["incremental.snapshot.*"],
+            "changes wait while a signal's snapshot is read",
+        )
+        .refuse_unless(
+            "topic.naming.strategy",
+            &["io.debezium.schema.DefaultTopicNamingStrategy"],
+            NO_CLASSES,
+        )
+        .refuse_unless(
+            "mongodb.authentication.class",
+            &["io.debezium.connector.mongodb.connection.DefaultMongoDbAuthProvider"],
+            NO_CLASSES,
+        );
     ConfigDef::new()
         .define_group("Connection", connection)
         .define_group("Selection", selection)

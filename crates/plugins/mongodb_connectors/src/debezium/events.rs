@@ -313,7 +313,8 @@ impl Format for Events {
             }
             other => {
                 return Ok(Effect::Dropped(format!(
-                    "the operation `{other}` on `{namespace}` gives no event, so its topic differs from it"
+                    "the operation `{other}` on `{namespace}` gives no event, so its topic \
+                     differs from it"
                 )));
             }
         };

@@ -90,8 +90,8 @@ impl FieldRule {
         }
     }
 
-    /// Compares a name such as `items.3.price` with the rule's path from `depth` on. Returns the new name, and the depth at which the
-    /// rule goes on within the value.
+    /// Compares a name such as `items.3.price` with the rule's path from `depth` on. Returns the
+    /// new name, and the depth at which the rule goes on within the value.
     fn follow(&self, name: &str, mut depth: usize) -> Option<(String, Option<usize>)> {
         let mut steps: Vec<&str> = name.split('.').collect();
         for (index, step) in name.split('.').enumerate() {

@@ -1,4 +1,5 @@
-//! Apache Iceberg's `MongoDebeziumTransform`: gives an event structs in `before` and `after`, as that of a table has.
+//! Apache Iceberg's `MongoDebeziumTransform`: gives an event structs in `before` and `after`, as
+//! that of a table has.
 
 use super::structs::Structs;
 use crate::{
@@ -79,7 +80,8 @@ impl EventExpansion {
         if before.is_none() && !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(
                 target: LOG_TARGET,
-                "an update has no whole document, so its row has only the changed fields; check the source's capture.mode"
+                "an update has no whole document, so its row has only the changed fields; check \
+                 the source's capture.mode"
             );
         }
 
@@ -106,7 +108,8 @@ impl EventExpansion {
             && (paths.any(|path| path.contains('.')) || !items("truncatedArrays").is_empty())
         {
             return Err(Error::new(
-                "an update of a nested value has no `after`; give the source a capture.mode with `update_full`, and post images",
+                "an update of a nested value has no `after`; give the source a capture.mode with \
+                 `update_full`, and post images",
             ));
         }
 

@@ -1,4 +1,5 @@
-//! `MongoEventRouter`: turns each new document of an outbox collection into a row for `EventRouter`.
+//! `MongoEventRouter`: turns each new document of an outbox collection into a row for
+//! `EventRouter`.
 
 use super::structs::Structs;
 use crate::{

@@ -1,6 +1,7 @@
 //! `ExtractNewDocumentState`: replaces a change event by its document, as a struct.
 //!
-//! It parses the JSON texts, and leaves added fields and flattening to the transformations that do that for rows.
+//! It parses the JSON texts, and leaves added fields and flattening to the transformations that do
+//! that for rows.
 
 use super::{definition::ADJUSTMENTS, iceberg, outbox, structs::Structs};
 use crate::{
@@ -22,7 +23,8 @@ use schema::data::Data;
 
 const MODE: &str = "delete.tombstone.handling.mode";
 
-/// Returns Debezium's transformations for MongoDB. They are built on `ExtractNewRecordState`, `Flatten` and `EventRouter` among the `known` ones.
+/// Returns Debezium's transformations for MongoDB. They are built on `ExtractNewRecordState`,
+/// `Flatten` and `EventRouter` among the `known` ones.
 pub fn transformations(known: &[Plugin<dyn Transformation>]) -> Vec<Plugin<dyn Transformation>> {
     let find = |name: &str| {
         known

@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 const MAX_BATCH_BYTES: usize = 8 << 20;
 const INVALID_NAMESPACE: i64 = 73;
-/// Codes that blame one document: its values, names, size or keys, or a validator. No other error may skip a record.
+/// Codes that blame one document: its values, names, size or keys, or a validator. No other error
+/// may skip a record.
 const BAD_RECORDS: &[i64] = &[
     2, 9, 14, 15, 22, 28, 40, 52, 53, 54, 55, 56, 57, 61, 66, 73, 121, 171, 10334, 11000, 16755,
     16766, 17280, 17419, 17420,
@@ -73,7 +74,8 @@ impl Batch {
         request
     }
 
-    /// Returns the records that the server has refused, and keeps the statements that it has not tried.
+    /// Returns the records that the server has refused, and keeps the statements that it has not
+    /// tried.
     pub(super) fn settle(&mut self, response: &Document) -> Result<Vec<(usize, Error)>> {
         if response.int("code") == Some(INVALID_NAMESPACE) && self.topic.has_namespace_fields() {
             return Ok(self

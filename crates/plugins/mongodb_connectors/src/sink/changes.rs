@@ -1,4 +1,5 @@
-//! `change.data.capture.handler`: the writes that repeat a change event. An event without writes, such as a drop, is skipped.
+//! `change.data.capture.handler`: the writes that repeat a change event. An event without writes,
+//! such as a drop, is skipped.
 
 use super::{
     documents::{Documents, Side},

@@ -9,7 +9,8 @@ use connect_api::{Error, Result, config_def::Config};
 
 const NAMESPACE_EXISTS: i64 = 48;
 
-/// Returns `None` if the user may not list collections, and an empty document if there is no such collection.
+/// Returns `None` if the user may not list collections, and an empty document if there is no such
+/// collection.
 async fn describe(client: &mut Client, namespace: &Namespace) -> Result<Option<Document>> {
     let command = Document::of("listCollections", 1).with(
         "filter",
@@ -25,7 +26,8 @@ async fn describe(client: &mut Client, namespace: &Namespace) -> Result<Option<D
     Ok(Some(cursor.first()?.unwrap_or_default()))
 }
 
-/// Returns the UUID of a collection, which is empty if there is no such collection. `None` is unknown.
+/// Returns the UUID of a collection, which is empty if there is no such collection. `None` is
+/// unknown.
 pub(super) async fn id_of(client: &mut Client, namespace: &Namespace) -> Result<Option<String>> {
     Ok(describe(client, namespace).await?.and_then(|description| {
         match description.find("info.uuid") {

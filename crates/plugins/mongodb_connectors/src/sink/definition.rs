@@ -202,7 +202,8 @@ pub(super) fn topic_keys() -> Vec<Key> {
         choice(
             "mongo.errors.tolerance",
             &["", "none", "all", "data"],
-            "Replaces `errors.tolerance` for records that cannot be written. An outage never skips one.",
+            "Replaces `errors.tolerance` for records that cannot be written. An outage never \
+             skips one.",
         ),
         optional(
             "timeseries.timefield",

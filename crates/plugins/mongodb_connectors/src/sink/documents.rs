@@ -103,7 +103,8 @@ fn bson(value: &Value, schema: Option<&Schema>) -> Result<Bson> {
                 };
                 fields.push((name.clone(), bson(item, inner)?));
             }
-            // MongoDB compares documents in the order of their fields, so an `_id` must have the order that Java gave it.
+            // MongoDB compares documents in the order of their fields, so an `_id` must have the
+            // order that Java gave it.
             java::sort_in_hash_order(&mut fields, |(name, _)| name.as_str());
             Document(fields).into()
         }

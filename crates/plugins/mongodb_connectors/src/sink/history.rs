@@ -1,6 +1,8 @@
-//! Notices that MongoDB has lost what the sink wrote: a collection was dropped, or the server was restored or has rolled back.
+//! Notices that MongoDB has lost what the sink wrote: a collection was dropped, or the server was
+//! restored or has rolled back.
 //!
-//! Each partition has a bookmark of its last write. It is committed with the offset, so the next task compares it too.
+//! Each partition has a bookmark of its last write. It is committed with the offset, so the next
+//! task compares it too.
 
 use super::collections::id_of;
 use crate::{
@@ -247,7 +249,8 @@ impl Bookmark {
         let filter = Document::of("_id", Document::of("$eq", id.clone()));
         let found = Cursor::new(client.send(Request::find_one(namespace, filter)).await?);
         let reason = format!(
-            "the last new document of `{namespace}` is gone: it was deleted, or MongoDB was restored"
+            "the last new document of `{namespace}` is gone: it was deleted, or MongoDB was \
+             restored"
         );
         Ok(found
             .is_ok_and(|cursor| cursor.batch.is_empty())

@@ -1,4 +1,5 @@
-//! Pure: allow lists and block lists of fields. In a path, `*` is any name, `a*` any that begins so, and `**` all that is below.
+//! Pure: allow lists and block lists of fields. In a path, `*` is any name, `a*` any that begins
+//! so, and `**` all that is below.
 
 use crate::bson::{Bson, Document};
 

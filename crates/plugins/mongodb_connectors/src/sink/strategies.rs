@@ -114,7 +114,8 @@ impl Identity {
             (Self::Id, Some(id)) => Ok(Document::of("_id", id)),
             (_, Some(Bson::Document(key))) => Ok(if ids.is_partial() { flatten(key) } else { key }),
             (_, Some(_)) => Err(Error::new(
-                "a business key must be a document; set document.id.strategy and its overwrite.existing",
+                "a business key must be a document; set document.id.strategy and its \
+                 overwrite.existing",
             )),
             (_, None) => Err(Error::new("a post processor has removed the `_id`")),
         }

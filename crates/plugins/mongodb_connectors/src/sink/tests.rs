@@ -74,8 +74,8 @@ fn a_record_cannot_match_other_documents() {
 fn an_array_is_truncated_before_its_items_change() {
     check(
         "change.data.capture.handler=~cdc.mongodb.ChangeStreamHandler",
-        "{operationType: 'update', documentKey: {_id: 1}, fullDocument: null, \
-         updateDescription: {updatedFields: {'a.0': 5}, truncatedArrays: [{field: 'a', newSize: 2}]}}",
+        "{operationType: 'update', documentKey: {_id: 1}, fullDocument: null, updateDescription: \
+         {updatedFields: {'a.0': 5}, truncatedArrays: [{field: 'a', newSize: 2}]}}",
         &[
             "{q: {_id: 1}, u: {$push: {a: {$each: [], $slice: 2}}}, upsert: false}",
             "{q: {_id: 1}, u: {$set: {'a.0': 5}}, upsert: false}",

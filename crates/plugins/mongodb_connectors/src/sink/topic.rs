@@ -74,7 +74,8 @@ impl Topic {
         if config.boolean(DELETES) && !can_delete {
             return Err(invalid(
                 DELETES,
-                &"it needs a document.id.strategy that reads the key, and a strategy that deletes",
+                &"it needs a document.id.strategy that reads the key, and a strategy that \
+                     deletes",
             ));
         }
 

@@ -1,4 +1,5 @@
-//! Pure: one write, as a statement of the commands `insert`, `update` and `delete`. The data of a record never acts as a query operator.
+//! Pure: one write, as a statement of the commands `insert`, `update` and `delete`. The data of a
+//! record never acts as a query operator.
 
 use crate::bson::{Bson, Document};
 use connect_api::{Error, Result};

@@ -1,6 +1,7 @@
 //! Pure: the schemas of `output.format.*=schema`.
 //!
-//! They are written in Avro's syntax but are not Avro's: a field's name can be a path with dots, and logical types do not count.
+//! They are written in Avro's syntax but are not Avro's: a field's name can be a path with dots,
+//! and logical types do not count.
 
 use crate::{
     bson::{Bson, Document, write_json::JsonStyle},
@@ -84,7 +85,8 @@ impl Records {
     fn schema(&mut self, kind: &Bson, namespace: &str) -> Result<Schema> {
         let unsupported = || {
             Error::new(format!(
-                "the type {} is not supported; use a primitive, array, map or record, alone or with null",
+                "the type {} is not supported; use a primitive, array, map or record, alone or \
+                 with null",
                 JsonStyle::RELAXED.value(kind)
             ))
         };

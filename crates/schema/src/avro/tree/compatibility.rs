@@ -1,6 +1,8 @@
-//! Whether one Avro schema reads what another one wrote, with the verdicts, kinds and paths of Java's `SchemaCompatibility`.
+//! Whether one Avro schema reads what another one wrote, with the verdicts, kinds and paths of
+//! Java's `SchemaCompatibility`.
 //!
-//! Logical types do not count. A pair of types that is being compared counts as compatible, which ends recursion.
+//! Logical types do not count. A pair of types that is being compared counts as compatible, which
+//! ends recursion.
 
 use super::{Field, Kind, NodeId, Tree};
 use crate::Difference;
@@ -216,7 +218,8 @@ impl<'a> Comparison<'a> {
         let subject = self.subject();
         if matches > 0 {
             let description = format!(
-                "{subject} of the reader matches {matches} fields of the writer by its name and aliases"
+                "{subject} of the reader matches {matches} fields of the writer by its name and \
+                 aliases"
             );
             let advice = "remove the alias that names another field".to_owned();
             return Difference {
@@ -234,7 +237,8 @@ impl<'a> Comparison<'a> {
             field.name
         );
 
-        // The default of an enum stands for unknown symbols, not for a missing field. Java reports that as a wrong type.
+        // The default of an enum stands for unknown symbols, not for a missing field. Java reports
+        // that as a wrong type.
         let (kind, path) = match self.reader[field.type_].kind {
             Kind::Enum {
                 default: Some(_), ..
@@ -287,7 +291,8 @@ impl<'a> Comparison<'a> {
                 Kind::Null => "keep \"null\" in the reader's type".to_owned(),
                 _ => {
                     format!(
-                        "keep the type {written}, or add a new field of the type {wanted} with a default"
+                        "keep the type {written}, or add a new field of the type {wanted} with a \
+                         default"
                     )
                 }
             };

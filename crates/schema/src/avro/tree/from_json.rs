@@ -1,7 +1,7 @@
 //! From JSON to the bytes of a record.
 //!
-//! A union takes a plain value, or Avro's own form `{"TYPE": value}`. A field that is left out gets its default, or null.
-//! A date or a time is its number, or ISO 8601 text.
+//! A union takes a plain value, or Avro's own form `{"TYPE": value}`. A field that is left out gets
+//! its default, or null. A date or a time is its number, or ISO 8601 text.
 
 use super::{
     BytesAs, Field, Kind, MAX_VALUE_DEPTH, Node, NodeId, Tree, times::TimeType, to_json::too_deep,
@@ -16,7 +16,8 @@ use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 
 type Result<T> = std::result::Result<T, Error>;
 
-/// How many values may be tried: this many, and some for each byte of the JSON. Unions try their branches in turn.
+/// How many values may be tried: this many, and some for each byte of the JSON. Unions try their
+/// branches in turn.
 const MAX_STEPS: usize = 1 << 18;
 const MAX_STEPS_PER_BYTE: usize = 16;
 const MAX_DECIMAL_DIGITS: i32 = 2_000;
@@ -181,7 +182,8 @@ impl Encoder<'_> {
                 ))
             });
 
-        // A map or a record may look like the form with a name. The form that records are printed in goes first.
+        // A map or a record may look like the form with a name. The form that records are printed
+        // in goes first.
         let only = tree.only_value(branches);
         let (first, last) = if only.is_some() {
             (None, named)

@@ -23,13 +23,15 @@ const RESERVED: [&str; 10] = [
     "aliases",
 ];
 const RESERVED_IN_FIELDS: [&str; 6] = ["default", "doc", "name", "order", "type", "aliases"];
-/// Names are repeated in full names and in messages, so a long one would cost its length many times.
+/// Names are repeated in full names and in messages, so a long one would cost its length many
+/// times.
 const MAX_NAME_BYTES: usize = 1_000;
 /// Maximum number of types that the defaults of one schema are tried against.
 const MAX_DEFAULT_CHECKS: usize = 2_000_000;
 
 impl Tree {
-    /// Parses a schema. `used` has the names and texts of those that it uses, each after those that it uses itself.
+    /// Parses a schema. `used` has the names and texts of those that it uses, each after those that
+    /// it uses itself.
     pub(crate) fn parse(text: &str, used: &[(&str, &str)]) -> Result<Self> {
         let tree = Self {
             nodes: Vec::new(),
@@ -83,7 +85,8 @@ impl Tree {
         }
     }
 
-    /// Whether a default is a value of a type. Like Java, this looks neither at an enum's symbols nor at a fixed size.
+    /// Whether a default is a value of a type. Like Java, this looks neither at an enum's symbols
+    /// nor at a fixed size.
     fn is_default_of(&self, id: NodeId, json: &Json, depth: usize, checks: &mut usize) -> bool {
         if *checks == 0 || depth == MAX_DEPTH {
             return false;
@@ -175,7 +178,8 @@ struct Parser<'a> {
     /// The text that is being parsed.
     text: &'a str,
     defined: HashMap<String, NodeId>,
-    /// Names that were used before the end of their definition: the node kept for each, and the offset of the first use.
+    /// Names that were used before the end of their definition: the node kept for each, and the
+    /// offset of the first use.
     undefined: HashMap<String, (NodeId, usize)>,
 }
 
@@ -310,7 +314,10 @@ impl<'a> Parser<'a> {
                 Some(kind) => kind,
                 None => {
                     self.flaw(type_, || {
-                        format!("`type` must be a keyword here; write {type_} without an object around it")
+                        format!(
+                            "`type` must be a keyword here; write {type_} without an object \
+                             around it"
+                        )
                     });
                     return self.type_(type_, namespace, depth);
                 }
@@ -432,7 +439,8 @@ impl<'a> Parser<'a> {
         if !is_valid {
             self.flaw(json, || {
                 format!(
-                    "`{name:.60}` is not a valid name; use letters, digits and `_`, and no digit at the start"
+                    "`{name:.60}` is not a valid name; use letters, digits and `_`, and no digit \
+                     at the start"
                 )
             });
         }
@@ -562,7 +570,8 @@ impl<'a> Parser<'a> {
         });
     }
 
-    /// Checks the defaults of the records from the node `first` on. It needs all types, so it comes last.
+    /// Checks the defaults of the records from the node `first` on. It needs all types, so it comes
+    /// last.
     fn check_defaults(&mut self, first: usize) {
         let tree = &self.tree;
         let mut checks = MAX_DEFAULT_CHECKS;
@@ -591,7 +600,8 @@ impl<'a> Parser<'a> {
             "change one of them"
         };
         let message = format!(
-            "the default {default} of the field `{name}` is not a value of its type {type_}; {advice}"
+            "the default {default} of the field `{name}` is not a value of its type {type_}; \
+             {advice}"
         );
         self.tree.flaw = Some(self.error(default, message));
     }

@@ -1,4 +1,5 @@
-//! From a [`Tree`] to the text that Java's `Schema.toString` gives, with or without Confluent's normalisation.
+//! From a [`Tree`] to the text that Java's `Schema.toString` gives, with or without Confluent's
+//! normalisation.
 
 use super::{Field, Kind, Name, Node, NodeId, Tree, split_name};
 use crate::{
@@ -13,7 +14,8 @@ impl Tree {
         self.print(&self.referenced, false)
     }
 
-    /// Sorts properties and aliases, leaves out empty docs, and writes defaults as values of their types.
+    /// Sorts properties and aliases, leaves out empty docs, and writes defaults as values of their
+    /// types.
     pub(crate) fn normalized_text(&self) -> String {
         self.print(&self.referenced, true)
     }
@@ -181,7 +183,8 @@ impl Printer<'_> {
         }
     }
 
-    /// Writes properties. When it normalises, `first` come in their order, and then the others sorted.
+    /// Writes properties. When it normalises, `first` come in their order, and then the others
+    /// sorted.
     fn properties(&mut self, properties: &Members, first: &[&str]) {
         let mut list = if self.normalizes {
             properties.sorted()
@@ -231,7 +234,8 @@ impl Printer<'_> {
     }
 }
 
-/// Returns a name as it is written inside a namespace. A short name that is also a keyword keeps its namespace.
+/// Returns a name as it is written inside a namespace. A short name that is also a keyword keeps
+/// its namespace.
 fn relative<'a>(full: &'a str, namespace: &str) -> &'a str {
     let (own, short) = split_name(full);
     let is_keyword = Kind::primitive(short).is_some()
@@ -271,7 +275,8 @@ fn logical_properties(node: &Node) -> &'static [&'static str] {
     }
 }
 
-/// Returns a default with its numbers as those of their types, so that the `1` of a double becomes `1.0`.
+/// Returns a default with its numbers as those of their types, so that the `1` of a double becomes
+/// `1.0`.
 fn typed(tree: &Tree, id: NodeId, json: &Json) -> Json {
     let content = match (&tree[id].kind, &json.content) {
         (Kind::Float | Kind::Double, Content::Number(digits)) => {

@@ -1,7 +1,8 @@
-//! Keeps the value of a decimal or a time whose scale or unit differs between two versions of a schema.
+//! Keeps the value of a decimal or a time whose scale or unit differs between two versions of a
+//! schema.
 //!
-//! A registry takes such versions for compatible, because it does not look at logical types. Java's library keeps the digits, so
-//! that 1.50 becomes 0.150.
+//! A registry takes such versions for compatible, because it does not look at logical types. Java's
+//! library keeps the digits, so that 1.50 becomes 0.150.
 
 use super::{Kind, Node, times::TimeType};
 use crate::{
@@ -26,7 +27,8 @@ pub(super) enum Rescaling {
 }
 
 impl Rescaling {
-    /// Returns `None` if the bytes mean the same in both types. The reader's type must be able to read the writer's.
+    /// Returns `None` if the bytes mean the same in both types. The reader's type must be able to
+    /// read the writer's.
     pub(super) fn between(reader: &Node, writer: &Node) -> Option<Self> {
         if let Some((from, to)) = scale(writer).zip(scale(reader)) {
             let fixed_size = if let Kind::Fixed(size) = writer.kind {

@@ -1,7 +1,8 @@
-//! Avro's schema resolution: the bytes of a record become those that another version of its schema would have written.
+//! Avro's schema resolution: the bytes of a record become those that another version of its schema
+//! would have written.
 //!
-//! The two schemas are compared once, which gives a [`Step`] for each pair of types. As in Java, a pair that does not
-//! match is an error only for the records that have such a value.
+//! The two schemas are compared once, which gives a [`Step`] for each pair of types. As in Java, a
+//! pair that does not match is an error only for the records that have such a value.
 
 use super::{Field, Kind, MAX_VALUE_DEPTH, NodeId, Tree, rescaling::Rescaling, to_json::too_deep};
 use crate::{
@@ -43,7 +44,8 @@ enum Step {
         branch: usize,
         step: usize,
     },
-    /// For each field of the writer, its type and its step, unless the reader drops it. Then the fields of the reader.
+    /// For each field of the writer, its type and its step, unless the reader drops it. Then the
+    /// fields of the reader.
     Record(Vec<(NodeId, Option<usize>)>, Vec<Source>),
     Fail(String),
 }
@@ -325,7 +327,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Chooses the branch with the writer's full name, else one with a name that matches, else one that promotes it.
+    /// Chooses the branch with the writer's full name, else one with a name that matches, else one
+    /// that promotes it.
     fn branch(&mut self, branches: &[NodeId], writer: NodeId) -> Option<usize> {
         self.size += branches.len() / 8;
         let nodes = || branches.iter().map(|branch| &self.reader[*branch]);

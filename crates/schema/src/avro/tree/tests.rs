@@ -180,7 +180,8 @@ fn incompatibilities_name_the_field_the_reason_and_the_way_out() {
         (
             home(r#"{"name":"zip","type":"int"}"#),
             home(""),
-            "the field `home.zip` has no default in the reader, and the writer does not have it; give `zip` a default",
+            "the field `home.zip` has no default in the reader, and the writer does not have it; \
+             give `zip` a default",
         ),
         (
             typed(r#""int""#),

@@ -16,7 +16,8 @@ const MAX_DECIMAL_BYTES: usize = 1_000;
 const NAME_BYTES_PER_VALUE: usize = 16;
 
 impl Tree {
-    /// Unlike a converter, this refuses bytes after the value: they show that the record has another schema.
+    /// Unlike a converter, this refuses bytes after the value: they show that the record has
+    /// another schema.
     pub(crate) fn to_json(&self, payload: &[u8], out: &mut String) -> Result<()> {
         self.print_record(payload, false, out)
     }

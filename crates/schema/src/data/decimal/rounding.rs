@@ -23,8 +23,8 @@ pub enum Rounding {
 }
 
 impl Decimal {
-    /// Returns the number with another scale, as Java's `setScale` does. Returns `None` if that would add or drop more
-    /// than 10,000 digits.
+    /// Returns the number with another scale, as Java's `setScale` does. Returns `None` if that
+    /// would add or drop more than 10,000 digits.
     pub fn round(&self, scale: i32, rounding: Rounding) -> Option<Self> {
         let shift = i64::from(scale) - i64::from(self.scale);
         let unscaled = match shift.cmp(&0) {
@@ -43,8 +43,8 @@ impl Decimal {
         Some(Self::from_bigint(unscaled, scale))
     }
 
-    /// Returns the quotient with the given scale, as Java's `divide` does. Returns `None` if the divisor is zero, or if
-    /// the scales are more than 10,000 digits apart.
+    /// Returns the quotient with the given scale, as Java's `divide` does. Returns `None` if the
+    /// divisor is zero, or if the scales are more than 10,000 digits apart.
     pub fn divide(&self, divisor: &Self, scale: i32, rounding: Rounding) -> Option<Self> {
         if divisor.is_zero() {
             return None;

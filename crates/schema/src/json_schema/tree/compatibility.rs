@@ -1,10 +1,13 @@
-//! Whether one JSON Schema accepts what another one does, with the verdicts, kinds and paths of Confluent's registry.
+//! Whether one JSON Schema accepts what another one does, with the verdicts, kinds and paths of
+//! Confluent's registry.
 //!
-//! This is a walk over both schemas that knows which changes are allowed. It is no proof that one set of values contains
-//! the other, and must not be cleverer than Confluent's, or a takeover would change what can be registered.
+//! This is a walk over both schemas that knows which changes are allowed. It is no proof that one
+//! set of values contains the other, and must not be cleverer than Confluent's, or a takeover would
+//! change what can be registered.
 //!
-//! A pair of schemas that is being compared counts as compatible, which ends recursion. If such a pair turns out not to be,
-//! results that relied on it are wrong, so the walk is repeated with what is known until nothing changes.
+//! A pair of schemas that is being compared counts as compatible, which ends recursion. If such a
+//! pair turns out not to be, results that relied on it are wrong, so the walk is repeated with what
+//! is known until nothing changes.
 
 use super::{
     Combination, Criterion, Kind, NodeId, Number, Text, Tree, explanation::explain, is_multiple,
@@ -457,7 +460,8 @@ impl Comparison<'_> {
         }
     }
 
-    /// Compares schemas of different kinds. One of them may be a combination that has the other as a part.
+    /// Compares schemas of different kinds. One of them may be a combination that has the other as
+    /// a part.
     fn other_kinds(&mut self, writer: NodeId, reader: NodeId, changes: &mut Changes) -> Option<()> {
         let written = &self.writer[writer].kind;
         let read = &self.reader[reader].kind;
@@ -536,7 +540,8 @@ impl Comparison<'_> {
         self.pairs(writer, reader, &partners, changes)
     }
 
-    /// Adds the changes of the branches that have a partner, and says what is wrong with the others.
+    /// Adds the changes of the branches that have a partner, and says what is wrong with the
+    /// others.
     fn pairs(
         &mut self,
         writer: &Combination,
@@ -577,7 +582,8 @@ impl Comparison<'_> {
 }
 
 impl Changes {
-    /// Compares the keywords and the sizes of two combinations. Returns whether their branches can be compared.
+    /// Compares the keywords and the sizes of two combinations. Returns whether their branches can
+    /// be compared.
     fn criteria(&mut self, writer: &Combination, reader: &Combination) -> bool {
         if writer.criterion != reader.criterion {
             let is_single = writer.parts.len() == 1;

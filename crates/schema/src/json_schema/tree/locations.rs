@@ -210,7 +210,8 @@ impl<'a> Locations<'a> {
     }
 }
 
-/// Resolves a URI without a fragment against a base, which may be relative itself (RFC 3986, section 5.2).
+/// Resolves a URI without a fragment against a base, which may be relative itself (RFC 3986,
+/// section 5.2).
 fn join(base: &str, relative: &str) -> String {
     if relative.is_empty() {
         return base.to_owned();

@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-/// Returns the partner of each of `left` items among `right` others. `fits` is asked as rarely as the order allows.
+/// Returns the partner of each of `left` items among `right` others. `fits` is asked as rarely as
+/// the order allows.
 pub(super) fn maximum_matching(
     left: usize,
     right: usize,
@@ -14,7 +15,8 @@ pub(super) fn maximum_matching(
     // Branches mostly keep their order, so the one after the last partner is tried first.
     let mut next = 0;
     for item in 0..left {
-        // A breadth-first search for a path that ends at a free item. `from` has the left item that reached each right one.
+        // A breadth-first search for a path that ends at a free item. `from` has the left item that
+        // reached each right one.
         let (mut from, mut queue, mut end) = (Vec::new(), VecDeque::from([item]), None);
         while let (None, Some(current)) = (end, queue.pop_front()) {
             for other in (next..right)

@@ -1,6 +1,7 @@
 //! From the text of a JSON Schema to its [`Tree`].
 //!
-//! A schema gets its node when it is first met, and is read later from a queue. So neither depth nor cycles cost stack.
+//! A schema gets its node when it is first met, and is read later from a queue. So neither depth
+//! nor cycles cost stack.
 
 use super::{
     Additional, Array, Bounds, Combination, Criterion, Kind, Node, NodeId, Number, Object, Pattern,
@@ -190,7 +191,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Converts the value of a keyword. One of the wrong type counts as absent, and is a flaw of a new schema.
+    /// Converts the value of a keyword. One of the wrong type counts as absent, and is a flaw of a
+    /// new schema.
     fn typed<T>(
         &mut self,
         keyword: &str,
@@ -317,7 +319,10 @@ impl<'a> Parser<'a> {
             None if uri.starts_with('#') => Err(self.error(json, format!("{json} is not defined"))),
             None => Err(self.error(
                 json,
-                format!("{json} is not defined, and is never fetched; register that schema, and name it in `references`"),
+                format!(
+                    "{json} is not defined, and is never fetched; register that schema, and name \
+                     it in `references`"
+                ),
             )),
         }
     }
@@ -370,7 +375,8 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// In the newer drafts, Confluent's registry takes a schema with only `"properties": {}` for one that allows anything.
+    /// In the newer drafts, Confluent's registry takes a schema with only `"properties": {}` for
+    /// one that allows anything.
     fn constrains(&self, keyword: &str) -> bool {
         let is_empty_list = |json: &Json| {
             matches!(keyword, "properties" | "patternProperties")
@@ -604,7 +610,8 @@ fn names(json: &Json) -> Option<BTreeSet<Box<str>>> {
         .collect()
 }
 
-/// Returns a pattern unless a bracket is unpaired. The dialects of regular expressions differ, so no more is refused.
+/// Returns a pattern unless a bracket is unpaired. The dialects of regular expressions differ, so
+/// no more is refused.
 fn pattern(text: &str) -> Option<Pattern> {
     let mut groups = 0_usize;
     let mut in_class = false;

@@ -1,7 +1,8 @@
 //! Compares the schemas of objects, and those of arrays.
 //!
-//! Much depends on the *content model*, which says what may stand beside the properties or items that have a schema. An
-//! open one allows anything, a closed one nothing, and a partially open one what matches a schema.
+//! Much depends on the *content model*, which says what may stand beside the properties or items
+//! that have a schema. An open one allows anything, a closed one nothing, and a partially open one
+//! what matches a schema.
 
 use super::{
     Additional, Array, Kind, NodeId, Object, Tree,
@@ -30,7 +31,8 @@ struct Kinds {
     /// If its schema was `false`, and if not.
     removed_from_closed: [&'static str; 2],
     added_to_partial: [&'static str; 2],
-    /// The keyword, and the kinds for a content model that is allowed anew, forbidden, extended and narrowed.
+    /// The keyword, and the kinds for a content model that is allowed anew, forbidden, extended and
+    /// narrowed.
     additional: (&'static str, [&'static str; 4]),
     unevaluated: (&'static str, [&'static str; 4]),
 }

@@ -162,7 +162,8 @@ fn incompatibilities_name_the_property_the_reason_and_the_way_out() {
             object(a, ""),
             object("", ""),
             "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
-            "`\"additionalProperties\": false` from their first version on, or set `compatibilityPolicy`",
+            "`\"additionalProperties\": false` from their first version on, or set \
+             `compatibilityPolicy`",
         ),
         (
             object("", closed),

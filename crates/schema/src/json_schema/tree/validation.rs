@@ -310,7 +310,8 @@ impl Validator<'_> {
             .try_for_each(|schema| self.check_at(&name, schema, value))
     }
 
-    /// Whether a schema that applies to `json` has a keyword for one of its members. `asker` has `unevaluated…`.
+    /// Whether a schema that applies to `json` has a keyword for one of its members. `asker` has
+    /// `unevaluated…`.
     fn evaluates(
         &mut self,
         id: NodeId,
@@ -390,7 +391,8 @@ fn is_equal(expected: &Json, json: &Json) -> bool {
     }
 }
 
-/// Shows a scalar, and only the type of another value, since most failures of a branch are never read.
+/// Shows a scalar, and only the type of another value, since most failures of a branch are never
+/// read.
 fn show(json: &Json) -> String {
     match json.content {
         Content::Array(_) => "an array".to_owned(),

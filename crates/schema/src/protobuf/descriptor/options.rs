@@ -9,7 +9,8 @@ use crate::{
 };
 use std::sync::LazyLock;
 
-/// What options belong to: the name of their message without `Options`, and the name of Confluent's extension of it.
+/// What options belong to: the name of their message without `Options`, and the name of Confluent's
+/// extension of it.
 #[derive(Clone, Copy)]
 pub(super) struct Target(&'static str, Option<&'static str>);
 

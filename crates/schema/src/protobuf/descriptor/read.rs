@@ -1,4 +1,5 @@
-//! From a descriptor to a file: the same one whose text Confluent's serializer for Java sends for that descriptor.
+//! From a descriptor to a file: the same one whose text Confluent's serializer for Java sends for
+//! that descriptor.
 use super::{Decoded, options};
 use crate::{
     Error, ParseError,

@@ -36,7 +36,8 @@ pub(in crate::protobuf) fn write(file: &File) -> Vec<u8> {
     if !source.package.is_empty() {
         encoder.text(2, &source.package);
     }
-    // A client loads a descriptor only if all its imports exist, and if they have all the types that it uses.
+    // A client loads a descriptor only if all its imports exist, and if they have all the types
+    // that it uses.
     let mut listed = BTreeSet::new();
     let imports = source.imports.iter().map(|name| (name.as_str(), false));
     let imports = imports.chain(
@@ -119,7 +120,8 @@ impl Writer<'_> {
             encoder.message(3, &self.message(&scope, nested));
         }
 
-        // Entry types come last, so that the other messages keep the indexes that they have in the text.
+        // Entry types come last, so that the other messages keep the indexes that they have in the
+        // text.
         let linked = if let Some(Type::Message(it)) = file.types.get(&scope) {
             &file.messages[*it].fields[..]
         } else {

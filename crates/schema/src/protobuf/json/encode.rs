@@ -1,4 +1,5 @@
-//! From JSON to a record. Fields are written in the order of their numbers, so that equal keys have equal bytes.
+//! From JSON to a record. Fields are written in the order of their numbers, so that equal keys have
+//! equal bytes.
 use super::{WellKnown, is_null_value, message_of_url, takes_null, well_known};
 use crate::{
     Error,

@@ -18,8 +18,8 @@ type Result<T> = std::result::Result<T, Error>;
 /// The values of a message's fields with their numbers.
 type Values<'a> = [(u32, Encoded<'a>)];
 
-/// How long the JSON may be: this many bytes, and some for each byte of the record. Two bytes can stand for a message
-/// with a thousand fields.
+/// How long the JSON may be: this many bytes, and some for each byte of the record. Two bytes can
+/// stand for a message with a thousand fields.
 const MAX_BYTES: usize = 16 << 20;
 const MAX_BYTES_PER_BYTE: usize = 256;
 
@@ -328,7 +328,8 @@ impl Printer<'_> {
     }
 }
 
-/// Returns the values in the order of their numbers. Of the members of a `oneof`, only the last one is left.
+/// Returns the values in the order of their numbers. Of the members of a `oneof`, only the last one
+/// is left.
 fn values<'a>(message: &Message, bytes: &'a [u8]) -> Result<Vec<(u32, Encoded<'a>)>> {
     let mut values = Input(bytes).fields()?;
     if !message.syntax.oneofs.is_empty() {

@@ -114,7 +114,8 @@ fn other_spellings_give_the_same_record() {
         assert_eq!(printed(&encoded(json).unwrap()).as_deref(), Ok(standard));
     }
 
-    // The last member of a `oneof` counts, messages are merged, lists need not be packed, and unknown fields are shown.
+    // The last member of a `oneof` counts, messages are merged, lists need not be packed, and
+    // unknown fields are shown.
     assert_eq!(printed("60015a0178").unwrap(), r#"{"a":"x"}"#);
     assert_eq!(
         printed("4a0208014a021002").unwrap(),

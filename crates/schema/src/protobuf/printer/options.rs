@@ -161,8 +161,8 @@ impl Printer<'_> {
 /// Maximum number of fields that are searched for one that is set again. No option has as many.
 const MAX_MERGED_FIELDS: usize = 1_000;
 
-/// Sets a field again: messages are merged, lists grow, and other values are replaced. The field comes with the
-/// declaration in whose scope its type is named.
+/// Sets a field again: messages are merged, lists grow, and other values are replaced. The field
+/// comes with the declaration in whose scope its type is named.
 fn merge(
     file: &File,
     field: Option<(&Declaration, &Field)>,

@@ -81,7 +81,8 @@ static BUILT_IN_NAMES: LazyLock<Names> = LazyLock::new(|| {
 });
 
 impl Names {
-    /// Adds the names of a file, and appends its declarations to `declared`. They replace those of earlier files.
+    /// Adds the names of a file, and appends its declarations to `declared`. They replace those of
+    /// earlier files.
     pub(super) fn declare_file(
         &mut self,
         file: Option<&Arc<str>>,

@@ -1,4 +1,5 @@
-//! The rules of Protobuf that a stored schema may break, because Confluent's registry does not check them.
+//! The rules of Protobuf that a stored schema may break, because Confluent's registry does not
+//! check them.
 use crate::{
     ParseError,
     protobuf::syntax::{Definitions, Field, Message, Reserved, error},

@@ -19,13 +19,7 @@ enum Kind { CASH = 0; CARD = 1; }
 service Orders { rpc Watch (Order) returns (stream Order); }"#;
 
 /// What confluent-kafka 2.16 sends for [`ORDER`], compiled with grpcio-tools 1.86.
-const ORDER_DESCRIPTOR: &str = "\
-CgtvcmRlci5wcm90bxIEc2hvcBofZ29vZ2xlL3Byb3RvYnVmL3RpbWVzdGFtcC5wcm90byKpAgoFT3JkZXISGwoEbm90ZRgCIAEo\
-CUICGAFIAVIEdGV4dIgBARIlCgVsaW5lcxgBIAMoCzIWLnNob3AuT3JkZXIuTGluZXNFbnRyeRIaCgRraW5kGAMgASgOMgouc2hv\
-cC5LaW5kSAASKAoCYXQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSAAaPgoKTGluZXNFbnRyeRILCgNrZXkYASAB\
-KAkSHwoFdmFsdWUYAiABKAsyEC5zaG9wLk9yZGVyLkxpbmU6AjgBGjoKBExpbmUSHwoFcGFydHMYASADKAsyEC5zaG9wLk9yZGVy\
-LkxpbmUiEQoEVW5pdBIJCgVQSUVDRRAAQgUKA3BheUIHCgVfbm90ZUoECAkQDEoECBQQFSoaCgRLaW5kEggKBENBU0gQABIICgRD\
-QVJEEAEyLQoGT3JkZXJzEiMKBVdhdGNoEgsuc2hvcC5PcmRlchoLLnNob3AuT3JkZXIwAUINCgtjb20uZXhhbXBsZWIGcHJvdG8z";
+const ORDER_DESCRIPTOR: &str = "CgtvcmRlci5wcm90bxIEc2hvcBofZ29vZ2xlL3Byb3RvYnVmL3RpbWVzdGFtcC5wcm90byKpAgoFT3JkZXISGwoEbm90ZRgCIAEoCUICGAFIAVIEdGV4dIgBARIlCgVsaW5lcxgBIAMoCzIWLnNob3AuT3JkZXIuTGluZXNFbnRyeRIaCgRraW5kGAMgASgOMgouc2hvcC5LaW5kSAASKAoCYXQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wSAAaPgoKTGluZXNFbnRyeRILCgNrZXkYASABKAkSHwoFdmFsdWUYAiABKAsyEC5zaG9wLk9yZGVyLkxpbmU6AjgBGjoKBExpbmUSHwoFcGFydHMYASADKAsyEC5zaG9wLk9yZGVyLkxpbmUiEQoEVW5pdBIJCgVQSUVDRRAAQgUKA3BheUIHCgVfbm90ZUoECAkQDEoECBQQFSoaCgRLaW5kEggKBENBU0gQABIICgRDQVJEEAEyLQoGT3JkZXJzEiMKBVdhdGNoEgsuc2hvcC5PcmRlchoLLnNob3AuT3JkZXIwAUINCgtjb20uZXhhbXBsZWIGcHJvdG8z";
 
 #[track_caller]
 fn parse(text: &str) -> File {
@@ -315,7 +309,8 @@ fn incompatibilities_name_the_field_and_the_way_out() {
         (
             "int32 a = 1;",
             "string a = 1;",
-            "FIELD_SCALAR_KIND_CHANGED #/M/1: the field `M.a` (number 1) is `string` in the reader and `int32` in the writer; keep",
+            "FIELD_SCALAR_KIND_CHANGED #/M/1: the field `M.a` (number 1) is `string` in the \
+             reader and `int32` in the writer; keep",
         ),
         (
             "map<int32, int32> a = 1;",

@@ -56,7 +56,8 @@ pub(super) fn check_unused(
             (Some(name), _) => format!("is not empty: it has `{name}`"),
             (None, Some(other)) if other != cluster_id => {
                 format!(
-                    "is formatted for cluster `{other}`, and the restore point is of `{cluster_id}`"
+                    "is formatted for cluster `{other}`, and the restore point is of \
+                     `{cluster_id}`"
                 )
             }
             (None, _) => continue,

@@ -1,4 +1,5 @@
-//! The assignment that the phases of a plan change. Brokers and partitions are indexes here, and each change takes constant time.
+//! The assignment that the phases of a plan change. Brokers and partitions are indexes here, and
+//! each change takes constant time.
 use super::{Goal, Move};
 use crate::{Cluster, Partition, PartitionId};
 use base::{CollectOrdered, NodeId};
@@ -159,7 +160,8 @@ impl<'a> Layout<'a> {
                 .partition_point(|other| other.topic <= topic)
     }
 
-    /// Returns how many partitions of the partition's topic one of so many brokers may have to lead.
+    /// Returns how many partitions of the partition's topic one of so many brokers may have to
+    /// lead.
     pub(super) fn leader_share(&self, partition: usize, brokers: usize) -> i64 {
         self.topic_of(partition).len().div_ceil(brokers.max(1)) as i64
     }
@@ -285,7 +287,8 @@ fn brokers(cluster: &Cluster, goal: &Goal) -> Vec<PlannedBroker> {
     ids.into_iter().map(planned).collect()
 }
 
-/// Returns a number that looks random, and is the same for the same argument. It spreads choices over the topics.
+/// Returns a number that looks random, and is the same for the same argument. It spreads choices
+/// over the topics.
 pub(super) fn scramble(number: usize) -> usize {
     let mixed = (number as u64)
         .wrapping_add(1)

@@ -1,7 +1,8 @@
 //! Chooses the preferred leaders. That only changes the order of replicas, so nothing is copied.
 //!
-//! Traffic differs between topics far more than between the partitions of one. So each topic is made even first. The totals come
-//! second, and only decide which brokers lead one partition more of a topic.
+//! Traffic differs between topics far more than between the partitions of one. So each topic is
+//! made even first. The totals come second, and only decide which brokers lead one partition more
+//! of a topic.
 use super::{
     Goal,
     layout::{Layout, scramble},
@@ -79,7 +80,8 @@ impl Counts {
     }
 }
 
-/// Puts the replicas of a broker's partitions into their former order. Returns its topics of which no order is known.
+/// Puts the replicas of a broker's partitions into their former order. Returns its topics of which
+/// no order is known.
 fn restore(layout: &mut Layout<'_>, broker: NodeId, orders: &ReplicaOrders) -> BTreeSet<usize> {
     let Layout {
         brokers,
@@ -107,7 +109,8 @@ fn restore(layout: &mut Layout<'_>, broker: NodeId, orders: &ReplicaOrders) -> B
     unrecorded
 }
 
-/// Puts brokers in maintenance last, so that no election prefers them. If one of them leads, a replica that can take over comes first.
+/// Puts brokers in maintenance last, so that no election prefers them. If one of them leads, a
+/// replica that can take over comes first.
 fn leave_maintenance(layout: &mut Layout<'_>, partition: usize, counts: &mut Counts) {
     let Layout {
         brokers,
@@ -141,7 +144,8 @@ fn leave_maintenance(layout: &mut Layout<'_>, partition: usize, counts: &mut Cou
     counts.add(planned.topic, planned.first().unwrap_or(before), 1);
 }
 
-/// A broker gives a leader of a topic to one that has fewer of them, so the topic stays as even as it was.
+/// A broker gives a leader of a topic to one that has fewer of them, so the topic stays as even as
+/// it was.
 #[derive(Clone, Copy)]
 struct Exchange {
     /// The index among the topics that are spread.
@@ -150,7 +154,8 @@ struct Exchange {
     to: usize,
 }
 
-/// Makes exchanges until no broker can pass a leader, directly or through others, to a broker with two fewer.
+/// Makes exchanges until no broker can pass a leader, directly or through others, to a broker with
+/// two fewer.
 fn even_totals(layout: &mut Layout<'_>, topics: &mut [Handovers], counts: &mut Counts) {
     let available = layout.available();
     let mut open = layout.available();
@@ -181,8 +186,9 @@ fn even_totals(layout: &mut Layout<'_>, topics: &mut [Handovers], counts: &mut C
     }
 }
 
-/// Returns the shortest chain of exchanges to a broker with at least two leaders fewer, the last one first. The search begins at
-/// the topic where the previous one ended, because those before it have little left to give.
+/// Returns the shortest chain of exchanges to a broker with at least two leaders fewer, the last
+/// one first. The search begins at the topic where the previous one ended, because those before it
+/// have little left to give.
 fn exchanges(
     layout: &Layout<'_>,
     topics: &mut [Handovers],

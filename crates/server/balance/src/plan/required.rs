@@ -53,7 +53,8 @@ pub(super) fn place(layout: &mut Layout<'_>, goal: &Goal) -> Vec<Obstacle> {
     obstacles
 }
 
-/// Chooses the brokers of the new replicas again. Partitions that came later may have had no choice but to take the same ones.
+/// Chooses the brokers of the new replicas again. Partitions that came later may have had no choice
+/// but to take the same ones.
 fn reconsider(layout: &mut Layout<'_>, partition: usize, available: &[usize]) {
     let new: Vec<usize> = layout.partitions[partition]
         .brokers()
@@ -121,8 +122,9 @@ fn change(
     Ok(())
 }
 
-/// Returns the broker for a new replica: in the rack with the fewest of them, and there the one with the lowest load. A broker
-/// that has too few replicas to lead its share of the topic comes before that one.
+/// Returns the broker for a new replica: in the rack with the fewest of them, and there the one
+/// with the lowest load. A broker that has too few replicas to lead its share of the topic comes
+/// before that one.
 pub(super) fn best_target(
     layout: &Layout<'_>,
     partition: usize,
@@ -136,7 +138,8 @@ pub(super) fn best_target(
     let share = layout.leader_share(partition, available.len());
     candidates.min_by_key(|to| {
         let broker = &layout.brokers[*to];
-        // A replica counts as much as 1 MiB, so that counts decide among small partitions and sizes among large ones.
+        // A replica counts as much as 1 MiB, so that counts decide among small partitions and sizes
+        // among large ones.
         let load = broker.bytes + ((broker.held.len() as i128) << 20);
         let load = if planned.size >> 20 == 0 {
             broker.held.len() as i128
@@ -153,7 +156,8 @@ pub(super) fn best_target(
     })
 }
 
-/// Returns the replica to drop: one that is out of sync, else one in a crowded rack, else a follower on a full broker.
+/// Returns the replica to drop: one that is out of sync, else one in a crowded rack, else a
+/// follower on a full broker.
 fn least_useful(layout: &Layout<'_>, partition: usize) -> usize {
     let planned = &layout.partitions[partition];
     let uselessness = |index: &usize| {

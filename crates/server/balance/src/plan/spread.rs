@@ -17,7 +17,8 @@ const NEGLIGIBLE_DIVISOR: i128 = 16;
 
 pub(super) fn spread(layout: &mut Layout<'_>) {
     let available = layout.available();
-    // This ends: each move improves racks, or counts without harm to racks, or sizes without harm to both.
+    // This ends: each move improves racks, or counts without harm to racks, or sizes without harm
+    // to both.
     while spread_over_racks(layout, &available)
         | share_topics(layout, &available)
         | even_counts(layout, &available)
@@ -25,7 +26,8 @@ pub(super) fn spread(layout: &mut Layout<'_>) {
     {}
 }
 
-/// Moves replicas from a rack that has two more of a partition than another. Returns whether any has moved.
+/// Moves replicas from a rack that has two more of a partition than another. Returns whether any
+/// has moved.
 fn spread_over_racks(layout: &mut Layout<'_>, available: &[usize]) -> bool {
     let racks: BTreeSet<_> = available
         .iter()
@@ -68,8 +70,9 @@ fn move_to_other_rack(
     (layout.in_rack_of(partition, to) + 2 <= crowd).then_some((from, to))
 }
 
-/// Gives the brokers with few replicas their share of each topic, so that they can lead it. The smallest topics come first, because
-/// a single replica matters most to them. Returns whether any replica has moved.
+/// Gives the brokers with few replicas their share of each topic, so that they can lead it. The
+/// smallest topics come first, because a single replica matters most to them. Returns whether any
+/// replica has moved.
 fn share_topics(layout: &mut Layout<'_>, available: &[usize]) -> bool {
     let total: usize = available
         .iter()
@@ -150,7 +153,8 @@ fn move_in_topic(
     None
 }
 
-/// Moves replicas from the broker with the most to the one with the fewest. Returns whether any has moved.
+/// Moves replicas from the broker with the most to the one with the fewest. Returns whether any has
+/// moved.
 fn even_counts(layout: &mut Layout<'_>, available: &[usize]) -> bool {
     let count = |layout: &Layout<'_>, broker: usize| (layout.brokers[broker].held.len(), broker);
     let mut by_count: BTreeSet<_> = available
@@ -186,14 +190,16 @@ fn even_counts(layout: &mut Layout<'_>, available: &[usize]) -> bool {
     moves > 0
 }
 
-/// Returns the replica to move between two brokers. It evens out their sizes, and their shares of its topic.
+/// Returns the replica to move between two brokers. It evens out their sizes, and their shares of
+/// its topic.
 fn choose(layout: &Layout<'_>, from: usize, to: usize, round: usize) -> Option<usize> {
     let source = &layout.brokers[from];
     let target = &layout.brokers[to];
     let ideal =
         (source.bytes - target.bytes).max(0) / (source.held.len() - target.held.len()) as i128;
 
-    // A replica is compared with others that are far away in the list, and so mostly of other topics.
+    // A replica is compared with others that are far away in the list, and so mostly of other
+    // topics.
     let count = source.held.len();
     let start = scramble(round);
     let stride = (count / SAMPLE).max(1);
@@ -215,7 +221,8 @@ fn choose(layout: &Layout<'_>, from: usize, to: usize, round: usize) -> Option<u
     })
 }
 
-/// Exchanges large replicas of full brokers for small ones of empty brokers. Returns whether any has moved.
+/// Exchanges large replicas of full brokers for small ones of empty brokers. Returns whether any
+/// has moved.
 fn even_sizes(layout: &mut Layout<'_>, available: &[usize]) -> bool {
     let total: i128 = available
         .iter()
@@ -244,7 +251,8 @@ fn exchange(layout: &mut Layout<'_>, from: usize, to: usize, average: i128) -> b
     small.reverse();
     let mut has_moved = false;
     for partition in large.into_iter().rev() {
-        // One of them has reached the average. What is left is better given to another broker, or taken from one.
+        // One of them has reached the average. What is left is better given to another broker, or
+        // taken from one.
         if has_moved
             && (layout.brokers[from].bytes <= average || layout.brokers[to].bytes >= average)
         {
@@ -260,10 +268,12 @@ fn exchange(layout: &mut Layout<'_>, from: usize, to: usize, average: i128) -> b
         let size = layout.partitions[partition].size;
         let shift = size - back.map_or(0, |back| layout.partitions[back].size);
 
-        // Copying is worth it only if the sizes change by a good part of what is copied, and come clearly closer.
+        // Copying is worth it only if the sizes change by a good part of what is copied, and come
+        // clearly closer.
         let is_worth_it = shift > 0 && shift * 3 >= size && shift * 4 <= gap(layout) * 3;
 
-        // Beside a partition that is too large to move, tiny ones would only make their topics uneven.
+        // Beside a partition that is too large to move, tiny ones would only make their topics
+        // uneven.
         let is_negligible =
             shift * layout.brokers[from].held.len() as i128 * NEGLIGIBLE_DIVISOR < gap(layout);
         if !is_worth_it

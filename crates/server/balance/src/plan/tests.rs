@@ -47,7 +47,8 @@ fn with_racks(mut cluster: Cluster, racks: usize) -> Cluster {
     cluster
 }
 
-/// Returns `brokers`, of which the first `old` have three replicas of each partition. A topic has 20 partitions.
+/// Returns `brokers`, of which the first `old` have three replicas of each partition. A topic has
+/// 20 partitions.
 fn grown(old: i32, brokers: i32, partitions: i32, size: impl Fn(i32) -> u64) -> Cluster {
     let mut cluster = cluster(brokers, &[]);
     for number in 0..partitions {
@@ -283,7 +284,8 @@ fn leaders_pass_through_other_brokers() {
     );
 }
 
-/// Returns the difference between the most and the fewest leaders that available brokers have of a topic.
+/// Returns the difference between the most and the fewest leaders that available brokers have of a
+/// topic.
 fn leader_spread(cluster: &Cluster, topic: &str) -> u64 {
     let mut only = cluster.clone();
     only.partitions.retain(|id, _| &*id.topic == topic);

@@ -1,6 +1,7 @@
 //! Checks permissions of the sender of a request, and writes denials to the audit log.
 //!
-//! In a debug build, a check of a permission that its API has not declared panics, so the page `docs/reference/apis.md` misses none.
+//! In a debug build, a check of a permission that its API has not declared panics, so the page
+//! `docs/reference/apis.md` misses none.
 //! Source: KIP-430 (authorized operations in responses).
 use super::{
     authorization::{Operation, Permission, ResourceType, permission},
@@ -16,7 +17,8 @@ use telemetry::audit;
 
 /// The value of a field of authorized operations if the client did not request it.
 const NOT_REQUESTED: i32 = i32::MIN;
-/// One request can name a million resources. The audit log would leave out all but the first ones anyway.
+/// One request can name a million resources. The audit log would leave out all but the first ones
+/// anyway.
 const MAX_AUDITED_DENIALS: u32 = 100;
 
 impl RequestContext {
@@ -26,7 +28,8 @@ impl RequestContext {
     }
 }
 
-/// What the sender of a request may do, by the ACLs of one moment. Without an authorizer that is everything.
+/// What the sender of a request may do, by the ACLs of one moment. Without an authorizer that is
+/// everything.
 #[derive(Debug)]
 pub(crate) struct Access<'a> {
     pub context: &'a RequestContext,
@@ -87,8 +90,8 @@ impl<'a> Access<'a> {
         self.require(permission, CLUSTER_NAME)
     }
 
-    /// Like [`Self::require`], for a topic that is named by its id. If it were unknown now and known to the handler, it would go
-    /// unchecked, so an unknown id is an error, too.
+    /// Like [`Self::require`], for a topic that is named by its id. If it were unknown now and
+    /// known to the handler, it would go unchecked, so an unknown id is an error, too.
     pub(crate) fn require_by_id(
         &self,
         permission: Permission,
@@ -103,7 +106,8 @@ impl<'a> Access<'a> {
         )
     }
 
-    /// Whether the sender has a permission. For filters and alternatives, where a lack is no denial.
+    /// Whether the sender has a permission. For filters and alternatives, where a lack is no
+    /// denial.
     pub(crate) fn has(&self, permission: Permission, name: &str) -> bool {
         self.assert_is_declared(permission);
         self.verdict(permission, name).is_allowed()
@@ -134,7 +138,8 @@ impl<'a> Access<'a> {
         }
     }
 
-    /// Returns the bit field of the operations that the sender may do to a resource, if it has requested it.
+    /// Returns the bit field of the operations that the sender may do to a resource, if it has
+    /// requested it.
     pub(crate) fn operations_if(
         &self,
         is_requested: bool,
@@ -171,7 +176,8 @@ impl<'a> Access<'a> {
         }
     }
 
-    /// Returns a function that tells which topics the sender may describe, for work that outlives the request.
+    /// Returns a function that tells which topics the sender may describe, for work that outlives
+    /// the request.
     pub(crate) fn describable_topics(&self) -> Option<impl Fn(&str) -> bool + Send + Sync + use<>> {
         self.judge.as_ref()?;
         let node = self.context.services().node.clone();

@@ -1,7 +1,8 @@
 //! Changes of ACLs, users, quotas and tokens hold on the broker that has answered them.
 //!
-//! A script that adds an ACL or a user goes on at once. The response of a controller on another node does not say where its records
-//! are in the log, so the broker waits until it sees their effect.
+//! A script that adds an ACL or a user goes on at once. The response of a controller on another
+//! node does not say where its records are in the log, so the broker waits until it sees their
+//! effect.
 use super::request::RequestContext;
 use ::metadata::{
     AccessControlEntry, MetadataImage, QuotaEntity, ScramMechanism, controller::Decide,

@@ -1,7 +1,8 @@
 //! Writes the changes that clients make to the audit log.
 //!
-//! The changes are noted before the handler runs, and written when the request ends, however it ends. So a client cannot hide a
-//! change by closing its connection. A change that has certainly failed is not written.
+//! The changes are noted before the handler runs, and written when the request ends, however it
+//! ends. So a client cannot hide a change by closing its connection. A change that has certainly
+//! failed is not written.
 mod access;
 mod cluster;
 mod data;
@@ -156,7 +157,8 @@ fn set_in_order(changes: &mut [Change], codes: impl Iterator<Item = i16>) {
         .for_each(|(change, code)| change.result = Some(ErrorCode(code)));
 }
 
-/// `code` is that of the whole response. A resource that is named twice has changed if one of its results says so.
+/// `code` is that of the whole response. A resource that is named twice has changed if one of its
+/// results says so.
 fn set_by_resource(
     changes: &mut [Change],
     code: i16,
@@ -226,10 +228,9 @@ mod tests {
         };
         assert_eq!(
             describe(&INCREMENTAL_ALTER_CONFIGS, &request, &Default::default()),
-            [
-                "BROKER:1 set ssl.keystore.password=[hidden], set listener.name.a.plain.sasl.jaas.config=[hidden], \
-              set ssl.keystore.pasword=[hidden], set log.retention.ms=7 None"
-            ]
+            ["BROKER:1 set ssl.keystore.password=[hidden], set \
+                 listener.name.a.plain.sasl.jaas.config=[hidden], set \
+                 ssl.keystore.pasword=[hidden], set log.retention.ms=7 None"]
         );
         request.validate_only = true;
         assert!((INCREMENTAL_ALTER_CONFIGS.changes)(&request).is_empty());

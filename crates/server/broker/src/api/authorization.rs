@@ -1,4 +1,5 @@
-//! The permissions that each API declares (KIP-11). `rules` says which of them a request needs, and `access` checks them.
+//! The permissions that each API declares (KIP-11). `rules` says which of them a request needs, and
+//! `access` checks them.
 use protocol::ErrorCode;
 pub(crate) use security::acl::{Operation, ResourceType};
 
@@ -45,7 +46,8 @@ pub(crate) use permission;
 
 impl Permission {
     pub(crate) const fn new(operation: Operation, resource_type: ResourceType) -> Self {
-        // Kafka accepts this one for DeleteTopics, but never lists it among the authorized operations.
+        // Kafka accepts this one for DeleteTopics, but never lists it among the authorized
+        // operations.
         let mut exists = matches!(
             (operation, resource_type),
             (Operation::Delete, ResourceType::Cluster)

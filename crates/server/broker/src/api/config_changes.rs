@@ -14,8 +14,8 @@ pub(crate) struct ResourceError {
     pub message: String,
 }
 
-/// Rejects settings of other brokers: whether a value is acceptable is for that broker to say. Tries this broker's settings of TLS
-/// and SASL as `change` leaves them.
+/// Rejects settings of other brokers: whether a value is acceptable is for that broker to say.
+/// Tries this broker's settings of TLS and SASL as `change` leaves them.
 pub(crate) fn check_broker(
     node: &NodeContext,
     resource_type: i8,
@@ -46,8 +46,8 @@ pub(crate) fn check_broker(
     dynamic_config::check_security(node, &own, &stored).map_err(invalid)
 }
 
-/// Answers for each resource in the order of the request. Those that `answer_here` has no answer for go to the controller, all
-/// of them in one request.
+/// Answers for each resource in the order of the request. Those that `answer_here` has no answer
+/// for go to the controller, all of them in one request.
 pub(crate) async fn answer_each<Resource, Response>(
     resources: Vec<Resource>,
     answer_here: impl Fn(&Resource) -> Option<Response>,

@@ -1,10 +1,13 @@
-//! The listener for controllers (`controller.listener.names`): what other nodes ask the controller of this one.
+//! The listener for controllers (`controller.listener.names`): what other nodes ask the controller
+//! of this one.
 //!
-//! Brokers read the metadata log with Fetch and FetchSnapshot, register, say that they are alive, and ask for changes: for their own
-//! part with requests such as AlterPartition, and for their clients in an Envelope. Tools ask for changes directly. All of them are
-//! decided here and nowhere else: a controller that does not lead says so, and the sender looks for the leader.
+//! Brokers read the metadata log with Fetch and FetchSnapshot, register, say that they are alive,
+//! and ask for changes: for their own part with requests such as AlterPartition, and for their
+//! clients in an Envelope. Tools ask for changes directly. All of them are decided here and nowhere
+//! else: a controller that does not lead says so, and the sender looks for the leader.
 //!
-//! The other controllers send the messages of Raft, which no Kafka node knows (`cluster::controller_network`).
+//! The other controllers send the messages of Raft, which no Kafka node knows
+//! (`cluster::controller_network`).
 use crate::api::{
     authorization::{Authorization, permission},
     handlers,
@@ -56,7 +59,8 @@ const AS_ON_BROKERS: [ApiKey; 8] = [
     ApiKey::DescribeUserScramCredentials,
 ];
 
-/// Requests that are answered by a decision alone. Clients send the first ones, also through a broker, and nodes the others.
+/// Requests that are answered by a decision alone. Clients send the first ones, also through a
+/// broker, and nodes the others.
 macro_rules! decided {
     (clients { $($client:ident in $handler:ident => $client_request:ty,)* } nodes { $($node:ident => $node_request:ty,)* }) => {
         const DECIDED: &[ApiKey] = &[$(ApiKey::$client,)* $(ApiKey::$node,)*];
@@ -224,7 +228,8 @@ where
     }
 }
 
-/// IncrementalAlterConfigs. A tool sends log levels to the controller that they are for, whether it leads or not.
+/// IncrementalAlterConfigs. A tool sends log levels to the controller that they are for, whether it
+/// leads or not.
 async fn alter_configs_or_log_levels(
     context: &RequestContext,
     request: IncrementalAlterConfigsRequest,
@@ -240,7 +245,8 @@ async fn alter_configs_or_log_levels(
     decide(context, context.version(), request).await
 }
 
-/// BrokerRegistration (key 62, v0-v4). The broker in this process does not come this way, so its id is taken.
+/// BrokerRegistration (key 62, v0-v4). The broker in this process does not come this way, so its id
+/// is taken.
 async fn register_broker(
     context: &RequestContext,
     request: BrokerRegistrationRequest,

@@ -1,7 +1,8 @@
 //! From a frame to the handler of its API.
 //!
-//! A frame whose API, version, header or body cannot be understood closes the connection, as in Kafka; only
-//! an ApiVersions request of an unknown version is answered, so that newer clients can step down (KIP-511).
+//! A frame whose API, version, header or body cannot be understood closes the connection, as in
+//! Kafka; only an ApiVersions request of an unknown version is answered, so that newer clients can
+//! step down (KIP-511).
 pub(crate) use super::routes::specs;
 use super::{
     controller_handlers, handlers,
@@ -73,8 +74,8 @@ pub(crate) fn start(
     Ok((key, started))
 }
 
-/// Starts produce requests that lay in the connection's buffer one behind the other, so that their batches share
-/// writes. `buffer` says what memory they keep alive. As many replies, in order.
+/// Starts produce requests that lay in the connection's buffer one behind the other, so that their
+/// batches share writes. `buffer` says what memory they keep alive. As many replies, in order.
 pub(crate) async fn produce(
     requests: Vec<(RequestContext, ProduceRequest)>,
     buffer: ReadBuffer,

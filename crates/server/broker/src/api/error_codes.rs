@@ -1,5 +1,5 @@
-//! Which error codes an answer carries, for the counters: as in Kafka one for each thing that was asked for, those
-//! that went well too.
+//! Which error codes an answer carries, for the counters: as in Kafka one for each thing that was
+//! asked for, those that went well too.
 use protocol::*;
 
 pub(crate) trait ErrorCodes {

@@ -1,7 +1,8 @@
-//! Remembers what the ACLs have allowed a connection, because a client needs the same few permissions in request after request.
+//! Remembers what the ACLs have allowed a connection, because a client needs the same few
+//! permissions in request after request.
 //!
-//! Invariant: a grant counts only with the very image of the metadata that it came from, so it never outlasts an ACL. Denials are not
-//! remembered: the audit log needs their reason.
+//! Invariant: a grant counts only with the very image of the metadata that it came from, so it
+//! never outlasts an ACL. Denials are not remembered: the audit log needs their reason.
 use super::authorization::Permission;
 use ::metadata::MetadataImage;
 use std::sync::{Arc, Weak};

@@ -3,7 +3,8 @@
 //! Wire structs stop here. A handler takes a request apart, calls services in their own types, and
 //! puts the answer together; what it decides itself is what the protocol says about that API alone.
 //!
-//! A handler gets only what the sender may ask for: `api::rules` has checked the request, and adds the errors for the rest.
+//! A handler gets only what the sender may ask for: `api::rules` has checked the request, and adds
+//! the errors for the rest.
 //!
 //! Requests that change metadata go on to the controller as they are.
 use crate::api::{

@@ -1,7 +1,7 @@
 //! Calls a handler: decodes its request, applies its rule, and encodes its response.
 //!
-//! The generic functions here are compiled once for each API. So they only decode, call and encode, and leave the rest to
-//! functions that are not generic.
+//! The generic functions here are compiled once for each API. So they only decode, call and encode,
+//! and leave the rest to functions that are not generic.
 use super::{
     error_codes::ErrorCodes,
     request::{
@@ -43,7 +43,8 @@ pub(crate) enum Invocation {
     Alone(Pending<Response>),
     /// Its first phase is done.
     InOrder(Reply),
-    /// Goes to `dispatch::produce`, together with those that follow it at once. Nothing has happened yet.
+    /// Goes to `dispatch::produce`, together with those that follow it at once. Nothing has
+    /// happened yet.
     Produce(RequestContext, ProduceRequest),
 }
 

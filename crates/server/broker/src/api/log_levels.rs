@@ -1,5 +1,5 @@
-//! Log levels as settings of the resource BROKER_LOGGER (KIP-412): shown and changed while the broker runs, kept
-//! nowhere.
+//! Log levels as settings of the resource BROKER_LOGGER (KIP-412): shown and changed while the
+//! broker runs, kept nowhere.
 use crate::{api::config_changes::ResourceError, context::NodeContext};
 use ::metadata::controller::config_operation;
 use config::{Entry, Source};
@@ -96,7 +96,8 @@ fn level(value: Option<&str>, logger: &str) -> Result<LogLevel, ResourceError> {
     LogLevel::parse(value).ok_or_else(|| ResourceError {
         code: ErrorCode::INVALID_CONFIG,
         message: format!(
-            "logger `{logger}`: `{value}` is no level: expected one of DEBUG, ERROR, FATAL, INFO, TRACE, WARN"
+            "logger `{logger}`: `{value}` is no level: expected one of DEBUG, ERROR, FATAL, \
+             INFO, TRACE, WARN"
         ),
     })
 }

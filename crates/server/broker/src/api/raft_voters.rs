@@ -1,6 +1,8 @@
-//! AddRaftVoter (key 80, v0-v1) and RemoveRaftVoter (key 81, v0): who votes in the metadata quorum (KIP-853).
+//! AddRaftVoter (key 80, v0-v1) and RemoveRaftVoter (key 81, v0): who votes in the metadata quorum
+//! (KIP-853).
 //!
-//! Errors: INCONSISTENT_CLUSTER_ID, NOT_CONTROLLER, REQUEST_TIMED_OUT, DUPLICATE_VOTER, VOTER_NOT_FOUND, INVALID_REQUEST.
+//! Errors: INCONSISTENT_CLUSTER_ID, NOT_CONTROLLER, REQUEST_TIMED_OUT, DUPLICATE_VOTER,
+//! VOTER_NOT_FOUND, INVALID_REQUEST.
 use crate::api::request::RequestContext;
 use base::NodeId;
 use protocol::{

@@ -1,4 +1,5 @@
-//! Writes the page `docs/reference/apis.md` from the specs of the handlers, and checks that it is fresh.
+//! Writes the page `docs/reference/apis.md` from the specs of the handlers, and checks that it is
+//! fresh.
 use super::{
     authorization::{Authorization, Permission},
     controller_handlers, dispatch,

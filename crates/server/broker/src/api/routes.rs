@@ -1,7 +1,7 @@
 //! The table of the APIs that a broker serves.
 //!
-//! It is the only such list: ApiVersions reads it, so what is advertised and what exists cannot differ. Adding an API is one
-//! line here, one file in `handlers`, and its rule in `rules`.
+//! It is the only such list: ApiVersions reads it, so what is advertised and what exists cannot
+//! differ. Adding an API is one line here, one file in `handlers`, and its rule in `rules`.
 use super::{
     handlers,
     invocation::{Error, Invocation, alone, decode, two_phase},

@@ -1,11 +1,13 @@
-//! Which permissions each request needs, and the response if the sender lacks them, as in Kafka's `KafkaApis` and `ControllerApis`.
+//! Which permissions each request needs, and the response if the sender lacks them, as in Kafka's
+//! `KafkaApis` and `ControllerApis`.
 //!
-//! A request reaches its handler only through its [`Rule`], so an API without one does not compile. The rule takes out of the request
-//! what the sender may not touch, and the handler never sees that. A resource that the sender may not describe gets the same response
-//! whether it exists or not.
+//! A request reaches its handler only through its [`Rule`], so an API without one does not compile.
+//! The rule takes out of the request what the sender may not touch, and the handler never sees
+//! that. A resource that the sender may not describe gets the same response whether it exists or
+//! not.
 //!
-//! A few handlers check topics themselves, because the request alone does not name them: Produce, Fetch, Metadata,
-//! DescribeTopicPartitions, ShareFetch and ShareAcknowledge.
+//! A few handlers check topics themselves, because the request alone does not name them: Produce,
+//! Fetch, Metadata, DescribeTopicPartitions, ShareFetch and ShareAcknowledge.
 mod cluster;
 mod configs;
 mod groups;
@@ -99,7 +101,8 @@ pub(super) fn loading(context: &RequestContext) -> Option<super::request::Pendin
         tracing::warn!(
             ?principal,
             peer = %context.connection.peer,
-            "a request waits until the ACLs are loaded; if it is from a controller, add its principal to super.users"
+            "a request waits until the ACLs are loaded; if it is from a controller, add its \
+             principal to super.users"
         );
     }
 
@@ -132,7 +135,8 @@ open!(
     SaslHandshakeRequest
 );
 
-/// Builds a part of a response with an error code. The fields that are not named have their defaults.
+/// Builds a part of a response with an error code. The fields that are not named have their
+/// defaults.
 macro_rules! refused {
     ($($type:ident)::+, $code:expr $(, $field:ident: $value:expr)* $(,)?) => {{
         #[allow(clippy::needless_update, reason = "some parts have no other fields")]
@@ -162,7 +166,8 @@ fn take_refused<Item, Part>(
     refused
 }
 
-/// Rules on each item of a request. The results of those that are refused go to the end of the response's list, as in Kafka.
+/// Rules on each item of a request. The results of those that are refused go to the end of the
+/// response's list, as in Kafka.
 fn each<Item, Part: Send + 'static, R: Default + 'static>(
     items: &mut Vec<Item>,
     list: fn(&mut R) -> &mut Vec<Part>,

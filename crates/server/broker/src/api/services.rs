@@ -19,7 +19,8 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use storage::LogManager;
 
-/// The services of a node, for the handlers of Kafka's APIs and of the admin port. No service holds this.
+/// The services of a node, for the handlers of Kafka's APIs and of the admin port. No service holds
+/// this.
 #[derive(Debug)]
 pub(crate) struct Services {
     pub node: Arc<NodeContext>,

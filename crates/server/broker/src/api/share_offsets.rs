@@ -1,5 +1,5 @@
-//! Reads and deletes the offsets of a share group. That takes the group coordinator, the share coordinators and the
-//! leaders of the partitions.
+//! Reads and deletes the offsets of a share group. That takes the group coordinator, the share
+//! coordinators and the leaders of the partitions.
 use super::services::Services;
 use crate::coordinators::persister::ShareError;
 use base::{CollectOrdered, LeaderEpoch, NodeId, Offset, TopicId};

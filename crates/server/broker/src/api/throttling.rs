@@ -1,7 +1,8 @@
-//! Charges requests to the quotas of their clients, and mutes a connection whose client is above one.
+//! Charges requests to the quotas of their clients, and mutes a connection whose client is above
+//! one.
 //!
-//! A response is never delayed. It says in `throttle_time_ms` how long the connection is muted, and no request is read until
-//! then (KIP-219). So a client that ignores the field gains nothing.
+//! A response is never delayed. It says in `throttle_time_ms` how long the connection is muted, and
+//! no request is read until then (KIP-219). So a client that ignores the field gains nothing.
 //!
 //! | quota | charged | above it |
 //! |---|---|---|
@@ -40,7 +41,8 @@ pub(super) fn charge_request(context: &RequestContext, key: ApiKey, bytes: usize
     }
 }
 
-/// Charges a Fetch that starts. Returns how many bytes of records it may have, or else its throttle time.
+/// Charges a Fetch that starts. Returns how many bytes of records it may have, or else its throttle
+/// time.
 #[inline]
 pub(super) fn admit_fetch(context: &RequestContext, is_follower: bool) -> Result<usize, i32> {
     let quotas = &context.node().quotas;

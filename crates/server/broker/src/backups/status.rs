@@ -1,4 +1,5 @@
-//! What a broker knows about the backups of its cluster, for metrics, `mainstem doctor` and the log.
+//! What a broker knows about the backups of its cluster, for metrics, `mainstem doctor` and the
+//! log.
 use backup::{Error, Point};
 use protocol::problems::BrokerProblem;
 use std::time::{Duration, Instant};
@@ -89,7 +90,8 @@ impl Status {
     }
 
     pub(crate) fn write_metrics(&self, now_ms: i64, encoder: &mut Encoder) {
-        let help = "Age of the newest restore point that this broker knows. Without one, the time since its start.";
+        let help = "Age of the newest restore point that this broker knows. Without one, the time since \
+             its start.";
         encoder.gauge(
             "mainstem_backup_age_seconds",
             help,

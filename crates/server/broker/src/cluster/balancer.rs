@@ -1,7 +1,8 @@
-//! The automatic balancer: while this node leads the controllers, it fills new brokers and replaces brokers that stay away.
+//! The automatic balancer: while this node leads the controllers, it fills new brokers and replaces
+//! brokers that stay away.
 //!
-//! The crate `balance` decides, as it does for `mainstem cluster balance`. Nothing is stored: a new leading controller counts the
-//! time that a broker is away from its own start, and plans anew.
+//! The crate `balance` decides, as it does for `mainstem cluster balance`. Nothing is stored: a new
+//! leading controller counts the time that a broker is away from its own start, and plans anew.
 mod requests;
 pub(super) mod view;
 
@@ -24,7 +25,8 @@ const THROTTLE: &str = "mainstem.balancer.throttle.bytes.per.second";
 
 /// Time between two looks at the settings, and between two steps of a plan.
 const TICK: Duration = Duration::from_secs(1);
-/// A plan that does not move for this long is given up. The next one fits the cluster as it is then.
+/// A plan that does not move for this long is given up. The next one fits the cluster as it is
+/// then.
 const STALL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Runs until it is aborted.
@@ -49,14 +51,16 @@ pub(crate) async fn run(node: Arc<NodeContext>, controller: Arc<ControllerClient
     }
 }
 
-/// Names the marks in this node's file. They have no effect there, because the controller and the commands read the metadata.
+/// Names the marks in this node's file. They have no effect there, because the controller and the
+/// commands read the metadata.
 pub(crate) fn warn_about_marks_in_file(node: &NodeContext) {
     for key in [MAINTENANCE, FORMER_ORDERS, DRAINING]
         .into_iter()
         .filter(|key| node.config.properties.contains_key(*key))
     {
         tracing::warn!(
-            "`{key}` has no effect in a file; `mainstem cluster maintenance` and `decommission` set it at run time"
+            "`{key}` has no effect in a file; `mainstem cluster maintenance` and `decommission` \
+             set it at run time"
         );
     }
 }
@@ -70,7 +74,8 @@ struct Settings {
 }
 
 impl Settings {
-    /// Reads the four settings by themselves, which is much cheaper than resolving all settings of the node.
+    /// Reads the four settings by themselves, which is much cheaper than resolving all settings of
+    /// the node.
     fn of(node: &NodeContext, image: &MetadataImage) -> Self {
         let text = |key: &str| {
             let resources = [
@@ -204,8 +209,8 @@ impl Balancer {
         Ok(())
     }
 
-    /// Removes the throttles of a plan that another controller has begun. A tool sets its throttles just before its reassignments,
-    /// so they must be unused at two checks.
+    /// Removes the throttles of a plan that another controller has begun. A tool sets its throttles
+    /// just before its reassignments, so they must be unused at two checks.
     async fn remove_leftovers(&mut self, cluster: &Cluster) -> Result<(), quorum::Error> {
         let has_leftovers = !cluster.is_reassigning() && self.requests.has_throttles();
         match std::mem::replace(&mut self.has_seen_leftovers, has_leftovers) && has_leftovers {

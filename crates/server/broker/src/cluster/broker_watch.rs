@@ -1,14 +1,18 @@
 //! Tells the controller at once when the process of a broker has ended.
 //!
-//! Each controller keeps an idle connection to each broker that is not fenced. When a process ends, its operating system closes that
-//! connection and refuses the next one. Both together end the broker's session early ([`Sessions::note_refused`]).
+//! Each controller keeps an idle connection to each broker that is not fenced. When a process ends,
+//! its operating system closes that connection and refuses the next one. Both together end the
+//! broker's session early ([`Sessions::note_refused`]).
 //!
-//! - A broker that is busy or frozen keeps its sockets, and a machine without power or network sends nothing. See `silence` for them.
-//! - A refusal counts only at an address that accepted a connection before. A controller may be unable to reach a broker's listener at
-//!   all, because of a firewall or because the advertised address works only for clients.
-//! - Nothing is sent, so no credentials are needed. A listener with TLS or SASL closes such a connection after a while, and the next one
-//!   is accepted.
-//! - Controllers that do not lead watch, too. So a new leader knows that the broker on the former leader's node is gone.
+//! - A broker that is busy or frozen keeps its sockets, and a machine without power or network
+//!   sends nothing. See `silence` for them.
+//! - A refusal counts only at an address that accepted a connection before. A controller may be
+//!   unable to reach a broker's listener at all, because of a firewall or because the advertised
+//!   address works only for clients.
+//! - Nothing is sent, so no credentials are needed. A listener with TLS or SASL closes such a
+//!   connection after a while, and the next one is accepted.
+//! - Controllers that do not lead watch, too. So a new leader knows that the broker on the former
+//!   leader's node is gone.
 use crate::context::{
     NodeContext,
     security::inter_broker_listener,
@@ -109,7 +113,8 @@ impl BrokerWatch {
                 let opened = Instant::now();
                 self.wait_until_closed(stream).await;
                 let closed_at = Instant::now();
-                // A process that is ending may accept one more connection. A proxy accepts all, and closes them.
+                // A process that is ending may accept one more connection. A proxy accepts all, and
+                // closes them.
                 short_lived = if closed_at - opened < RECONNECT.max {
                     short_lived + 1
                 } else {
@@ -148,7 +153,8 @@ impl BrokerWatch {
         while let Ok(1..) = stream.read(&mut [0; 64]).await {}
     }
 
-    /// Connects again, and reports each refusal to the controller if it leads. Gives up when the session has timed out anyway.
+    /// Connects again, and reports each refusal to the controller if it leads. Gives up when the
+    /// session has timed out anyway.
     async fn probe(&self, address: SocketAddr, closed_at: Instant) -> Option<Stream> {
         let broker = self.broker;
         let epoch = self.epoch;
@@ -161,13 +167,15 @@ impl BrokerWatch {
                         && self.voter.is_leader() =>
                 {
                     if !std::mem::replace(&mut is_logged, true) {
-                        tracing::info!(%broker, %address, "the broker closed its connection and refuses new ones, so its session ends early");
+                        tracing::info!(%broker, %address, "the broker closed its connection and refuses new ones, so its \
+                             session ends early");
                     }
                     let note = move |_: &_, sessions: &mut Sessions| {
                         sessions.note_refused(broker, epoch, closed_at.into_std());
                         Ok(Decision::reply(()))
                     };
-                    // It fails if this controller no longer leads. The next leader has a watch of its own.
+                    // It fails if this controller no longer leads. The next leader has a watch of
+                    // its own.
                     let _ = self.voter.decide_with_sessions(note).await;
                 }
                 Err(_) => {}

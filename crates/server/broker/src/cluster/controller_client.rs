@@ -22,8 +22,8 @@ use std::{
 use transport::Purpose;
 use uuid::Uuid;
 
-/// Gets the response as soon as the controller has decided, which may be long before the commit. It runs on the controller's task
-/// and must not block.
+/// Gets the response as soon as the controller has decided, which may be long before the commit. It
+/// runs on the controller's task and must not block.
 pub(crate) type OnDecision<R> = Option<Box<dyn FnOnce(&<R as Request>::Response) + Send>>;
 
 /// A response of any API. With it, the code that waits for the quorum is compiled once.
@@ -55,12 +55,14 @@ impl ControllerClient {
         self.voter.as_ref()
     }
 
-    /// Whether the controller is in this process: it has a voter, and no other node is known to lead.
+    /// Whether the controller is in this process: it has a voter, and no other node is known to
+    /// lead.
     pub(crate) fn is_local(&self) -> bool {
         self.voter.is_some() && self.node.metadata.controller().is_none()
     }
 
-    /// Like [`Self::is_local`], after an election that is under way. So a change of the leader fails no request.
+    /// Like [`Self::is_local`], after an election that is under way. So a change of the leader
+    /// fails no request.
     async fn is_local_after_election(&self) -> bool {
         if let Some(voter) = &self.voter {
             voter.wait_for_election(Duration::MAX).await;
@@ -68,8 +70,8 @@ impl ControllerClient {
         self.is_local()
     }
 
-    /// Has the controller in this process decide. Returns when the decision is committed. Without a requester, the request is
-    /// this node's own.
+    /// Has the controller in this process decide. Returns when the decision is committed. Without a
+    /// requester, the request is this node's own.
     ///
     /// # Errors
     /// Also if another node leads the controllers.
@@ -143,7 +145,8 @@ impl ControllerClient {
         voter.decide_with_sessions(decide).await
     }
 
-    /// Has the controller decide on a client's request, wherever the controller is. Returns when the decision is committed.
+    /// Has the controller decide on a client's request, wherever the controller is. Returns when
+    /// the decision is committed.
     pub(crate) async fn commit_for<R>(
         &self,
         requester: Requester<'_>,
@@ -172,7 +175,8 @@ impl ControllerClient {
             .await
     }
 
-    /// Like [`Self::commit_for`], with a failure in the response. If this node decides, the decision is also applied here.
+    /// Like [`Self::commit_for`], with a failure in the response. If this node decides, the
+    /// decision is also applied here.
     pub(crate) async fn respond_to<R>(
         &self,
         requester: Requester<'_>,
@@ -223,7 +227,8 @@ impl ControllerClient {
         }
     }
 
-    /// Has the controller decide on a request of this broker. Returns when the decision is committed.
+    /// Has the controller decide on a request of this broker. Returns when the decision is
+    /// committed.
     ///
     /// # Errors
     /// Also if the response says that the whole request was refused.
@@ -260,7 +265,8 @@ impl ControllerClient {
         Ok(reply)
     }
 
-    /// Waits until the controller is in this process. A request that waits for another one would then wait in vain.
+    /// Waits until the controller is in this process. A request that waits for another one would
+    /// then wait in vain.
     async fn elected(&self) {
         match &self.voter {
             Some(voter) => voter.elected().await,

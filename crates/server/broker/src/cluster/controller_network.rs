@@ -1,7 +1,8 @@
 //! Messages between controllers, in the Envelopes of Kafka's protocol.
 //!
-//! What is inside begins with an API key that Kafka does not have. Only nodes that call themselves `mainstem` in ApiVersions may send
-//! it, so that no other program is taken for a controller by mistake.
+//! What is inside begins with an API key that Kafka does not have. Only nodes that call themselves
+//! `mainstem` in ApiVersions may send it, so that no other program is taken for a controller by
+//! mistake.
 use ::transport::{
     Address, Backoff, Chain, Config, Connection, Credentials, Dialer, Peers, Purpose,
 };
@@ -25,12 +26,14 @@ use std::{
 const CONTROLLER_MESSAGE: i16 = 10_000;
 /// What a controller calls itself in ApiVersions.
 pub(crate) const SOFTWARE: &str = "mainstem";
-/// Pauses before a controller that cannot be reached is tried again. Raft has its own, which are longer.
+/// Pauses before a controller that cannot be reached is tried again. Raft has its own, which are
+/// longer.
 const RECONNECT: Backoff = Backoff {
     initial: Duration::from_millis(50),
     max: Duration::from_millis(200),
 };
-/// A controller with a new disk can be at a new address, while messages for its former disk still go to the old one.
+/// A controller with a new disk can be at a new address, while messages for its former disk still
+/// go to the old one.
 const ADDRESSES_PER_CONTROLLER: usize = 2;
 
 /// The connections of this node to controllers.
@@ -195,7 +198,8 @@ impl ControllerNetwork for ControllerConnections {
     }
 }
 
-/// Connects in a task of its own. On a slow link, that takes longer than the sender of a heartbeat waits, and the next one needs it.
+/// Connects in a task of its own. On a slow link, that takes longer than the sender of a heartbeat
+/// waits, and the next one needs it.
 async fn connect(peers: Arc<Peers>, to: NodeId, purpose: MessagePurpose) -> io::Result<Connection> {
     let purpose = match purpose {
         MessagePurpose::Log => Purpose::Control,

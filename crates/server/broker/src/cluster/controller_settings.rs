@@ -1,4 +1,5 @@
-//! What the controller needs to know about settings: defaults for topics, and whether a value is acceptable.
+//! What the controller needs to know about settings: defaults for topics, and whether a value is
+//! acceptable.
 use super::{dynamic_config, features};
 use crate::context::{
     NodeContext,
@@ -131,11 +132,13 @@ fn check_tiering(
     }
 }
 
-/// Names stored settings that would be refused now. An earlier release or Kafka has accepted them. Also warns of ACLs without effect.
+/// Names stored settings that would be refused now. An earlier release or Kafka has accepted them.
+/// Also warns of ACLs without effect.
 pub(crate) fn warn_about_stored(node: &NodeContext) {
     if node.access_control.is_none() && node.image().acls().next().is_some() {
         tracing::warn!(
-            "the cluster has ACLs, but this node allows everything; set authorizer.class.name to enforce them"
+            "the cluster has ACLs, but this node allows everything; set authorizer.class.name to \
+             enforce them"
         );
     }
 

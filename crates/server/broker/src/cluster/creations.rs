@@ -1,8 +1,10 @@
-//! Creations of topics that a client asks for again because it has not heard the answer to the first request.
+//! Creations of topics that a client asks for again because it has not heard the answer to the
+//! first request.
 //!
-//! A client that gave up waiting sends the same request once more. By then the topics may be there, and to be told that they
-//! exist already would mean that somebody else made them. So the same request of the same client gets the first one's
-//! answer, as long as that was not given: while it is worked on, and for a minute after it ended without an answer.
+//! A client that gave up waiting sends the same request once more. By then the topics may be there,
+//! and to be told that they exist already would mean that somebody else made them. So the same
+//! request of the same client gets the first one's answer, as long as that was not given: while it
+//! is worked on, and for a minute after it ended without an answer.
 use ::metadata::controller::NewTopic;
 use parking_lot::Mutex;
 use protocol::create_topics::response::CreatableTopicResult;

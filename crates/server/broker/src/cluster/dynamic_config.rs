@@ -1,6 +1,7 @@
 //! Broker settings that change while it runs (KIP-226): when they may, and which values count.
 //!
-//! Those that stand in for a topic's settings are not here: a topic asks for them when it is told its own.
+//! Those that stand in for a topic's settings are not here: a topic asks for them when it is told
+//! its own.
 use crate::context::{NodeContext, config_view::to_properties};
 use ::metadata::{ConfigResource, ConfigValues, MetadataImage};
 use config::{Error, Properties, ServerConfig, Target};
@@ -27,8 +28,8 @@ pub(crate) fn current(node: &NodeContext, image: &MetadataImage) -> Result<Serve
     effective(node, image, None)
 }
 
-/// Without the values that cannot be used: each was checked when it was set, but maybe by another release. The others are
-/// in force all the same.
+/// Without the values that cannot be used: each was checked when it was set, but maybe by another
+/// release. The others are in force all the same.
 fn readable(mut properties: Properties) -> Properties {
     properties.retain(|key, value| match config::check_override(key, value) {
         Ok(()) | Err(Error::UnknownKey { .. }) => true,
@@ -70,8 +71,9 @@ pub(crate) fn check(
     }
 }
 
-/// Whether this broker's listeners could use these values in place of its `stored` ones. Only the broker itself has the files
-/// that they name. Values that the controller will refuse anyway are not tried.
+/// Whether this broker's listeners could use these values in place of its `stored` ones. Only the
+/// broker itself has the files that they name. Values that the controller will refuse anyway are
+/// not tried.
 pub(crate) fn check_security(
     node: &NodeContext,
     own: &Properties,
@@ -109,7 +111,8 @@ fn check_threads(key: &str, before: &ServerConfig, after: &ServerConfig) -> Resu
     Ok(())
 }
 
-/// The file's settings under those made at run time; `instead` replaces what is set on one resource.
+/// The file's settings under those made at run time; `instead` replaces what is set on one
+/// resource.
 fn effective(
     node: &NodeContext,
     image: &MetadataImage,

@@ -1,7 +1,8 @@
 //! The features this broker can work with, and at which levels (KIP-584).
 //!
-//! The ranges and the levels of a new cluster are those of Kafka 4.4, except that `metadata.version` starts lower. A cluster that exists
-//! keeps its levels until an operator raises them.
+//! The ranges and the levels of a new cluster are those of Kafka 4.4, except that
+//! `metadata.version` starts lower. A cluster that exists keeps its levels until an operator raises
+//! them.
 use crate::context::{
     NodeContext,
     error::StartError,
@@ -49,8 +50,8 @@ pub(crate) const SUPPORTED: &[Feature] = &[
     feature(feature::TRANSACTION_VERSION, 0, 2, 2),
 ];
 
-/// Returns the level of `kraft.version`, and the highest one that the quorum can be raised to. A quorum that began with
-/// `controller.quorum.voters` has level 1 once a record says so.
+/// Returns the level of `kraft.version`, and the highest one that the quorum can be raised to. A
+/// quorum that began with `controller.quorum.voters` has level 1 once a record says so.
 pub(crate) fn kraft_version(node: &NodeContext) -> VersionRange {
     match node.metadata.voter_set() {
         VoterSet::InSettings | VoterSet::Fixed => VersionRange {
@@ -93,8 +94,8 @@ pub(crate) fn witness_mark(node: &NodeContext) -> Option<(Text, VersionRange)> {
     })
 }
 
-/// Waits until the first records of a new cluster are applied. A controller can lead before it has committed them, and a broker
-/// that does not know the cluster's features cannot register for them.
+/// Waits until the first records of a new cluster are applied. A controller can lead before it has
+/// committed them, and a broker that does not know the cluster's features cannot register for them.
 pub(crate) async fn wait_for_bootstrap(node: &NodeContext) {
     const TIMEOUT: Duration = Duration::from_secs(30);
     const INTERVAL: Duration = Duration::from_millis(20);
@@ -128,8 +129,8 @@ fn refusal(missing: &[Missing], controller: &Address) -> StartError {
     }) = missing.iter().find(is_one_way)
     {
         return StartError::Register(format!(
-            "the cluster is at level {level} of `{name}`, and this broker supports levels up to {highest}; that feature cannot be \
-             lowered, so use a newer version of Mainstem"
+            "the cluster is at level {level} of `{name}`, and this broker supports levels up to \
+             {highest}; that feature cannot be lowered, so use a newer version of Mainstem"
         ));
     }
 
@@ -171,9 +172,10 @@ pub(crate) fn supported(name: &str) -> Option<VersionRange> {
         .map(|feature| feature.range)
 }
 
-/// What this broker makes of metadata that it `found`, of Kafka or of who formatted the folder: features that it does not know
-/// are left out, a level that is older or newer than any here is an error, and what a new
-/// cluster here has besides features (`ours`) comes to it where it is not set and eligible leader replicas are on (KIP-966).
+/// What this broker makes of metadata that it `found`, of Kafka or of who formatted the folder:
+/// features that it does not know are left out, a level that is older or newer than any here is an
+/// error, and what a new cluster here has besides features (`ours`) comes to it where it is not set
+/// and eligible leader replicas are on (KIP-966).
 ///
 /// # Errors
 /// [`Error::UnsupportedVersion`]
@@ -221,14 +223,17 @@ fn out_of_range(level: &FeatureLevelRecord, range: VersionRange) -> Error {
     let VersionRange { min, max } = range;
     let advice = match found < min {
         true => {
-            "raise it with the Kafka that wrote it (kafka-features upgrade), or format the folder anew"
+            "raise it with the Kafka that wrote it (kafka-features upgrade), or format the \
+             folder anew"
         }
         false => {
-            "nothing was changed; use a newer version of Mainstem, or format the folder anew with a lower --release-version"
+            "nothing was changed; use a newer version of Mainstem, or format the folder anew \
+             with a lower --release-version"
         }
     };
     Error::UnsupportedVersion(format!(
-        "the folder is at level {found} of `{name}`, and levels {min} to {max} can be read here; {advice}"
+        "the folder is at level {found} of `{name}`, and levels {min} to {max} can be read here; \
+         {advice}"
     ))
 }
 

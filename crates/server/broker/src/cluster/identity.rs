@@ -1,4 +1,5 @@
-//! Whose the log directories are, judged before anything is written to them, and where this server's controller is.
+//! Whose the log directories are, judged before anything is written to them, and where this
+//! server's controller is.
 use crate::context::error::{LOG_DIRECTORY, StartError};
 use base::TopicId;
 use config::ServerConfig;
@@ -18,8 +19,8 @@ pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 
 /// The cluster of these directories; `None` where all are new.
 ///
-/// The metadata log knows its cluster and the id of its directory as well. So a `meta.properties` that is missing or was changed is
-/// noticed before anything gets a new identity.
+/// The metadata log knows its cluster and the id of its directory as well. So a `meta.properties`
+/// that is missing or was changed is noticed before anything gets a new identity.
 pub(crate) fn cluster_id(
     host: &host::Host,
     config: &ServerConfig,
@@ -36,7 +37,8 @@ pub(crate) fn cluster_id(
 
     if let Some(owner) = owner.as_ref().filter(|_| !files::exists(files, &file)) {
         return refuse(format!(
-            "it has a metadata log, but no {META_PROPERTIES}; nothing was changed; restore that file from a backup{}",
+            "it has a metadata log, but no {META_PROPERTIES}; nothing was changed; restore that \
+             file from a backup{}",
             contents(config, &dir, owner)
         ));
     }
@@ -48,8 +50,8 @@ pub(crate) fn cluster_id(
     else {
         if files::exists(files, &dir.join(RECOVERY_POINTS)) && is_from_zookeeper(files, &file) {
             return refuse(
-                "it was written by an Apache Kafka that used ZooKeeper; nothing was changed; first migrate that cluster to KRaft with Kafka \
-                 3.9, or use an empty folder"
+                "it was written by an Apache Kafka that used ZooKeeper; nothing was changed; \
+                 first migrate that cluster to KRaft with Kafka 3.9, or use an empty folder"
                     .to_owned(),
             );
         }
@@ -70,8 +72,8 @@ pub(crate) fn cluster_id(
             Ok(Some(found))
         }
         (Some(found), Some(known)) if found != known => refuse(format!(
-            "{META_PROPERTIES} says cluster.id={found}, but its metadata log belongs to cluster `{known}`; nothing was changed; put \
-             cluster.id={known} back"
+            "{META_PROPERTIES} says cluster.id={found}, but its metadata log belongs to cluster \
+             `{known}`; nothing was changed; put cluster.id={known} back"
         )),
         (Some(found), _) => Ok(Some(found)),
         (None, _) => refuse(format!("its {META_PROPERTIES} cannot be read")),
@@ -155,8 +157,9 @@ pub(crate) fn explain_voter(
         quorum::Error::AnotherVoter { .. }
             if config.quorum.controller_quorum_voters.0.len() > 1 =>
         {
-            let why = "its metadata log did not begin with these controller.quorum.voters; nothing was changed; to add controllers, set \
-                       controller.quorum.bootstrap.servers in place of that setting, and run kafka-metadata-quorum add-controller";
+            let why = "its metadata log did not begin with these controller.quorum.voters; nothing was \
+                 changed; to add controllers, set controller.quorum.bootstrap.servers in place of \
+                 that setting, and run kafka-metadata-quorum add-controller";
             unusable(&config.metadata_log_dir(), why.to_owned())
         }
         quorum::Error::AnotherVoter { .. } => refuse_file(
@@ -177,13 +180,14 @@ fn refuse_file(files: &dyn FileSystem, config: &ServerConfig, dir: &Path, why: &
     unusable(
         dir,
         format!(
-            "its {META_PROPERTIES} {why}; nothing was changed; restore that file from a backup{contents}"
+            "its {META_PROPERTIES} {why}; nothing was changed; restore that file from a \
+             backup{contents}"
         ),
     )
 }
 
-/// What must be in the file of this directory, as far as the metadata log knows. It knows the id of its own directory only; another
-/// gets a new one.
+/// What must be in the file of this directory, as far as the metadata log knows. It knows the id of
+/// its own directory only; another gets a new one.
 fn contents(config: &ServerConfig, dir: &Path, owner: &LogOwner) -> String {
     let LogOwner {
         cluster_id: Some(cluster_id),
@@ -209,8 +213,8 @@ fn contents(config: &ServerConfig, dir: &Path, owner: &LogOwner) -> String {
     }
 }
 
-/// Where the controller listens, by the settings: an endpoint for each of its listeners. Apache Kafka looks for its own
-/// `controller.listener.names` among them if it is to open the folder.
+/// Where the controller listens, by the settings: an endpoint for each of its listeners. Apache
+/// Kafka looks for its own `controller.listener.names` among them if it is to open the folder.
 pub(crate) fn controller_endpoints(config: &ServerConfig, network: &Network) -> Vec<VoterEndpoint> {
     let mut endpoints: Vec<VoterEndpoint> = Vec::new();
     // What is advertised comes first, and counts.

@@ -1,7 +1,8 @@
 //! Finds out whether a broker whose session has ended is cut off from its cluster.
 //!
-//! Without a session there are two cases. If no controller leads, nobody is fenced, and all brokers should go on with their partitions. If
-//! this broker is cut off, others lead its partitions by now. The other brokers can tell which it is, so they are asked.
+//! Without a session there are two cases. If no controller leads, nobody is fenced, and all brokers
+//! should go on with their partitions. If this broker is cut off, others lead its partitions by
+//! now. The other brokers can tell which it is, so they are asked.
 use crate::{
     cluster::other_brokers::OtherBrokers,
     context::{NodeContext, contact::Contact},
@@ -14,7 +15,8 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-/// Keeps the node's [`Contact`] up to date. `renewed` is when the last heartbeat that renewed the session was sent. Ends with its sender.
+/// Keeps the node's [`Contact`] up to date. `renewed` is when the last heartbeat that renewed the
+/// session was sent. Ends with its sender.
 pub(crate) async fn track_contact(node: Arc<NodeContext>, mut renewed: watch::Receiver<Instant>) {
     let others = OtherBrokers::new(node.clone());
     loop {
@@ -63,7 +65,8 @@ async fn ask_without_session(node: &NodeContext, others: &OtherBrokers, session_
     }
 }
 
-/// `listed` says for each broker that responded whether it counts this one among the unfenced brokers.
+/// `listed` says for each broker that responded whether it counts this one among the unfenced
+/// brokers.
 fn contact_without_session(asked: usize, listed: &[bool]) -> Contact {
     let has_majority = 2 * (listed.len() + 1) > asked + 1;
     if has_majority && !listed.contains(&false) {
@@ -82,11 +85,12 @@ fn set_contact(node: &NodeContext, contact: Contact) {
             tracing::info!("this broker has a session with the controller again")
         }
         Contact::BrokersOnly => tracing::warn!(
-            "this broker has no session with a controller; it goes on serving, because most brokers respond and none knows it as fenced"
+            "this broker has no session with a controller; it goes on serving, because most \
+             brokers respond and none knows it as fenced"
         ),
         Contact::Isolated => tracing::error!(
-            "this broker is cut off: it has no session with a controller, and it is fenced or most brokers do not respond; it sends clients \
-             to other brokers"
+            "this broker is cut off: it has no session with a controller, and it is fenced or \
+             most brokers do not respond; it sends clients to other brokers"
         ),
     }
 }

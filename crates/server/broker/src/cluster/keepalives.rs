@@ -1,7 +1,8 @@
 //! Shows every controller several times a second that this node runs (see `silence`).
 //!
-//! Keepalives have their own thread and connections, and never wait for a disk. So they go on while the node is busy or its disks stall.
-//! They go only to controllers whose registration asks for them, which leaves out Apache Kafka and earlier releases.
+//! Keepalives have their own thread and connections, and never wait for a disk. So they go on while
+//! the node is busy or its disks stall. They go only to controllers whose registration asks for
+//! them, which leaves out Apache Kafka and earlier releases.
 pub(crate) mod message;
 
 use super::{

@@ -1,16 +1,19 @@
 //! How long this broker can be sure that the controller has not fenced it.
 //!
-//! The controller ends a session early when the broker's port refuses connections, and a firewall can do that for a broker that lives. So
-//! a heartbeat proves nothing for the whole session timeout, but only for [`Sessions::MINIMUM`]. Whoever needs a proof for a later moment
-//! requests another heartbeat.
+//! The controller ends a session early when the broker's port refuses connections, and a firewall
+//! can do that for a broker that lives. So a heartbeat proves nothing for the whole session
+//! timeout, but only for [`Sessions::MINIMUM`]. Whoever needs a proof for a later moment requests
+//! another heartbeat.
 //!
-//! A broker that was fenced early and is unfenced again has missed nothing: the controller unfences it only when it has applied its fencing.
-//! One that was silent can lose partitions without being fenced. Its heartbeats renew the lease only when it has caught up with that.
+//! A broker that was fenced early and is unfenced again has missed nothing: the controller unfences
+//! it only when it has applied its fencing. One that was silent can lose partitions without being
+//! fenced. Its heartbeats renew the lease only when it has caught up with that.
 //!
-//! Writes need no lease. With `acks=all`, a former leader acknowledges nothing, because the new leader no longer fetches from it.
+//! Writes need no lease. With `acks=all`, a former leader acknowledges nothing, because the new
+//! leader no longer fetches from it.
 //!
-//! The limit: a controller on another node that has just lost its majority still accepts heartbeats, for at most
-//! `controller.quorum.fetch.timeout.ms`.
+//! The limit: a controller on another node that has just lost its majority still accepts
+//! heartbeats, for at most `controller.quorum.fetch.timeout.ms`.
 use ::metadata::controller::Sessions;
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
@@ -34,12 +37,14 @@ struct Session {
 }
 
 impl Lease {
-    /// The controller has taken a heartbeat that was sent and answered at these times. It counts the session from a moment in between.
+    /// The controller has taken a heartbeat that was sent and answered at these times. It counts
+    /// the session from a moment in between.
     pub(crate) fn renew(&self, sent: Instant, answered: Instant, length: Duration) {
         let mut session = self.session.lock();
         let informed = match *session {
             Some(Session { end, informed, .. }) if answered <= end => informed,
-            // Others may have been elected meanwhile. Metadata come in an instant, but nothing says when they have.
+            // Others may have been elected meanwhile. Metadata come in an instant, but nothing says
+            // when they have.
             Some(_) => answered + length,
             None => sent,
         };
@@ -66,14 +71,16 @@ impl Lease {
         )
     }
 
-    /// Whether the session has not timed out, and the metadata here is not from before it. The controller may have ended it early.
+    /// Whether the session has not timed out, and the metadata here is not from before it. The
+    /// controller may have ended it early.
     pub(crate) fn has_session(&self, time: Instant) -> bool {
         self.session
             .lock()
             .is_some_and(|session| (session.informed..session.end).contains(&time))
     }
 
-    /// Has a heartbeat sent soon, unless the controller has accepted one that was sent since this time.
+    /// Has a heartbeat sent soon, unless the controller has accepted one that was sent since this
+    /// time.
     pub(crate) fn request_renewal(&self, since: Instant) {
         if self
             .session

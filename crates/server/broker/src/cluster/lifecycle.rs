@@ -1,9 +1,11 @@
-//! The life of this broker in its cluster: it registers, shows that it is alive, and hands its partitions over before it stops.
+//! The life of this broker in its cluster: it registers, shows that it is alive, and hands its
+//! partitions over before it stops.
 //!
-//! A broker whose session ends without a heartbeat is fenced: it leads nothing, and clients do not see it. So is a new one until it
-//! has the metadata up to its own registration.
+//! A broker whose session ends without a heartbeat is fenced: it leads nothing, and clients do not
+//! see it. So is a new one until it has the metadata up to its own registration.
 //!
-//! Sources: KIP-631 (registration, heartbeats, controlled shutdown), KIP-966 (the epoch before a restart).
+//! Sources: KIP-631 (registration, heartbeats, controlled shutdown), KIP-966 (the epoch before a
+//! restart).
 use crate::{
     cluster::{controller_client::ControllerClient, features, isolation, lease::Lease},
     context::{NodeContext, error::StartError, tasks},
@@ -24,7 +26,8 @@ use transport::Purpose;
 use uuid::Uuid;
 use wire::Text;
 
-/// Pause between attempts to register, while the session of this broker's last process has not ended.
+/// Pause between attempts to register, while the session of this broker's last process has not
+/// ended.
 const REGISTRATION_BACKOFF: Duration = Duration::from_millis(200);
 /// Pause between heartbeats while the broker waits for what the next one brings.
 const SHORT_INTERVAL: Duration = Duration::from_millis(100);
@@ -32,7 +35,8 @@ const SHORT_INTERVAL: Duration = Duration::from_millis(100);
 const RENEWAL_PAUSE: Duration = Duration::from_millis(10);
 /// How long a broker that stops waits for an answer that probably does not come.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long the controller may take to hand over all partitions of a broker that stops. Kafka's brokers wait as long.
+/// How long the controller may take to hand over all partitions of a broker that stops. Kafka's
+/// brokers wait as long.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// Registers this node with the controller, and keeps its session alive.
@@ -138,7 +142,8 @@ impl Lifecycle {
                         let address = self.registered_address();
                         tracing::info!(
                             address,
-                            "a broker with this node.id is registered; waiting until its session has ended"
+                            "a broker with this node.id is registered; waiting until its session \
+                             has ended"
                         );
                     }
 
@@ -147,7 +152,8 @@ impl Lifecycle {
                         let address = self.registered_address();
                         tracing::warn!(
                             address,
-                            "another broker with the same node.id is running; each broker needs its own"
+                            "another broker with the same node.id is running; each broker needs \
+                             its own"
                         );
                     }
 
@@ -164,7 +170,8 @@ impl Lifecycle {
     }
 }
 
-/// Whether the controllers may accept the same request later: they are electing a leader, or do not answer now.
+/// Whether the controllers may accept the same request later: they are electing a leader, or do not
+/// answer now.
 fn is_retriable(error: &quorum::Error) -> bool {
     [ErrorCode::NOT_CONTROLLER, ErrorCode::REQUEST_TIMED_OUT].contains(&error.code())
 }
@@ -214,8 +221,9 @@ impl Lifecycle {
             .collect()
     }
 
-    /// The log directories that this server has. A folder that cannot be read does not say its id, so the registration keeps the ids
-    /// from before. Otherwise the next start could take an empty folder in its place for a new one.
+    /// The log directories that this server has. A folder that cannot be read does not say its id,
+    /// so the registration keeps the ids from before. Otherwise the next start could take an empty
+    /// folder in its place for a new one.
     fn directories(&self) -> Vec<Uuid> {
         let (offline, online): (Vec<_>, Vec<_>) = self
             .storage
@@ -295,10 +303,12 @@ impl Heartbeats {
         let _ = self.status.wait_for(|status| !status.is_fenced).await;
     }
 
-    /// Has the controller hand this broker's partitions over. Returns when nothing is led here any more, or nobody could take over.
+    /// Has the controller hand this broker's partitions over. Returns when nothing is led here any
+    /// more, or nobody could take over.
     ///
-    /// Nodes that stop together lose their controllers before all of them are done. So a controller that does not answer is waited for
-    /// only if another broker is left, and others that could lead the controllers.
+    /// Nodes that stop together lose their controllers before all of them are done. So a controller
+    /// that does not answer is waited for only if another broker is left, and others that could
+    /// lead the controllers.
     pub(crate) async fn leave(&self) {
         let Lifecycle {
             node, controller, ..
@@ -322,7 +332,8 @@ impl Heartbeats {
                 may_stop, answered, ..
             } = *status.borrow_and_update();
             let deadline = match self.lifecycle.can_hand_over() {
-                // After that time, the controllers have given the partitions to others by themselves.
+                // After that time, the controllers have given the partitions to others by
+                // themselves.
                 true => answered + session,
                 false => answered.max(start) + session.min(LAST_RESPONSE_TIMEOUT),
             };
@@ -439,7 +450,8 @@ impl Lifecycle {
         }
     }
 
-    /// Whether a majority of the voters confirms that this node leads. Its controller accepts heartbeats also when it is cut off.
+    /// Whether a majority of the voters confirms that this node leads. Its controller accepts
+    /// heartbeats also when it is cut off.
     async fn leads_controllers(&self) -> bool {
         let Some(voter) = self.controller.voter() else {
             return false;

@@ -26,8 +26,8 @@ pub(crate) enum MetadataSource {
 }
 
 impl MetadataSource {
-    /// Joins the metadata quorum, founds that of a new cluster, or reads from the controllers in the settings. `listeners` are name and address of those for
-    /// controllers.
+    /// Joins the metadata quorum, founds that of a new cluster, or reads from the controllers in
+    /// the settings. `listeners` are name and address of those for controllers.
     pub(crate) async fn open(
         host: &Host,
         config: &ServerConfig,
@@ -192,7 +192,8 @@ async fn open_quorum(
     options.host = host.clone();
     options.bootstrap = bootstrap(&levels);
 
-    // With eligible leader replicas every broker must agree on the minimum, so it is the cluster's (KIP-966).
+    // With eligible leader replicas every broker must agree on the minimum, so it is the cluster's
+    // (KIP-966).
     let unset = Properties::default();
     let of_topics = Layers {
         file: &config.properties,

@@ -1,7 +1,9 @@
-//! Gives the topics of the coordinators and of the audit log the replicas that their settings ask for, if they were created with fewer.
+//! Gives the topics of the coordinators and of the audit log the replicas that their settings ask
+//! for, if they were created with fewer.
 //!
-//! The broker that leads a partition requests its new replicas. It does so after its own start and after a broker has joined, until
-//! the topic is complete. So an operator can take replicas away before a cluster shrinks.
+//! The broker that leads a partition requests its new replicas. It does so after its own start and
+//! after a broker has joined, until the topic is complete. So an operator can take replicas away
+//! before a cluster shrinks.
 use super::{balancer::view, controller_client::ControllerClient};
 use crate::context::{
     NodeContext,
@@ -70,7 +72,8 @@ async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str,
             .unwrap_or(configured);
         is_due = replicas < configured;
 
-        // One replica is all that a node can have that is alone, and that nobody has asked for more.
+        // One replica is all that a node can have that is alone, and that nobody has asked for
+        // more.
         let is_expected = known.len() == 1
             && controller.voter().is_some()
             && !node.config.properties.contains_key(setting);
@@ -78,7 +81,8 @@ async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str,
             tracing::warn!(
                 replicas,
                 configured,
-                "{name} has fewer replicas than {setting}; it gets the others as soon as there are enough brokers"
+                "{name} has fewer replicas than {setting}; it gets the others as soon as there \
+                 are enough brokers"
             );
         }
 

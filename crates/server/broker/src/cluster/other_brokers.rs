@@ -14,9 +14,11 @@ const RECONNECT: Backoff = Backoff {
     max: Duration::from_millis(200),
 };
 
-/// One connection to each broker, at the listener that brokers use among themselves. None is opened before it is needed.
+/// One connection to each broker, at the listener that brokers use among themselves. None is opened
+/// before it is needed.
 ///
-/// A broker responds to the requests of a connection in order. So requests that must not wait for each other need an instance each.
+/// A broker responds to the requests of a connection in order. So requests that must not wait for
+/// each other need an instance each.
 #[derive(Debug)]
 pub(crate) struct OtherBrokers {
     node: Arc<NodeContext>,
@@ -49,7 +51,8 @@ impl OtherBrokers {
         }
     }
 
-    /// Sends a request in the highest version that both brokers have, and waits for the response. Nothing is retried.
+    /// Sends a request in the highest version that both brokers have, and waits for the response.
+    /// Nothing is retried.
     pub(crate) async fn send<R: Request>(
         &self,
         broker: NodeId,

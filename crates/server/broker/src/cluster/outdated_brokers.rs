@@ -1,7 +1,8 @@
-//! Finds the outdated brokers whose registration looks like that of Kafka 4 (see `context::feature_levels`).
+//! Finds the outdated brokers whose registration looks like that of Kafka 4 (see
+//! `context::feature_levels`).
 //!
-//! Their response to ApiVersions tells them apart, because it lacks `transaction.version`. Each registration is asked once. In a cluster of
-//! this release alone, nobody is asked.
+//! Their response to ApiVersions tells them apart, because it lacks `transaction.version`. Each
+//! registration is asked once. In a cluster of this release alone, nobody is asked.
 use super::{controller_network::SOFTWARE, other_brokers::OtherBrokers};
 use crate::context::{
     NodeContext,
@@ -13,7 +14,8 @@ use protocol::{ApiVersionsRequest, ErrorCode};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use wire::Text;
 
-/// Pause before a broker that did not respond is asked again. A broker begins to listen a moment after it registers.
+/// Pause before a broker that did not respond is asked again. A broker begins to listen a moment
+/// after it registers.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until no more metadata can come.
@@ -59,7 +61,8 @@ pub(crate) async fn run(node: Arc<NodeContext>) {
                 .iter()
                 .all(|feature| *feature.name != *TRANSACTION_VERSION)
             {
-                tracing::warn!(broker = %id, "transactions and the newer kinds of groups are off until this broker is upgraded");
+                tracing::warn!(broker = %id, "transactions and the newer kinds of groups are off until this broker is \
+                     upgraded");
                 node.note_outdated_broker(id, epoch);
             }
         }

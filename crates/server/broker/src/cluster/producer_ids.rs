@@ -30,7 +30,8 @@ impl ProducerIds {
         }
     }
 
-    /// An id that nobody has had, for a producer of this node. What is left of a block when the broker stops is never used.
+    /// An id that nobody has had, for a producer of this node. What is left of a block when the
+    /// broker stops is never used.
     pub(crate) async fn next(&self) -> Result<ProducerId, quorum::Error> {
         let mut block = self.block.lock().await;
         if block.is_none_or(|block| block.left == 0) {
@@ -38,7 +39,8 @@ impl ProducerIds {
                 broker_id: self.node.node_id.0,
                 broker_epoch: self.node.broker_epoch().0,
             };
-            // Nothing here follows the record, so that a producer need not wait for topics that are being made.
+            // Nothing here follows the record, so that a producer need not wait for topics that are
+            // being made.
             let allocated = self.controller.send(Purpose::Control, request).await?.reply;
             *block = Some(Block {
                 next: allocated.producer_id_start,

@@ -1,8 +1,9 @@
 //! Replaces a node whose keepalives have stopped, before its session times out.
 //!
-//! A machine that is frozen, or has lost its power or its network, closes no connection, so `broker_watch` does not notice it. Each
-//! controller has a [`Witness`] instead. If the leading controller is silent, the others elect a new one. The leader takes the partitions
-//! from a broker whose silence is confirmed.
+//! A machine that is frozen, or has lost its power or its network, closes no connection, so
+//! `broker_watch` does not notice it. Each controller has a [`Witness`] instead. If the leading
+//! controller is silent, the others elect a new one. The leader takes the partitions from a broker
+//! whose silence is confirmed.
 use crate::context::{NodeContext, feature_levels::WITNESS_MARK};
 use ::metadata::controller::{Decision, Keepalive, Sessions, Witness};
 use base::{CollectOrdered, LeaderEpoch, NodeId};
@@ -52,8 +53,8 @@ impl SilenceWatch {
         self.witness.lock().suspects(Instant::now())
     }
 
-    /// Ticks until it is aborted. `ping_shards` waits for each thread that reads keepalives, so that one that stalls counts as a pause
-    /// of this controller.
+    /// Ticks until it is aborted. `ping_shards` waits for each thread that reads keepalives, so
+    /// that one that stalls counts as a pause of this controller.
     pub(crate) async fn run_witness<F: Future<Output = ()>>(
         self: Arc<Self>,
         ping_shards: impl Fn() -> F,
@@ -69,7 +70,8 @@ impl SilenceWatch {
         }
     }
 
-    /// Replaces silent brokers while this controller leads, until it is aborted. Commits wait for disks, so ticks are another task.
+    /// Replaces silent brokers while this controller leads, until it is aborted. Commits wait for
+    /// disks, so ticks are another task.
     pub(crate) async fn run_failover(self: Arc<Self>) {
         loop {
             self.ticks.notified().await;
@@ -105,7 +107,8 @@ impl SilenceWatch {
             .await
             .is_ok_and(|committed| committed.reply)
         {
-            tracing::warn!(%broker, "the broker is silent for mainstem.silence.timeout.ms; other in-sync replicas take its partitions");
+            tracing::warn!(%broker, "the broker is silent for mainstem.silence.timeout.ms; other in-sync replicas \
+                 take its partitions");
         }
     }
 }

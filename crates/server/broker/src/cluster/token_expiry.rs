@@ -1,4 +1,5 @@
-//! Removes expired delegation tokens from the metadata. They are useless from their expiry on, whenever this runs.
+//! Removes expired delegation tokens from the metadata. They are useless from their expiry on,
+//! whenever this runs.
 use crate::context::NodeContext;
 use ::metadata::controller::remove_expired_tokens;
 use quorum::Quorum;

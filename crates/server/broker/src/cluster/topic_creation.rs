@@ -1,5 +1,5 @@
-//! Creating topics: because a client asks for it, because one reads metadata of a topic that is not there, or
-//! because the broker needs one for itself.
+//! Creating topics: because a client asks for it, because one reads metadata of a topic that is not
+//! there, or because the broker needs one for itself.
 use crate::{
     cluster::{
         controller_client::{ControllerClient, OnDecision},
@@ -43,7 +43,8 @@ impl TopicCreator {
         }
     }
 
-    /// Creates topics for a client, which may ask for the second time because it has not heard the first answer.
+    /// Creates topics for a client, which may ask for the second time because it has not heard the
+    /// first answer.
     pub(crate) async fn create_for(
         &self,
         requester: Requester<'_>,
@@ -65,7 +66,8 @@ impl TopicCreator {
                 .filter(|topic| topic.error_code == ErrorCode::NONE.0)
             {
                 if let Some(made) = made.get(&topic.name) {
-                    // Somebody who deletes a topic between two attempts has it made anew, and told so.
+                    // Somebody who deletes a topic between two attempts has it made anew, and told
+                    // so.
                     let _ = made.set(topic.clone());
                 }
             }
@@ -92,7 +94,8 @@ impl TopicCreator {
         response
     }
 
-    /// Creates topics, and waits until they can be used here. Without a requester, this node asks in its own name.
+    /// Creates topics, and waits until they can be used here. Without a requester, this node asks
+    /// in its own name.
     pub(crate) async fn create(
         &self,
         requester: Option<Requester<'_>>,
@@ -144,7 +147,8 @@ impl TopicCreator {
         }
     }
 
-    /// Creates an internal topic unless it exists. The caller finds out from the metadata whether that has worked.
+    /// Creates an internal topic unless it exists. The caller finds out from the metadata whether
+    /// that has worked.
     pub(crate) async fn create_internal(&self, name: &'static str) {
         if self.node.image().topic_id(name).is_none() {
             self.create_missing(None, &[Text::from_static(name)]).await;

@@ -9,7 +9,8 @@ use tokio::sync::watch;
 pub(crate) struct AccessControl {
     pub authorizer: Authorizer,
     pub audit_topic: Option<AuditTopic>,
-    /// A listener for controllers is open before the metadata is read, because there may be no quorum without it.
+    /// A listener for controllers is open before the metadata is read, because there may be no
+    /// quorum without it.
     is_loaded: watch::Sender<bool>,
 }
 

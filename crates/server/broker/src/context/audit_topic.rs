@@ -7,9 +7,11 @@ use security::acl::{InvalidPrincipal, Operation};
 use std::time::Duration;
 
 /// Why a request is denied, for the audit log and the client.
-pub(crate) const PROTECTED: &str = "the audit topic is protected: only `mainstem.audit.topic.writers` write it, and nobody alters it";
+pub(crate) const PROTECTED: &str = "the audit topic is protected: only `mainstem.audit.topic.writers` write it, and nobody \
+     alters it";
 
-/// The defaults of a cluster can change while it runs. None of them may remove entries, or have them refused.
+/// The defaults of a cluster can change while it runs. None of them may remove entries, or have
+/// them refused.
 const FIXED_SETTINGS: [(&str, &str); 6] = [
     ("cleanup.policy", "delete"),
     ("compression.type", "producer"),
@@ -32,7 +34,11 @@ impl AuditTopic {
             return Ok(None);
         }
         if !settings.is_enabled() {
-            return Err("mainstem.audit.topic.enable: only an authorizer can protect the topic; set `authorizer.class.name`".to_owned());
+            return Err(
+                "mainstem.audit.topic.enable: only an authorizer can protect the topic; set \
+                 `authorizer.class.name`"
+                    .to_owned(),
+            );
         }
 
         let writers = settings

@@ -1,6 +1,8 @@
-//! The metrics that clients push to this broker (KIP-714). Kafka hands them to a plug-in. Here, `/metrics` shows the latest ones.
+//! The metrics that clients push to this broker (KIP-714). Kafka hands them to a plug-in. Here,
+//! `/metrics` shows the latest ones.
 //!
-//! `subscriptions` says what a client is asked for, `instances` remembers each client, and `otlp` reads what it sends.
+//! `subscriptions` says what a client is asked for, `instances` remembers each client, and `otlp`
+//! reads what it sends.
 mod instances;
 mod otlp;
 mod subscriptions;

@@ -1,4 +1,5 @@
-//! Settings as they hold here: the cluster's metadata over this server's file, in the words of the `config` crate.
+//! Settings as they hold here: the cluster's metadata over this server's file, in the words of the
+//! `config` crate.
 use crate::context::NodeContext;
 use ::metadata::{ConfigResource, ConfigResourceType, ConfigValues, MetadataImage};
 use base::CollectOrdered;
@@ -64,7 +65,8 @@ pub(crate) fn new_topic_config(
 ) -> TopicConfig {
     let (config, errors) = topic_config_and_errors(node, image, topic);
     for error in errors {
-        tracing::error!(%topic, %error, "a stored setting cannot be read; until it is set anew, its default holds, or nothing is removed by it");
+        tracing::error!(%topic, %error, "a stored setting cannot be read; until it is set anew, its default holds, or \
+             nothing is removed by it");
     }
     config
 }
@@ -102,7 +104,8 @@ pub(crate) fn record_limits(
     limits
 }
 
-/// The settings of a group that has `own` values, and a sentence for each stored value that is not in force as it is.
+/// The settings of a group that has `own` values, and a sentence for each stored value that is not
+/// in force as it is.
 pub(crate) fn group_settings(
     node: &NodeContext,
     image: &MetadataImage,

@@ -13,8 +13,9 @@ pub(crate) enum Contact {
     Isolated,
 }
 
-/// The leader that an isolated broker names for a partition. In its own place it names the replica that the controller elects next.
-/// If that one does not lead, it tells the client who does. A partition without other replicas stays here.
+/// The leader that an isolated broker names for a partition. In its own place it names the replica
+/// that the controller elects next. If that one does not lead, it tells the client who does. A
+/// partition without other replicas stays here.
 pub(super) fn leader_without(isolated: NodeId, partition: &Partition) -> Option<NodeId> {
     if partition.leader != Some(isolated) || partition.replicas.len() == 1 {
         return partition.leader;

@@ -10,8 +10,9 @@ pub(crate) const REMOTE_STORE: &str = "remote store";
 /// Why a broker does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// A listener cannot be opened, or must not be: the settings ask for a protection that does not exist
-    /// ([`io::ErrorKind::Unsupported`]), or its settings of TLS or SASL cannot be used ([`io::ErrorKind::InvalidData`]).
+    /// A listener cannot be opened, or must not be: the settings ask for a protection that does not
+    /// exist ([`io::ErrorKind::Unsupported`]), or its settings of TLS or SASL cannot be used
+    /// ([`io::ErrorKind::InvalidData`]).
     #[error("cannot listen on {address}{}", why_not(source))]
     Bind {
         /// The listener, as the settings name it.
@@ -19,7 +20,8 @@ pub enum StartError {
         /// The cause.
         source: io::Error,
     },
-    /// The listener of this name has a security protocol that is not supported. All of Kafka's are now.
+    /// The listener of this name has a security protocol that is not supported. All of Kafka's are
+    /// now.
     #[error("listener `{0}` asks for {1}, which is not supported")]
     Protocol(String, &'static str),
     /// A node with the role `broker` has only listeners for controllers.
@@ -36,7 +38,8 @@ pub enum StartError {
     Register(String),
     /// The cluster has features at higher levels than this broker supports.
     #[error(
-        "the cluster uses features that this broker does not have yet: {missing}; lower them first: {command}"
+        "the cluster uses features that this broker does not have yet: {missing}; lower them \
+         first: {command}"
     )]
     Features {
         /// The features and their levels.

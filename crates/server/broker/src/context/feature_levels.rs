@@ -1,13 +1,15 @@
 //! Which features of the coordinators a node may use.
 //!
-//! Earlier releases of Mainstem have no transactions and only classic groups. Such an *outdated* broker would lead partitions of the
-//! internal topics without coordinating them, and would refuse transaction markers. So while one is registered, these features count as off,
-//! whatever the metadata says.
+//! Earlier releases of Mainstem have no transactions and only classic groups. Such an *outdated*
+//! broker would lead partitions of the internal topics without coordinating them, and would refuse
+//! transaction markers. So while one is registered, these features count as off, whatever the
+//! metadata says.
 use super::NodeContext;
 use ::metadata::{BrokerRegistration, MetadataImage, feature};
 use base::{BrokerEpoch, NodeId};
 
-/// A name among the features of a registration that says that this release has all coordinators. It never gets a level.
+/// A name among the features of a registration that says that this release has all coordinators. It
+/// never gets a level.
 pub(crate) const COORDINATORS_MARK: &str = "mainstem.coordinators";
 
 /// Such a name that says that a controller takes keepalives.
@@ -34,7 +36,8 @@ impl NodeContext {
         }
     }
 
-    /// Returns a registered broker that is outdated. Transactions need no feature level, but they must wait until there is none.
+    /// Returns a registered broker that is outdated. Transactions need no feature level, but they
+    /// must wait until there is none.
     pub(crate) fn outdated_broker(&self) -> Option<NodeId> {
         self.outdated_broker_in(&self.image())
     }
@@ -51,7 +54,8 @@ impl NodeContext {
             .map(|broker| broker.id)
     }
 
-    /// Records that a broker of [`Release::Unknown`] is outdated, for as long as it has this registration.
+    /// Records that a broker of [`Release::Unknown`] is outdated, for as long as it has this
+    /// registration.
     pub(crate) fn note_outdated_broker(&self, id: NodeId, epoch: BrokerEpoch) {
         self.outdated_brokers.lock().insert(id, epoch);
     }
@@ -63,7 +67,8 @@ pub(crate) enum Release {
     /// It has transactions.
     Current,
     Outdated,
-    /// It is Kafka 4, or an outdated broker in a cluster whose features are on: that one claims their levels, to be let in.
+    /// It is Kafka 4, or an outdated broker in a cluster whose features are on: that one claims
+    /// their levels, to be let in.
     Unknown,
 }
 

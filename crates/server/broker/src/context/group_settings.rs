@@ -1,4 +1,5 @@
-//! The settings of each group, worked out once for each state of the metadata. Every heartbeat and share fetch reads them.
+//! The settings of each group, worked out once for each state of the metadata. Every heartbeat and
+//! share fetch reads them.
 use ::metadata::{ConfigResource, ConfigValues, MetadataImage};
 use base::Offset;
 use config::GroupSettings;
@@ -6,7 +7,8 @@ use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc};
 use wire::Text;
 
-/// Has one entry for each group with settings of its own, and one for all others. So clients cannot make it grow.
+/// Has one entry for each group with settings of its own, and one for all others. So clients cannot
+/// make it grow.
 #[derive(Debug, Default)]
 pub(super) struct GroupSettingsCache(Mutex<Entries>);
 
@@ -18,7 +20,8 @@ struct Entries {
 }
 
 impl GroupSettingsCache {
-    /// Returns the settings of a group. If they are not known for this image, `resolve` makes them from the group's own values.
+    /// Returns the settings of a group. If they are not known for this image, `resolve` makes them
+    /// from the group's own values.
     pub(super) fn get(
         &self,
         image: &MetadataImage,

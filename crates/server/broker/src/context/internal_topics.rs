@@ -1,8 +1,9 @@
 //! The topics that the broker keeps its own state in: what they are made with, whoever makes them.
 //!
-//! A client may be the first to name one, by looking at it or by creating it. Its number of partitions can never change
-//! without losing what is in it, and with other settings records would go that are still needed. So whatever the client
-//! leaves open is as Kafka's brokers make these topics, and not as the defaults for ordinary ones.
+//! A client may be the first to name one, by looking at it or by creating it. Its number of
+//! partitions can never change without losing what is in it, and with other settings records would
+//! go that are still needed. So whatever the client leaves open is as Kafka's brokers make these
+//! topics, and not as the defaults for ordinary ones.
 use crate::context::NodeContext;
 use ::metadata::{MetadataImage, controller::NewTopic};
 use base::NodeId;
@@ -21,7 +22,8 @@ pub(crate) fn is_internal(topic: &str) -> bool {
     [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_TOPIC].contains(&topic)
 }
 
-/// The partition of an internal topic that has a key, such as a group id. `None` while the topic does not exist.
+/// The partition of an internal topic that has a key, such as a group id. `None` while the topic
+/// does not exist.
 pub(crate) fn partition_of(image: &MetadataImage, topic: &str, key: &str) -> Option<i32> {
     let count = i32::try_from(image.topic_named(topic)?.partitions.len())
         .ok()
@@ -96,11 +98,12 @@ pub(crate) fn complete(topic: &mut NewTopic, config: &ServerConfig, registered_b
     }
 }
 
-/// Returns the number of replicas that a new internal topic gets. The controller refuses more than there are brokers, so clients
-/// wait for those, as they do in Kafka (KIP-115).
+/// Returns the number of replicas that a new internal topic gets. The controller refuses more than
+/// there are brokers, so clients wait for those, as they do in Kafka (KIP-115).
 ///
-/// Kafka's default of 3 would keep a smaller cluster waiting for ever, and so would any setting above 1 on a node that is alone. There
-/// the topic starts with fewer replicas, and `offsets_replicas` adds the others when brokers join.
+/// Kafka's default of 3 would keep a smaller cluster waiting for ever, and so would any setting
+/// above 1 on a node that is alone. There the topic starts with fewer replicas, and
+/// `offsets_replicas` adds the others when brokers join.
 fn first_replicas(key: &str, config: &ServerConfig, registered_brokers: usize) -> i64 {
     let configured = config
         .number(key)
@@ -119,7 +122,8 @@ fn first_replicas(key: &str, config: &ServerConfig, registered_brokers: usize) -
     configured.min(i64::try_from(registered_brokers.max(expected_brokers)).unwrap_or(i64::MAX))
 }
 
-/// No topic may have smaller segments. The settings of internal topics allow them, and with those no group would work.
+/// No topic may have smaller segments. The settings of internal topics allow them, and with those
+/// no group would work.
 const MIN_SEGMENT_BYTES: i64 = 1 << 20;
 
 fn template(topic: &str, config: &ServerConfig) -> Option<TopicTemplate> {

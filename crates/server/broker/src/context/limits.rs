@@ -1,4 +1,5 @@
-//! What bounds clients together: how many connections there are and how fast they come, and the memory that they take.
+//! What bounds clients together: how many connections there are and how fast they come, and the
+//! memory that they take.
 
 mod client_memory;
 mod connections;

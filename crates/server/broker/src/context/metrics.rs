@@ -1,11 +1,12 @@
 //! What the broker counts. `server::scrape` exports it.
 //!
-//! Each shard has counters of its own, which only its thread writes: counting is a load and a store in memory that no
-//! other core writes, without a lock. A scrape reads them all and adds them up. The counters of an API are made with its
-//! first request on a shard and stay; after that nothing is allocated.
+//! Each shard has counters of its own, which only its thread writes: counting is a load and a store
+//! in memory that no other core writes, without a lock. A scrape reads them all and adds them up.
+//! The counters of an API are made with its first request on a shard and stay; after that nothing
+//! is allocated.
 //!
-//! A request's time is cut where its connection reads the clock anyway: when bytes came in, when it was answered, when
-//! the answers were written. Only one that has to wait costs a reading more.
+//! A request's time is cut where its connection reads the clock anyway: when bytes came in, when it
+//! was answered, when the answers were written. Only one that has to wait costs a reading more.
 use parking_lot::Mutex;
 use protocol::ApiKey;
 use std::{
@@ -33,7 +34,8 @@ pub(crate) struct Metrics {
     pub watched_brokers: AtomicUsize,
     /// What earlier scrapes saw.
     pub recent: Mutex<Recent<Totals>>,
-    /// The timestamps that the latest scrape found for the lag in time, by topic, partition and offset.
+    /// The timestamps that the latest scrape found for the lag in time, by topic, partition and
+    /// offset.
     pub lag_timestamps: Mutex<BTreeMap<(String, i32, i64), i64>>,
 }
 
@@ -219,7 +221,8 @@ impl ApiCounters {
         .increment();
     }
 
-    /// A request is done: `writing` and `written` are when its answer began to be written and when it was.
+    /// A request is done: `writing` and `written` are when its answer began to be written and when
+    /// it was.
     pub(crate) fn done(&self, request: &ResponseInfo, writing: Instant, written: Instant) {
         let ResponseInfo {
             request_info:
@@ -363,7 +366,8 @@ impl Totals {
         }
 
         let opened_and_closed = |counters: &ConnectionCounters| {
-            // In this order, so that one that closes meanwhile is not counted as gone before it came.
+            // In this order, so that one that closes meanwhile is not counted as gone before it
+            // came.
             let closed = counters.closed.get();
             (counters.opened.get(), closed)
         };

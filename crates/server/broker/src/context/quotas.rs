@@ -1,7 +1,9 @@
-//! The quotas of clients on this broker: `rules` says which apply, and `ledger` what was used of them.
+//! The quotas of clients on this broker: `rules` says which apply, and `ledger` what was used of
+//! them.
 //!
-//! While nobody has a quota of a type, asking for it costs one load of an atomic. Otherwise it takes one of several short locks.
-//! What a connection does with a throttle time is in `api::throttling`.
+//! While nobody has a quota of a type, asking for it costs one load of an atomic. Otherwise it
+//! takes one of several short locks. What a connection does with a throttle time is in
+//! `api::throttling`.
 mod ledger;
 mod rules;
 
@@ -96,12 +98,14 @@ impl Quotas {
         self.count(quota_type, wait.unwrap_or_default())
     }
 
-    /// Records use, or with a negative amount gives it back, without asking whether the client must wait.
+    /// Records use, or with a negative amount gives it back, without asking whether the client must
+    /// wait.
     pub(crate) fn add(&self, quota_type: QuotaType, client: Client<'_>, amount: f64) {
         self.with_client(quota_type, client, |account| account.add(amount));
     }
 
-    /// Records use if the client is within its quota, and returns how much more it may use. Otherwise returns how long it must wait.
+    /// Records use if the client is within its quota, and returns how much more it may use.
+    /// Otherwise returns how long it must wait.
     pub(crate) fn try_add(
         &self,
         quota_type: QuotaType,
@@ -120,7 +124,8 @@ impl Quotas {
             .map_err(|wait| self.count(quota_type, wait))
     }
 
-    /// Counts a new connection. If there are too many, returns how long it must be held before it is closed.
+    /// Counts a new connection. If there are too many, returns how long it must be held before it
+    /// is closed.
     pub(crate) fn admit_connection(&self, address: IpAddr) -> Result<(), Duration> {
         let quota = self
             .is_set(QuotaType::Connection)

@@ -1,8 +1,8 @@
 //! TLS and SASL: what each listener asks of its clients, and what this node shows to other nodes.
 //!
-//! All of it follows from the settings and from the files that they name. [`Security::reload`] reads both again. A listener takes
-//! new values only if all of them can be used; otherwise it keeps the old ones, and says so in the log and in a metric. Open
-//! connections are never touched.
+//! All of it follows from the settings and from the files that they name. [`Security::reload`]
+//! reads both again. A listener takes new values only if all of them can be used; otherwise it
+//! keeps the old ones, and says so in the log and in a metric. Open connections are never touched.
 //!
 //! Not here: sockets (`server::network`), and ACLs.
 pub(crate) mod exchange;
@@ -227,7 +227,8 @@ impl Security {
     }
 }
 
-/// The name of the listener between brokers. A node that is only a controller has not worked it out.
+/// The name of the listener between brokers. A node that is only a controller has not worked it
+/// out.
 pub(crate) fn inter_broker_listener(config: &ServerConfig) -> String {
     let name = config.network.inter_broker_listener_name.as_deref();
     name.unwrap_or(config.network.security_inter_broker_protocol.name())

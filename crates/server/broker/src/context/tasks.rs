@@ -1,6 +1,7 @@
 //! Starts tasks and blocking work where one more allocation does not matter.
 //!
-//! Tokio compiles its task code again for each type of future or closure. Here they are boxed, so that all share one copy.
+//! Tokio compiles its task code again for each type of future or closure. Here they are boxed, so
+//! that all share one copy.
 use host::threads::Threads;
 use std::{
     any::Any,

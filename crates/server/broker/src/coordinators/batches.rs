@@ -1,7 +1,8 @@
 //! Sends the requests of many transactions to other brokers, in batches.
 //!
-//! An item leaves at once if a connection to its broker is free. Otherwise it goes with all others that wait when the next one is. So
-//! batches form only under load, and a response that waits for one slow partition holds up one of several connections.
+//! An item leaves at once if a connection to its broker is free. Otherwise it goes with all others
+//! that wait when the next one is. So batches form only under load, and a response that waits for
+//! one slow partition holds up one of several connections.
 use crate::{
     cluster::other_brokers::OtherBrokers,
     context::{NodeContext, tasks},
@@ -28,7 +29,8 @@ pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often an item that waits checks whether its broker still leads.
 const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The error code of each partition of an item, by topic and index. It is empty if the broker has not responded.
+/// The error code of each partition of an item, by topic and index. It is empty if the broker has
+/// not responded.
 pub(super) type PartitionCodes = BTreeMap<(Text, i32), ErrorCode>;
 
 /// A request with an item for each of several transactions.
@@ -42,7 +44,8 @@ pub(super) trait BatchRequest: Request<Response: Send> + Send + Sync + 'static {
     fn results(response: Self::Response) -> BTreeMap<Self::Key, PartitionCodes>;
 }
 
-/// Waits for the results of an item only while its broker leads what the item is for. A silent broker would cost the request timeout.
+/// Waits for the results of an item only while its broker leads what the item is for. A silent
+/// broker would cost the request timeout.
 pub(super) async fn while_leading(
     results: impl Future<Output = PartitionCodes>,
     leads: impl Fn() -> bool,

@@ -1,4 +1,5 @@
-//! Asks the leader of a partition where a leader epoch ends in its log. A position of that epoch beyond its end points into a lost tail.
+//! Asks the leader of a partition where a leader epoch ends in its log. A position of that epoch
+//! beyond its end points into a lost tail.
 use crate::{
     cluster::other_brokers::OtherBrokers, context::NodeContext, partitions::topics::Topics,
 };
@@ -32,7 +33,8 @@ impl EpochEnds {
         }
     }
 
-    /// Returns the ends that the leaders have told. The current epoch, and any later one, ends where the log does.
+    /// Returns the ends that the leaders have told. The current epoch, and any later one, ends
+    /// where the log does.
     pub(super) async fn find(
         &self,
         epochs: Vec<(PartitionId, LeaderEpoch)>,

@@ -84,7 +84,8 @@ impl GroupCoordinator {
         self.cluster.load().serves(group_type) && self.node.outdated_broker().is_none()
     }
 
-    /// Tells all shards about the changes that led to `image`. The caller is the one that also creates shards.
+    /// Tells all shards about the changes that led to `image`. The caller is the one that also
+    /// creates shards.
     pub(crate) fn apply_metadata(&self, image: &MetadataImage, changes: &Changes) {
         let Some(cluster) = view::updated(&self.cluster(), &self.node, image, changes) else {
             return;
@@ -104,7 +105,8 @@ impl GroupCoordinator {
         self.begin(group_id, operation)?.await
     }
 
-    /// Puts `operation` into the order of its shard now; the returned future waits for the response.
+    /// Puts `operation` into the order of its shard now; the returned future waits for the
+    /// response.
     pub(crate) fn begin<O: GroupOperation>(
         &self,
         group_id: &GroupId,
@@ -119,8 +121,8 @@ impl GroupCoordinator {
         Ok(self.shard_of(group_id)?.partition.clone())
     }
 
-    /// Groups of every shard that is loaded; an error if one is still loading. One that cannot be loaded hides its
-    /// own groups only.
+    /// Groups of every shard that is loaded; an error if one is still loading. One that cannot be
+    /// loaded hides its own groups only.
     pub(crate) async fn list(&self, filter: &List) -> Result<Vec<GroupSummary>, Failure> {
         let mut groups = Vec::new();
         for shard in self.runtime.shards() {

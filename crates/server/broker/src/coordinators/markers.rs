@@ -1,10 +1,12 @@
 //! Writes the markers of prepared transactions into their partitions, on this broker and on others.
 //!
-//! Each transaction has a task that sends its markers to all leaders at once, and repeats those that fail. It ends when all are
-//! committed, or when its shard is closed; the next coordinator then sends all again.
+//! Each transaction has a task that sends its markers to all leaders at once, and repeats those
+//! that fail. It ends when all are committed, or when its shard is closed; the next coordinator
+//! then sends all again.
 //!
-//! A marker counts as written if its topic is deleted, or if the partition has a newer epoch of the producer: only the end of this
-//! transaction can have led to one. Sources: KIP-98, KIP-1228 (the version in WriteTxnMarkers).
+//! A marker counts as written if its topic is deleted, or if the partition has a newer epoch of the
+//! producer: only the end of this transaction can have led to one. Sources: KIP-98, KIP-1228 (the
+//! version in WriteTxnMarkers).
 use super::{
     batches::{BatchRequest, Batcher, PartitionCodes, while_leading},
     groups::GroupCoordinator,
@@ -30,7 +32,8 @@ use wire::Text;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const FIRST_BACKOFF: Duration = Duration::from_millis(5);
 const MAX_BACKOFF: Duration = Duration::from_millis(250);
-/// A transaction that cannot end is logged after this time, and then each time that its age has doubled.
+/// A transaction that cannot end is logged after this time, and then each time that its age has
+/// doubled.
 const WARN_AFTER: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -181,7 +184,8 @@ impl MarkerWriter {
                 warn_after *= 2;
                 tracing::warn!(
                     transactional_id = %id, %topic, partition = index, %code, partitions = failed.len(),
-                    "a transaction cannot end, because a partition does not take its marker; check the partition's leader and replicas"
+                    "a transaction cannot end, because a partition does not take its marker; \
+                     check the partition's leader and replicas"
                 );
             }
 

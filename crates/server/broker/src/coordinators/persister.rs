@@ -121,7 +121,8 @@ impl Persister {
             .expect("each operation has a result")
     }
 
-    /// Carries out operations of one kind, and returns their results in order. Retries until the write timeout.
+    /// Carries out operations of one kind, and returns their results in order. Retries until the
+    /// write timeout.
     pub(crate) async fn execute(
         &self,
         group_id: &GroupId,
@@ -167,7 +168,8 @@ impl Persister {
         }
     }
 
-    /// Whether a later attempt can succeed. The coordinator may not know yet of a partition that is known here.
+    /// Whether a later attempt can succeed. The coordinator may not know yet of a partition that is
+    /// known here.
     pub(crate) fn passes(&self, error: &ShareError, (topic_id, index): PartitionId) -> bool {
         let is_unknown = error.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
         error.is_unavailable()
@@ -187,7 +189,8 @@ impl Persister {
         );
     }
 
-    /// A topic is reported only if all its partitions succeeded, so that they all start by the same rule.
+    /// A topic is reported only if all its partitions succeeded, so that they all start by the same
+    /// rule.
     async fn initialize(&self, request: InitializeState) -> Initialized {
         let InitializeState {
             group_id,
@@ -233,7 +236,8 @@ impl Persister {
         }
     }
 
-    /// Sorts the operations at these places by their coordinator, and leaves out those that have none.
+    /// Sorts the operations at these places by their coordinator, and leaves out those that have
+    /// none.
     fn by_coordinator(
         &self,
         group_id: &GroupId,

@@ -1,14 +1,17 @@
 //! Runs any [`Coordinator`]: one shard for each partition of its internal topic that is led here.
 //!
-//! A request takes its shard's lock, steps the state machine, and leaves with a response or waits for one. What was
-//! appended is answered once it is committed; a task per shard watches the high watermark and the state machine's
-//! timers. The lock is never held across an await, and the only I/O under it is the append to the page cache.
+//! A request takes its shard's lock, steps the state machine, and leaves with a response or waits
+//! for one. What was appended is answered once it is committed; a task per shard watches the high
+//! watermark and the state machine's timers. The lock is never held across an await, and the only
+//! I/O under it is the append to the page cache.
 //!
-//! A new leader epoch means a new shard, also on the same broker. It replays its partition first, and is
-//! [`Unavailable::Loading`] until then. When the partition goes, it is [`Unavailable::NotCoordinator`]. So it is after a
-//! load that failed, until one of the next attempts succeeds.
+//! A new leader epoch means a new shard, also on the same broker. It replays its partition first,
+//! and is [`Unavailable::Loading`] until then. When the partition goes, it is
+//! [`Unavailable::NotCoordinator`]. So it is after a load that failed, until one of the next
+//! attempts succeeds.
 //!
-//! Not here: which partition a key belongs to, and what an effect means. Those are in the module of each coordinator.
+//! Not here: which partition a key belongs to, and what an effect means. Those are in the module of
+//! each coordinator.
 mod loading;
 mod shard;
 #[cfg(test)]
@@ -48,8 +51,9 @@ impl<C> StateMachine for C where
 
 /// Carries out an effect once its records are committed.
 ///
-/// It runs without the shard's lock, on any thread, and must not block. A result goes back as a request to the shard that it is
-/// given. That shard belongs to one leader epoch, so a late result is dropped.
+/// It runs without the shard's lock, on any thread, and must not block. A result goes back as a
+/// request to the shard that it is given. That shard belongs to one leader epoch, so a late result
+/// is dropped.
 pub(crate) type EffectHandler<C> =
     Arc<dyn Fn(&Arc<CoordinatorShard<C>>, <C as Coordinator>::Effect) + Send + Sync>;
 

@@ -1,7 +1,8 @@
-//! What a partition leader does for share groups: share sessions, record locks and dead letters (KIP-932).
+//! What a partition leader does for share groups: share sessions, record locks and dead letters
+//! (KIP-932).
 //!
-//! A share partition is loaded from its share coordinator by the first fetch. It then has a task that stores its changes
-//! and times its locks out, until the leadership goes or nobody uses it.
+//! A share partition is loaded from its share coordinator by the first fetch. It then has a task
+//! that stores its changes and times its locks out, until the leadership goes or nobody uses it.
 mod dead_letters;
 mod fetch;
 mod partition;
@@ -164,7 +165,8 @@ impl SharePartitions {
         self.release(session);
     }
 
-    /// Only what is loaded here can have locks. What the member holds on other leaders is theirs to release.
+    /// Only what is loaded here can have locks. What the member holds on other leaders is theirs to
+    /// release.
     fn release(&self, session: &SessionKey) {
         let first = ShareKey::new(&session.group_id, (TopicId::NONE, i32::MIN));
         let of_group: Vec<_> = {

@@ -104,7 +104,8 @@ impl TransactionCoordinator {
         self.verifies.store(is_enabled, Relaxed);
     }
 
-    /// Gives an action that needs no new producer id its place in the order of its shard now. The returned future waits for the response.
+    /// Gives an action that needs no new producer id its place in the order of its shard now. The
+    /// returned future waits for the response.
     pub(crate) fn begin(
         &self,
         id: &Text,
@@ -120,7 +121,8 @@ impl TransactionCoordinator {
         )
     }
 
-    /// Carries out InitProducerId or EndTxn, and returns the id and epoch that the producer continues with.
+    /// Carries out InitProducerId or EndTxn, and returns the id and epoch that the producer
+    /// continues with.
     pub(crate) async fn advance_producer(
         &self,
         id: &Text,

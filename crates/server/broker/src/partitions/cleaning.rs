@@ -1,15 +1,20 @@
-//! Runs compaction: decides when logs are looked at, on how many threads they are cleaned, and how fast.
+//! Runs compaction: decides when logs are looked at, on how many threads they are cleaned, and how
+//! fast.
 //!
-//! One task looks at all compacted logs, starts rounds of cleaning for those that are due, the most urgent one first, and sleeps
-//! when there is nothing to do. A round blocks a thread. It asks before each batch whether it may go on, which is how it keeps to
-//! the allowed speed and how it is stopped.
+//! One task looks at all compacted logs, starts rounds of cleaning for those that are due, the most
+//! urgent one first, and sleeps when there is nothing to do. A round blocks a thread. It asks
+//! before each batch whether it may go on, which is how it keeps to the allowed speed and how it is
+//! stopped.
 //!
-//! Tombstones and transaction markers are removed only while every replica has them. Kafka asks only the clock, so a replica that
-//! was away for longer than `delete.retention.ms` keeps values that were deleted.
+//! Tombstones and transaction markers are removed only while every replica has them. Kafka asks
+//! only the clock, so a replica that was away for longer than `delete.retention.ms` keeps values
+//! that were deleted.
 //!
-//! How a log is cleaned is in [`storage::cleaner`]; which logs may be tried again is in [`schedule`].
+//! How a log is cleaned is in [`storage::cleaner`]; which logs may be tried again is in
+//! [`schedule`].
 //!
-//! Not here: `cleanup.policy=delete`, which is in `maintenance`. A log with `compact,delete` has both.
+//! Not here: `cleanup.policy=delete`, which is in `maintenance`. A log with `compact,delete` has
+//! both.
 mod schedule;
 mod throttle;
 
@@ -41,7 +46,8 @@ use storage::{
 use throttle::Throttle;
 use tokio::{sync::Notify, task::JoinSet};
 
-/// Shortest pause between two looks, so that a `log.cleaner.backoff.ms` of 0 does not keep a processor busy.
+/// Shortest pause between two looks, so that a `log.cleaner.backoff.ms` of 0 does not keep a
+/// processor busy.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
 /// A look at many logs takes a while. What it has found counts for so many times as long.
 const SCAN_VALIDITY_FACTOR: u32 = 20;
@@ -49,7 +55,8 @@ const SCAN_VALIDITY_FACTOR: u32 = 20;
 const MAX_BACKOFF: Duration = Duration::from_secs(24 * 3600);
 /// How soon a round that waits notices that its topic is not compacted any more.
 const CONFIG_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Least memory for the keys of a round. With less, a log would be written again for every few keys.
+/// Least memory for the keys of a round. With less, a log would be written again for every few
+/// keys.
 const MIN_MEMORY: ByteCount = ByteCount::kib(64);
 
 /// The settings `log.cleaner.*`, as the cleaner needs them.
@@ -90,7 +97,8 @@ impl Settings {
 pub(crate) struct Cleaning {
     threads: Threads,
     topics: Arc<Topics>,
-    /// Whether a thread may wait until it has been slow enough. On a simulated machine, nothing else would happen meanwhile.
+    /// Whether a thread may wait until it has been slow enough. On a simulated machine, nothing
+    /// else would happen meanwhile.
     has_threads: bool,
     shared: Mutex<Shared>,
     /// Wakes rounds that wait, and whoever waits for the end of all rounds.
@@ -307,7 +315,8 @@ impl Replicas {
             .is_some_and(|partition| partition.replicas.len() > 1)
     }
 
-    /// Whether every replica of a partition has all committed records. Without a session, the metadata here may be old.
+    /// Whether every replica of a partition has all committed records. Without a session, the
+    /// metadata here may be old.
     fn are_all_in_sync(&self, topic: TopicId, index: i32) -> bool {
         self.node
             .image()
@@ -395,7 +404,8 @@ impl Cleaning {
         let mut candidates = Vec::new();
         let mut failed = Vec::new();
         for topic in self.topics.load().iter() {
-            // What the coordinator of share groups writes are changes, so older records of a key are needed.
+            // What the coordinator of share groups writes are changes, so older records of a key
+            // are needed.
             if !topic.config.cleanup_policy.compact || *topic.name == *SHARE_TOPIC {
                 continue;
             }
@@ -407,7 +417,8 @@ impl Cleaning {
                     continue;
                 }
 
-                // A lost marker decides which records stay, and a repair brings back what a tombstone has deleted.
+                // A lost marker decides which records stay, and a repair brings back what a
+                // tombstone has deleted.
                 if log.missing_from(base::Offset::ZERO).is_some()
                     && replicas.has_others(topic.id, index)
                 {

@@ -1,8 +1,8 @@
-//! Tells the controller in which log directory this broker has each of its replicas (KIP-858). So the controller knows whose leaders are
-//! lost when a directory fails.
+//! Tells the controller in which log directory this broker has each of its replicas (KIP-858). So
+//! the controller knows whose leaders are lost when a directory fails.
 //!
-//! The controller knows the only directory of a broker. But after the disk was replaced, the replicas are in another one than before, and
-//! cannot be in sync until it knows that.
+//! The controller knows the only directory of a broker. But after the disk was replaced, the
+//! replicas are in another one than before, and cannot be in sync until it knows that.
 use crate::{cluster::controller_client::ControllerClient, context::NodeContext};
 use base::NodeId;
 use protocol::{
@@ -47,13 +47,15 @@ impl DirectoryAssigner {
                     break;
                 };
                 if let Err(error) = self.controller.send_and_apply(request).await {
-                    tracing::warn!(%error, "the controller does not know yet in which log directories the replicas are");
+                    tracing::warn!(%error, "the controller does not know yet in which log directories the replicas \
+                         are");
                 }
             }
         }
     }
 
-    /// Returns the replicas whose directories the controller does not know, or `None` if it knows all of them.
+    /// Returns the replicas whose directories the controller does not know, or `None` if it knows
+    /// all of them.
     fn unreported(&self) -> Option<AssignReplicasToDirsRequest> {
         let image = self.node.image();
         let NodeId(broker_id) = self.node.node_id;

@@ -1,11 +1,12 @@
 //! One partition that this broker follows, in one leader epoch.
 //!
-//! Its fetcher asks for what comes after the log, and carries out here what `replication::Follower` makes of the answer. All of
-//! that happens under one lock, and [`FollowerPartition::end`] takes it: so once this broker leads, or another leader is followed, a
-//! late answer changes nothing.
+//! Its fetcher asks for what comes after the log, and carries out here what `replication::Follower`
+//! makes of the answer. All of that happens under one lock, and [`FollowerPartition::end`] takes
+//! it: so once this broker leads, or another leader is followed, a late answer changes nothing.
 //!
-//! Records that were damaged here, or lost with the power, are asked for first. By that the leader learns that they are missing, and
-//! has the controller take this replica out of the in-sync ones until it has everything again. What can be read stays.
+//! Records that were damaged here, or lost with the power, are asked for first. By that the leader
+//! learns that they are missing, and has the controller take this replica out of the in-sync ones
+//! until it has everything again. What can be read stays.
 use super::{
     Key,
     log_ends::{LogPrefix, WholeLog},
@@ -47,7 +48,8 @@ struct Role {
     /// Nothing is asked before.
     resting_until: Option<Instant>,
     copying: Copying,
-    /// Until then the leader may wait for this replica, because it had all committed records a short time ago.
+    /// Until then the leader may wait for this replica, because it had all committed records a
+    /// short time ago.
     caught_up_until: Option<Instant>,
     /// Whether the leader can have taken the replica into the in-sync replicas by its last fetch.
     may_have_joined: bool,
@@ -192,7 +194,8 @@ impl FollowerPartition {
         !self.log.has_gap()
     }
 
-    /// Wakes `waiter` when the high watermark moves, and tells it this number. Look once more after the call.
+    /// Wakes `waiter` when the high watermark moves, and tells it this number. Look once more after
+    /// the call.
     pub(crate) fn watch(&self, waiter: &Arc<Waiter>, number: usize) {
         self.waiters.register(waiter, number);
     }
@@ -224,8 +227,8 @@ impl FollowerPartition {
         }
     }
 
-    /// Has the disk take what is not durable yet. Until then, the leader must not be told that it is here. `None` if nothing
-    /// is missing.
+    /// Has the disk take what is not durable yet. Until then, the leader must not be told that it
+    /// is here. `None` if nothing is missing.
     pub(super) fn flush(&self) -> Option<oneshot::Receiver<Result<(), storage::Error>>> {
         let end = self.log.log_end_offset();
         if self.log.durable_end_offset() >= end {
@@ -238,8 +241,9 @@ impl FollowerPartition {
         Some(receiver)
     }
 
-    /// Carries out what follows from the leader's answer to `asked`. `records` are those of the answer. A replica that gets all
-    /// committed records counts as caught up for `lag_time_max`, as it does for its leader.
+    /// Carries out what follows from the leader's answer to `asked`. `records` are those of the
+    /// answer. A replica that gets all committed records counts as caught up for `lag_time_max`, as
+    /// it does for its leader.
     pub(super) fn answered(
         &self,
         asked: &FetchPosition,
@@ -282,7 +286,8 @@ impl FollowerPartition {
             }
             // The broker is being stopped, or the topic is deleted.
             Err(storage::Error::Closed(_)) => *present = None,
-            // Storage has said so once. The others of this directory are copied again after a restart.
+            // Storage has said so once. The others of this directory are copied again after a
+            // restart.
             Err(storage::Error::DirectoryOffline { .. }) => *present = None,
             Err(error) => {
                 let partition = self.log.partition();
@@ -307,7 +312,8 @@ impl FollowerPartition {
     }
 }
 
-/// The first offsets that the log lacks before others that it has. If it has none behind them, it ends there.
+/// The first offsets that the log lacks before others that it has. If it has none behind them, it
+/// ends there.
 fn missing(log: &Log) -> Result<Option<Gap>, storage::Error> {
     while let Some(gap) = log.first_gap()? {
         if !log.end_before_gap(gap)? {
@@ -320,7 +326,8 @@ fn missing(log: &Log) -> Result<Option<Gap>, storage::Error> {
     Ok(None)
 }
 
-/// The log up to a gap, for one who asks for what is in it. Of a batch that is partly deleted, the leader gives only the rest an offset.
+/// The log up to a gap, for one who asks for what is in it. Of a batch that is partly deleted, the
+/// leader gives only the rest an offset.
 fn before(log: &Log, gap: Gap) -> LogPrefix<'_> {
     LogPrefix(log, gap.from.max(log.log_start_offset()))
 }
@@ -379,7 +386,8 @@ fn raise_log_start(log: &Log, to: Offset) -> Result<(), storage::Error> {
     Ok(())
 }
 
-/// Lets an empty log begin where the first batch does. The leader's log can start within a batch, of which DeleteRecords has removed a part.
+/// Lets an empty log begin where the first batch does. The leader's log can start within a batch,
+/// of which DeleteRecords has removed a part.
 fn begin_with_whole_batch(log: &Log, records: &[u8]) -> Result<(), storage::Error> {
     let end = log.log_end_offset();
     match BatchHeader::read(records) {

@@ -1,7 +1,7 @@
 //! Logs the replicas that leave or join the in-sync replicas of partitions that are led here.
 //!
-//! A broker that fails leaves thousands at once. So only the first changes of a period get a line each. The others are counted, and
-//! get one line for each replica when the period ends.
+//! A broker that fails leaves thousands at once. So only the first changes of a period get a line
+//! each. The others are counted, and get one line for each replica when the period ends.
 use super::partition::Partition;
 use ::metadata::PartitionUpdate;
 use base::NodeId;
@@ -35,7 +35,8 @@ struct Summary {
 }
 
 impl IsrLog {
-    /// Logs a change of a partition that is led here. `led` knows the followers, if this broker led before the change.
+    /// Logs a change of a partition that is led here. `led` knows the followers, if this broker led
+    /// before the change.
     pub(crate) fn note(&mut self, update: &PartitionUpdate, led: Option<&Partition>, now: Instant) {
         let Some(before) = &update.before else { return };
         let after = &update.partition;

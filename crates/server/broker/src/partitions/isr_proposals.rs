@@ -1,4 +1,5 @@
-//! Changes of the in-sync replicas, on their way from leaders to the task that sends them to the controller.
+//! Changes of the in-sync replicas, on their way from leaders to the task that sends them to the
+//! controller.
 use super::Key;
 use parking_lot::Mutex;
 use replication::IsrChange;

@@ -1,15 +1,19 @@
 //! Whether this broker still led a partition a moment ago.
 //!
-//! A broker that is cut off, or stands still, does not learn that another one leads its partitions. What it writes is never
-//! committed, but what it reads can be old. There are two proofs that nobody else had begun to lead:
+//! A broker that is cut off, or stands still, does not learn that another one leads its partitions.
+//! What it writes is never committed, but what it reads can be old. There are two proofs that
+//! nobody else had begun to lead:
 //!
-//! - The controller has accepted a heartbeat that was sent so late that it cannot have fenced the broker before (`cluster::lease`).
-//! - All replicas that could lead go on fetching from here. This also works while no controller does.
+//! - The controller has accepted a heartbeat that was sent so late that it cannot have fenced the
+//!   broker before (`cluster::lease`).
+//! - All replicas that could lead go on fetching from here. This also works while no controller
+//!   does.
 use super::partition::Partition;
 use crate::cluster::lease::Lease;
 use std::time::{Duration, Instant};
 
-/// How long to wait for a proof. Followers ask again after `replica.fetch.wait.max.ms`, which is a quarter of it by default.
+/// How long to wait for a proof. Followers ask again after `replica.fetch.wait.max.ms`, which is a
+/// quarter of it by default.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

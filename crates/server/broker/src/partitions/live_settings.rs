@@ -1,8 +1,10 @@
-//! Numbers among the broker's settings that background work reads anew for each step, because they change at run time.
+//! Numbers among the broker's settings that background work reads anew for each step, because they
+//! change at run time.
 use crate::context::NodeContext;
 use ::metadata::ConfigResource;
 
-/// Returns the value that is set for this broker, or for the cluster, or in the file, or the default. Without any, it is 0.
+/// Returns the value that is set for this broker, or for the cluster, or in the file, or the
+/// default. Without any, it is 0.
 pub(super) fn number(node: &NodeContext, key: &str) -> u64 {
     let image = node.image();
     let set = |resource| image.config(&resource)?.get(key)?.trim().parse().ok();

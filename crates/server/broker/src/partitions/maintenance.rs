@@ -17,7 +17,8 @@ type Job = fn(&LogManager);
 /// Longer than any server runs.
 const FAR: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
-/// Starts the jobs, which run until they are aborted. One that is at work then finishes; the storage is ready for that.
+/// Starts the jobs, which run until they are aborted. One that is at work then finishes; the
+/// storage is ready for that.
 pub(crate) fn spawn(node: &NodeContext, storage: &Arc<LogManager>) -> Vec<JoinHandle<()>> {
     let log = &node.config.log;
     let delay = log.log_initial_task_delay_ms;
@@ -61,7 +62,8 @@ pub(crate) fn spawn(node: &NodeContext, storage: &Arc<LogManager>) -> Vec<JoinHa
     tasks
 }
 
-/// Does `job` after a delay and again after each period, where it may block, and never twice at a time.
+/// Does `job` after a delay and again after each period, where it may block, and never twice at a
+/// time.
 fn every(
     threads: &Threads,
     storage: &Arc<LogManager>,

@@ -1,14 +1,19 @@
-//! Pure: keeps the batches of an idempotent producer in order after one was refused for a passing reason.
+//! Pure: keeps the batches of an idempotent producer in order after one was refused for a passing
+//! reason.
 //!
-//! A producer has several batches of a partition under way. The first can arrive just before this broker leads, and the second
-//! just after. The second would get OUT_OF_ORDER_SEQUENCE_NUMBER, or be stored ahead of the first if the log does not know the
-//! producer. librdkafka reacts to that error with a new epoch for all its partitions, and then repeats records that are stored
-//! but not acknowledged. So a batch that directly follows a refused one on its connection gets the same error.
+//! A producer has several batches of a partition under way. The first can arrive just before this
+//! broker leads, and the second just after. The second would get OUT_OF_ORDER_SEQUENCE_NUMBER, or
+//! be stored ahead of the first if the log does not know the producer. librdkafka reacts to that
+//! error with a new epoch for all its partitions, and then repeats records that are stored but not
+//! acknowledged. So a batch that directly follows a refused one on its connection gets the same
+//! error.
 //!
-//! Any other batch ends that, and so does the repetition of a refused one. No batch is held back twice in a row.
+//! Any other batch ends that, and so does the repetition of a refused one. No batch is held back
+//! twice in a row.
 //!
-//! The first batch can also go to the former leader, and the second to the new one, which then sees only a gap. So a leader that
-//! has taken over excuses one gap of each producer, with NOT_LEADER_OR_FOLLOWER. If the gap is real, the repetition shows it.
+//! The first batch can also go to the former leader, and the second to the new one, which then sees
+//! only a gap. So a leader that has taken over excuses one gap of each producer, with
+//! NOT_LEADER_OR_FOLLOWER. If the gap is real, the repetition shows it.
 use base::{ProducerEpoch, ProducerId};
 use protocol::ErrorCode;
 use records::{BatchHeader, sequence_after};
@@ -31,7 +36,8 @@ const MAX_EXCUSED: usize = 1024;
 pub(crate) struct ExcusedGaps(BTreeSet<ProducerId>);
 
 impl ExcusedGaps {
-    /// Whether a batch that begins at sequence `sent` may be ahead of one that the former leader has refused.
+    /// Whether a batch that begins at sequence `sent` may be ahead of one that the former leader
+    /// has refused.
     pub(crate) fn excuse(&mut self, producer: ProducerId, sent: i32, expected: i32) -> bool {
         // Sequence numbers wrap around.
         let is_ahead = sequence_after(sent, -expected) < 1 << 30;
@@ -115,7 +121,8 @@ impl RefusedBatches {
         }
     }
 
-    /// Returns the error of the refused batch that this one directly follows, if there is one. Note the new refusal.
+    /// Returns the error of the refused batch that this one directly follows, if there is one. Note
+    /// the new refusal.
     pub(crate) fn take_error(
         &mut self,
         partition: NamedPartition<'_>,
@@ -160,8 +167,8 @@ mod tests {
 
     const REFUSED: ErrorCode = ErrorCode::NOT_LEADER_OR_FOLLOWER;
 
-    /// The batch with sequence 5 of partition 0 and epoch 0 is refused. Then batches of one record come as `(ms, partition, epoch,
-    /// sequence)`, of which these are held back.
+    /// The batch with sequence 5 of partition 0 and epoch 0 is refused. Then batches of one record
+    /// come as `(ms, partition, epoch, sequence)`, of which these are held back.
     #[track_caller]
     fn check(code: ErrorCode, batches: &[(i64, i32, i16, i32)], expected: &[bool]) {
         let partition = |index| NamedPartition {

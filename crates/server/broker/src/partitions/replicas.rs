@@ -1,12 +1,13 @@
-//! Replication between brokers: what this broker copies from the leaders of others, and what it asks the controller for as a
-//! leader itself.
+//! Replication between brokers: what this broker copies from the leaders of others, and what it
+//! asks the controller for as a leader itself.
 //!
-//! A partition's decisions are those of the crate `replication`. Here are the logs, connections, threads and clocks for them:
+//! A partition's decisions are those of the crate `replication`. Here are the logs, connections,
+//! threads and clocks for them:
 //!
 //! - [`Partition`](crate::partitions::partition::Partition) is a partition that is led here;
 //! - [`FollowerPartition`] is one that is followed here, in one leader epoch;
-//! - [`Fetchers`] keep all that are followed up to date, on threads of their own: a burst of clients must not make this broker
-//!   fall behind, and a slow disk here must not stop clients;
+//! - [`Fetchers`] keep all that are followed up to date, on threads of their own: a burst of
+//!   clients must not make this broker fall behind, and a slow disk here must not stop clients;
 //! - [`Proposals`] carry changes of the in-sync replicas to the controller.
 //!
 //! The metadata publisher moves partitions between these roles.

@@ -1,4 +1,5 @@
-//! What the fetch handler, the fetchers and the tasks of a leader share: throttles, and which followers have fetched.
+//! What the fetch handler, the fetchers and the tasks of a leader share: throttles, and which
+//! followers have fetched.
 use base::NodeId;
 use config::{ServerConfig, TopicConfig};
 use parking_lot::Mutex;
@@ -43,7 +44,8 @@ impl ReplicationState {
             .set_rate("follower", rate("follower.replication.throttled.rate"));
     }
 
-    /// Takes note of a follower's request. Returns a number that is larger than those of all earlier ones.
+    /// Takes note of a follower's request. Returns a number that is larger than those of all
+    /// earlier ones.
     pub(crate) fn note_fetch(&self, follower: NodeId) -> u64 {
         let mut fetches = self.fetches.lock();
         fetches.followers.insert(follower);

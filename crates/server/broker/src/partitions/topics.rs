@@ -1,5 +1,5 @@
-//! The topics this broker knows and the partitions it serves, as the request path wants them: one pointer to
-//! load, no lock.
+//! The topics this broker knows and the partitions it serves, as the request path wants them: one
+//! pointer to load, no lock.
 //!
 //! One writer, the metadata publisher, replaces the table; readers keep the one
 //! they loaded. The table shares everything that did not change.

@@ -1,11 +1,13 @@
 //! The admin port: is it alive, is it ready, what does it count.
 //!
-//! `/livez` answers as long as the process serves at all. `/readyz` says whether clients can be sent here, with
-//! the reasons if not. `/metrics` is Prometheus text. The port binds to loopback unless told otherwise and
-//! changes nothing: it has no route that writes. `mainstem.http.*` gives it TLS and a login.
+//! `/livez` answers as long as the process serves at all. `/readyz` says whether clients can be
+//! sent here, with the reasons if not. `/metrics` is Prometheus text. The port binds to loopback
+//! unless told otherwise and changes nothing: it has no route that writes. `mainstem.http.*` gives
+//! it TLS and a login.
 //!
-//! It is served before the node touches its disks, and until the node has closed them. It has a thread of its own, so that probes do not
-//! wait for a start, and the controller does not wait for a scrape of many partitions.
+//! It is served before the node touches its disks, and until the node has closed them. It has a
+//! thread of its own, so that probes do not wait for a start, and the controller does not wait for
+//! a scrape of many partitions.
 mod login;
 
 use crate::{

@@ -68,7 +68,8 @@ use storage::{LogConfig, LogManager, StorageOptions};
 use tokio::{sync::mpsc, task::JoinHandle};
 use wire::Text;
 
-/// What clients may hold on a small machine, unless the settings say less: one request of the largest size must fit.
+/// What clients may hold on a small machine, unless the settings say less: one request of the
+/// largest size must fit.
 const MIN_CLIENT_MEMORY: u64 = 256 << 20;
 /// Fetch sessions remember one partition for each so many bytes of that. It takes a tenth of them.
 const MEMORY_PER_SESSION_PARTITION: u64 = 2 << 10;
@@ -108,7 +109,8 @@ impl Broker {
         started.unwrap_or(Err(StartError::TooSlow(timeout)))
     }
 
-    /// The body of an `async fn` is compiled in each crate that polls it. Boxed, it is compiled once, here.
+    /// The body of an `async fn` is compiled in each crate that polls it. Boxed, it is compiled
+    /// once, here.
     #[inline(never)]
     fn start_boxed(host: Host, config: ServerConfig) -> Pending<Result<Self, StartError>> {
         Box::pin(Self::start_without_timeout(host, config))
@@ -242,7 +244,8 @@ impl Broker {
         broker.serve(0, bound)?;
         broker.start_background_work(proposals);
         node.set_running(true);
-        // The broker may lead partitions already, so clients and followers must not wait for the controllers.
+        // The broker may lead partitions already, so clients and followers must not wait for the
+        // controllers.
         if broker.source.voter().is_some() {
             lifecycle.join_controllers().await?;
         }
@@ -274,8 +277,9 @@ impl Broker {
         self.services.node.config.log_dirs()
     }
 
-    /// Waits until the broker cannot go on: its metadata log cannot be written, or its last log directory is offline. As
-    /// in Kafka a server then stops, so that whoever watches over it notices.
+    /// Waits until the broker cannot go on: its metadata log cannot be written, or its last log
+    /// directory is offline. As in Kafka a server then stops, so that whoever watches over it
+    /// notices.
     pub async fn failed(&self) -> FatalError {
         let (last, mut left) = mpsc::channel(1);
         let online = AtomicUsize::new(self.log_dirs().len());
@@ -292,8 +296,8 @@ impl Broker {
         }
     }
 
-    /// Hands partitions over to other brokers, stops serving, flushes and closes everything. What was acknowledged is safe either
-    /// way; after this, the next start has nothing to recover.
+    /// Hands partitions over to other brokers, stops serving, flushes and closes everything. What
+    /// was acknowledged is safe either way; after this, the next start has nothing to recover.
     pub async fn shutdown(self) -> Result<(), storage::Error> {
         self.stop_boxed().await
     }
@@ -654,8 +658,8 @@ fn check_features(config: &ServerConfig) -> Result<(), StartError> {
     })
 }
 
-/// Opens and locks the log directories; new ones become those of a new cluster, or of the controllers' one. Nothing is written to them before it is known
-/// whose they are.
+/// Opens and locks the log directories; new ones become those of a new cluster, or of the
+/// controllers' one. Nothing is written to them before it is known whose they are.
 async fn open_storage(
     host: &Host,
     config: &ServerConfig,
@@ -684,8 +688,9 @@ async fn open_storage(
         None if config.quorum.controller_quorum_voters.0.len() > 1
             && config.node.process_roles.controller =>
         {
-            let why = "it is new, and several controllers need the same cluster id; format the log directories of each node with the same \
-                       one (kafka-storage format --cluster-id ID --config FILE)";
+            let why = "it is new, and several controllers need the same cluster id; format the log \
+                 directories of each node with the same one (kafka-storage format --cluster-id ID \
+                 --config FILE)";
             return Err(identity::unusable(
                 &config.metadata_log_dir(),
                 why.to_owned(),
@@ -703,8 +708,8 @@ async fn open_storage(
     Ok(storage)
 }
 
-/// What clients are told to connect to. A port that the system chose and a host that was left open are known
-/// only now.
+/// What clients are told to connect to. A port that the system chose and a host that was left open
+/// are known only now.
 fn advertised(
     host: &Host,
     config: &ServerConfig,

@@ -1,8 +1,9 @@
 //! Tells a new log directory from one whose disk is not mounted. Both are empty.
 //!
-//! The cluster's metadata has the ids of the log directories that this server used last. If one of them is nowhere, and there is an
-//! empty folder, then the empty one is probably a mount point. A server that formatted it would begin its partitions again at
-//! offset 0. So the start is refused, before anything is written.
+//! The cluster's metadata has the ids of the log directories that this server used last. If one of
+//! them is nowhere, and there is an empty folder, then the empty one is probably a mount point. A
+//! server that formatted it would begin its partitions again at offset 0. So the start is refused,
+//! before anything is written.
 use crate::{
     cluster::identity::{META_PROPERTIES, RECOVERY_POINTS, unusable},
     context::error::StartError,
@@ -19,8 +20,9 @@ use uuid::Uuid;
 /// What a server leaves in a log directory.
 const LEFT_BY_SERVERS: [&str; 3] = [META_PROPERTIES, RECOVERY_POINTS, "__cluster_metadata-0"];
 
-/// Refuses empty log directories in place of which there should be data, or all empty ones if `mainstem.format.empty.folders` is
-/// `false`. Writes nothing. [`Broker::start`](crate::Broker::start) does this itself.
+/// Refuses empty log directories in place of which there should be data, or all empty ones if
+/// `mainstem.format.empty.folders` is `false`. Writes nothing.
+/// [`Broker::start`](crate::Broker::start) does this itself.
 ///
 /// # Errors
 /// If a folder is refused, or the metadata log cannot be read.
@@ -58,9 +60,10 @@ pub(crate) fn check(files: &dyn FileSystem, config: &ServerConfig) -> Result<(),
         return Err(unusable(
             &metadata_dir,
             format!(
-                "it is empty, but the metadata log of cluster `{cluster_id}` should be there, to which other log directories belong; \
-                 nothing was changed; is its disk mounted? If the metadata log is in another folder, set metadata.log.dir to that. \
-                 If it is lost, restore a backup"
+                "it is empty, but the metadata log of cluster `{cluster_id}` should be there, to \
+                 which other log directories belong; nothing was changed; is its disk mounted? If \
+                 the metadata log is in another folder, set metadata.log.dir to that. If it is \
+                 lost, restore a backup"
             ),
         ));
     }
@@ -73,8 +76,9 @@ pub(crate) fn check(files: &dyn FileSystem, config: &ServerConfig) -> Result<(),
         return Err(unusable(
             first,
             format!(
-                "it is empty, and a log directory that this server used before is missing, with its records; nothing was changed; is \
-                 the disk mounted? To go on without those records, run `{format}`{or_without}"
+                "it is empty, and a log directory that this server used before is missing, with \
+                 its records; nothing was changed; is the disk mounted? To go on without those \
+                 records, run `{format}`{or_without}"
             ),
         ));
     }
@@ -82,8 +86,9 @@ pub(crate) fn check(files: &dyn FileSystem, config: &ServerConfig) -> Result<(),
         return Err(unusable(
             first,
             format!(
-                "it is empty, and mainstem.format.empty.folders=false forbids the server to format it; nothing was changed; is the \
-                 disk mounted? If the folder is new, run `{format}`"
+                "it is empty, and mainstem.format.empty.folders=false forbids the server to \
+                 format it; nothing was changed; is the disk mounted? If the folder is new, run \
+                 `{format}`"
             ),
         ));
     }
@@ -122,7 +127,8 @@ impl Identity {
     }
 }
 
-/// Whether a directory that this server registered last is none of these. One that does not say its id may be any.
+/// Whether a directory that this server registered last is none of these. One that does not say its
+/// id may be any.
 fn is_missing(
     files: &dyn FileSystem,
     config: &ServerConfig,

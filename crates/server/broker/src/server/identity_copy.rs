@@ -1,7 +1,7 @@
 //! A second copy of `meta.properties`, from which a node of a cluster restores that file.
 //!
-//! No other node can say whose a log directory is. The copy has the text twice, so that its own damage shows. A file that somebody
-//! has written anew is believed.
+//! No other node can say whose a log directory is. The copy has the text twice, so that its own
+//! damage shows. A file that somebody has written anew is believed.
 use crate::cluster::identity::{META_PROPERTIES, differs_in_one_bit, has_other_controllers};
 use config::ServerConfig;
 use host::{Host, files};

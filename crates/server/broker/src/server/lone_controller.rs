@@ -1,11 +1,14 @@
-//! Lets a single node start whose controller listener names TLS or SASL, and that has no settings for either.
+//! Lets a single node start whose controller listener names TLS or SASL, and that has no settings
+//! for either.
 //!
-//! Its broker reaches its controller inside the process, so that listener can stay closed. Earlier releases never opened it, and
-//! their files must keep working. Settings that exist and cannot be used still stop the start.
+//! Its broker reaches its controller inside the process, so that listener can stay closed. Earlier
+//! releases never opened it, and their files must keep working. Settings that exist and cannot be
+//! used still stop the start.
 use config::{Listener, MissingFeature, ProcessRoles, SecurityProtocol, ServerConfig};
 use host::network::Network;
 
-/// Like [`ServerConfig::missing_feature`], for the listeners that a broker with these settings opens.
+/// Like [`ServerConfig::missing_feature`], for the listeners that a broker with these settings
+/// opens.
 pub fn missing_feature(config: &ServerConfig) -> Option<MissingFeature> {
     let mut served = config.clone();
     served
@@ -24,7 +27,8 @@ pub(super) fn served_listeners(network: &Network, config: &ServerConfig) -> Serv
         tracing::warn!(
             listener = listener.name,
             protocol = listener.protocol.name(),
-            "the listener for controllers stays closed; to let other nodes join, add its `ssl.*` or `sasl.*` settings"
+            "the listener for controllers stays closed; to let other nodes join, add its `ssl.*` \
+             or `sasl.*` settings"
         );
     }
     served

@@ -1,18 +1,21 @@
-//! The metadata publisher: makes this broker's logs, roles, coordinators and tables what the newest image says.
+//! The metadata publisher: makes this broker's logs, roles, coordinators and tables what the newest
+//! image says.
 //!
-//! One image at a time: it compares the image with the last one it carried out, creates, opens and deletes logs, gives
-//! coordinators their partitions, publishes the new table, and only then says that the image is applied here. Who created
-//! a topic waits for that, so that it can be used at once.
+//! One image at a time: it compares the image with the last one it carried out, creates, opens and
+//! deletes logs, gives coordinators their partitions, publishes the new table, and only then says
+//! that the image is applied here. Who created a topic waits for that, so that it can be used at
+//! once.
 //!
-//! This broker leads a partition, or follows its leader, or has no role in it. It takes roles once it is registered: before,
-//! the metadata speaks of its former life, after which it may have lost records. When a role changes, the former one is over
-//! before the next begins.
+//! This broker leads a partition, or follows its leader, or has no role in it. It takes roles once
+//! it is registered: before, the metadata speaks of its former life, after which it may have lost
+//! records. When a role changes, the former one is over before the next begins.
 //!
-//! Thousands of logs take seconds. So the work is done on a thread where it may block, while the task that waits for images
-//! shares its thread with listeners, group timers and the metadata quorum.
+//! Thousands of logs take seconds. So the work is done on a thread where it may block, while the
+//! task that waits for images shares its thread with listeners, group timers and the metadata
+//! quorum.
 //!
-//! A log without a topic is deleted only if the metadata has a record of the topic's deletion. Otherwise it may be the
-//! metadata that lacks something, and the log is set aside.
+//! A log without a topic is deleted only if the metadata has a record of the topic's deletion.
+//! Otherwise it may be the metadata that lacks something, and the log is set aside.
 mod new_disk;
 mod tiers;
 
@@ -69,12 +72,14 @@ pub(crate) struct MetadataPublisher {
     reconfigurer: Reconfigurer,
     /// The image that is applied, or being applied.
     image: Arc<MetadataImage>,
-    /// Partitions led here whose logs found the disk full or no file descriptor left, or wait for their remote tier.
+    /// Partitions led here whose logs found the disk full or no file descriptor left, or wait for
+    /// their remote tier.
     without_log: BTreeSet<(TopicId, i32)>,
-    /// Partitions whose logs were not found at the start, while a log directory was offline. The logs may be there, so no new
-    /// ones are made: those would begin again at offset 0.
+    /// Partitions whose logs were not found at the start, while a log directory was offline. The
+    /// logs may be there, so no new ones are made: those would begin again at offset 0.
     maybe_offline: BTreeSet<(TopicId, i32)>,
-    /// Partitions without a leader whose replica here was on a disk that is gone, and whose records another replica may have.
+    /// Partitions without a leader whose replica here was on a disk that is gone, and whose records
+    /// another replica may have.
     on_new_disk: BTreeSet<(TopicId, i32)>,
     /// The topics that have throttled replicas.
     throttled: BTreeMap<TopicId, ThrottledTopic>,
@@ -176,7 +181,8 @@ impl MetadataPublisher {
         }
 
         let mut table = TopicTable::clone(&self.topics.load());
-        // Closed once more when they are out of the table, for whoever looked them up there after the first time.
+        // Closed once more when they are out of the table, for whoever looked them up there after
+        // the first time.
         let mut gone = self.remove_topics(&mut table, &changes.topics_deleted);
         for topic in &changes.topics_created {
             let topic = self.new_topic(&after, topic);
@@ -335,7 +341,8 @@ impl MetadataPublisher {
         }
     }
 
-    /// Gives this broker its role in a partition. Returns the partition if it is not led here any more.
+    /// Gives this broker its role in a partition. Returns the partition if it is not led here any
+    /// more.
     fn apply_partition(
         &mut self,
         table: &mut TopicTable,
@@ -586,8 +593,9 @@ impl MetadataPublisher {
             tracing::error!(
                 directories = directories.collect::<Vec<_>>().join(","),
                 partitions = self.maybe_offline.len(),
-                "partitions are not served, because their logs may be in a log directory that is offline; repair it, or remove it from \
-                 log.dirs to begin these partitions without their records; then start again"
+                "partitions are not served, because their logs may be in a log directory that is \
+                 offline; repair it, or remove it from log.dirs to begin these partitions without \
+                 their records; then start again"
             );
         }
     }
@@ -597,8 +605,9 @@ impl MetadataPublisher {
         self.remove_strays(self.logs_where(|owner| owner.is_none()));
     }
 
-    /// Deletes the replicas that moved to other brokers while this one was away. Only metadata that knows the registration of this
-    /// process is new enough to say so. A log stays as long as nobody leads the partition.
+    /// Deletes the replicas that moved to other brokers while this one was away. Only metadata that
+    /// knows the registration of this process is new enough to say so. A log stays as long as
+    /// nobody leads the partition.
     fn remove_moved_logs(&self) {
         let here = self.node.node_id;
         let has_moved = |owner: Option<&::metadata::Partition>| {

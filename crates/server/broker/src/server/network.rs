@@ -1,4 +1,5 @@
-//! Sockets: who listens, which thread serves a connection, how bytes become frames and replies become bytes.
+//! Sockets: who listens, which thread serves a connection, how bytes become frames and replies
+//! become bytes.
 
 mod closed;
 mod connection;

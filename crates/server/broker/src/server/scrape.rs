@@ -1,7 +1,9 @@
-//! What `/metrics` says: Kafka's names as the common JMX exporter rules spell them, and those of kafka_exporter.
+//! What `/metrics` says: Kafka's names as the common JMX exporter rules spell them, and those of
+//! kafka_exporter.
 //!
-//! Everything is computed at the scrape, from counters and from the state itself. A metric of Kafka's that nothing here
-//! could give a true value is not written: a board then shows a gap, not a zero that would be believed.
+//! Everything is computed at the scrape, from counters and from the state itself. A metric of
+//! Kafka's that nothing here could give a true value is not written: a board then shows a gap, not
+//! a zero that would be believed.
 mod cleaner;
 mod clients;
 mod cluster;
@@ -56,7 +58,8 @@ pub(crate) async fn text(services: &Services) -> String {
     encoder.into_text()
 }
 
-/// The metrics of a node that starts or stops. Its partitions have no roles, and its metadata may be old, so it says nothing about them.
+/// The metrics of a node that starts or stops. Its partitions have no roles, and its metadata may
+/// be old, so it says nothing about them.
 pub(crate) fn text_while_not_running(services: Option<&Services>) -> String {
     let mut encoder = Encoder::default();
     health::write_while_not_running(services, &mut encoder);

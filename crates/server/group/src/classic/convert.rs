@@ -1,4 +1,5 @@
-//! What a classic group hands over when it becomes a consumer group, and takes over when it comes from one.
+//! What a classic group hands over when it becomes a consumer group, and takes over when it comes
+//! from one.
 
 use super::{ClassicGroup, Error, Member, State};
 use crate::{
@@ -35,7 +36,8 @@ impl ClassicGroup {
         (self.generation, members.collect())
     }
 
-    /// Returns a stable group whose members' sessions have begun, and its record. `None` if they share no protocol.
+    /// Returns a stable group whose members' sessions have begun, and its record. `None` if they
+    /// share no protocol.
     pub(crate) fn import(
         turn: &mut Turn<'_>,
         id: &GroupId,

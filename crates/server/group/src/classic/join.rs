@@ -11,8 +11,8 @@ use coordinator::Token;
 use std::time::Duration;
 use wire::Text;
 
-/// Most ids that a group gives out before their owners come back with them. They live for a session timeout that
-/// the client chose.
+/// Most ids that a group gives out before their owners come back with them. They live for a session
+/// timeout that the client chose.
 const MAX_PENDING: usize = 10_000;
 /// Longest member id, so that it fits Kafka's older string format everywhere.
 const MAX_MEMBER_ID_BYTES: usize = i16::MAX as usize;
@@ -109,7 +109,8 @@ impl ClassicGroup {
         }
     }
 
-    /// The client is to come back with the id, so that one lost answer does not leave a member behind (KIP-394).
+    /// The client is to come back with the id, so that one lost answer does not leave a member
+    /// behind (KIP-394).
     fn hand_out_id(&mut self, turn: &mut Turn<'_>, token: Token, join: &Join, member_id: MemberId) {
         if self.pending.len() >= MAX_PENDING {
             return turn.answer(
@@ -241,7 +242,8 @@ impl ClassicGroup {
         self.rebalance(turn, reason(member_id, why, join));
     }
 
-    /// A static member came back without its id: the new id gets the old one's place and assignment (KIP-345).
+    /// A static member came back without its id: the new id gets the old one's place and assignment
+    /// (KIP-345).
     fn replace(
         &mut self,
         turn: &mut Turn<'_>,
@@ -339,7 +341,8 @@ impl ClassicGroup {
                 ..self.joined(&member_id, members)
             }
         } else {
-            // A client that cannot skip must not believe that it leads, or it would assign anew (KIP-814).
+            // A client that cannot skip must not believe that it leads, or it would assign anew
+            // (KIP-814).
             JoinReply {
                 leader: old_leader,
                 ..self.joined(&member_id, Vec::new())

@@ -94,8 +94,8 @@ impl Member {
         self
     }
 
-    /// Takes over what the client says about itself, in copies: a small name must not hold a whole request in
-    /// memory.
+    /// Takes over what the client says about itself, in copies: a small name must not hold a whole
+    /// request in memory.
     pub(super) fn update(&mut self, join: &Join) {
         self.client_id = join.client_id.detached();
         self.client_host = join.client_host.detached();

@@ -93,7 +93,8 @@ impl ClassicGroup {
         self.cancel_join_timer(turn);
         self.remove_absent(turn);
         if !self.members.is_empty() && !self.elect_leader() {
-            // Only static members are left, none of which has come back. They stay until their sessions end.
+            // Only static members are left, none of which has come back. They stay until their
+            // sessions end.
             self.initial = false;
             let delay = self.rebalance_timeout().max(Duration::from_millis(1));
             return self.set_join_timer(turn, delay, None);
@@ -119,7 +120,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Keeps a leader that has joined; otherwise takes the eldest member that has. Returns whether there is one.
+    /// Keeps a leader that has joined; otherwise takes the eldest member that has. Returns whether
+    /// there is one.
     fn elect_leader(&mut self) -> bool {
         let leader = self.leader.as_ref().and_then(|id| self.members.get(id));
         if leader.is_some_and(|leader| leader.awaiting_join.is_some()) {

@@ -81,7 +81,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Replaying the record makes the group stable. Members that the leader forgot get an empty assignment.
+    /// Replaying the record makes the group stable. Members that the leader forgot get an empty
+    /// assignment.
     fn persist_assignment(&mut self, turn: &mut Turn<'_>, assignments: &[(MemberId, Bytes)]) {
         let by_member: BTreeMap<&MemberId, &Bytes> = assignments
             .iter()

@@ -1,6 +1,7 @@
 //! The assignors: which member is to read which partition.
 //!
-//! Members with the same topics form a class. Most groups have one, and no assignor looks at each topic for each member.
+//! Members with the same topics form a class. Most groups have one, and no assignor looks at each
+//! topic for each member.
 
 mod range;
 #[cfg(test)]
@@ -60,7 +61,8 @@ pub(super) struct Subscriber<'a> {
     pub(super) instance_id: Option<&'a InstanceId>,
     /// From [`Problem::add_class`].
     pub(super) class: usize,
-    /// The last target. It may have partitions that are gone, or that the member no longer subscribes to.
+    /// The last target. It may have partitions that are gone, or that the member no longer
+    /// subscribes to.
     pub(super) previous: Option<&'a Assignment>,
 }
 
@@ -80,7 +82,8 @@ pub(super) struct Problem<'a> {
 }
 
 impl<'a> Problem<'a> {
-    /// Returns the class of members that subscribe to these topics, each given with its number of partitions.
+    /// Returns the class of members that subscribe to these topics, each given with its number of
+    /// partitions.
     pub(super) fn add_class(&mut self, topics: impl IntoIterator<Item = (TopicId, i32)>) -> usize {
         let topics: BTreeMap<TopicId, i32> = topics.into_iter().collect_map();
         let next = self.classes.len();

@@ -1,8 +1,8 @@
 //! Members of the classic protocol in a consumer group.
 //!
-//! The broker plays their leader. A join is answered at once and does what a heartbeat of the consumer protocol does.
-//! The sync returns the assignment, and a heartbeat asks for another join whenever the member has a step to take. The
-//! member epoch is their generation.
+//! The broker plays their leader. A join is answered at once and does what a heartbeat of the
+//! consumer protocol does. The sync returns the assignment, and a heartbeat asks for another join
+//! whenever the member has a step to take. The member epoch is their generation.
 
 use super::{
     Assignment, ConsumerGroup, PROTOCOL_TYPE, TopicPartition,
@@ -226,7 +226,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// Gives the member its rebalance timeout to join, counted from the first time that it is asked.
+    /// Gives the member its rebalance timeout to join, counted from the first time that it is
+    /// asked.
     fn ask_to_join(&self, turn: &mut Turn<'_>, member_id: &MemberId, member: &Member) -> Error {
         if !turn.has_rebalance_timeout(&self.id, member_id) {
             let timeout = member.profile.rebalance_timeout();

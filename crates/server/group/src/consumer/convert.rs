@@ -1,7 +1,9 @@
-//! Changes a group with members from classic to consumer and back (`group.consumer.migration.policy`).
+//! Changes a group with members from classic to consumer and back
+//! (`group.consumer.migration.policy`).
 //!
-//! The first member of the consumer protocol upgrades a group, and the last one to go downgrades it. Either is one batch:
-//! the tombstones of the old kind, then the records of the new one. Offsets stay as they are.
+//! The first member of the consumer protocol upgrades a group, and the last one to go downgrades
+//! it. Either is one batch: the tombstones of the old kind, then the records of the new one.
+//! Offsets stay as they are.
 
 use super::{
     Assignment, ConsumerGroup, Event, PROTOCOL_TYPE, State,
@@ -35,7 +37,8 @@ fn allows(cluster: &Cluster, direction: &str) -> bool {
 }
 
 impl ConsumerGroup {
-    /// Converts a classic group and lets `join` add a member to it. If either fails, the classic group goes on undisturbed.
+    /// Converts a classic group and lets `join` add a member to it. If either fails, the classic
+    /// group goes on undisturbed.
     pub(super) fn upgrade<T>(
         turn: &mut Turn<'_>,
         classic: &mut ClassicGroup,
@@ -115,7 +118,8 @@ impl ConsumerGroup {
             .iter_mut()
             .for_each(|(_, assigned, _)| assigned.retain(|partition| taken.insert(*partition)));
 
-        // If the leader has left partitions out, the hash stays 0, and the first heartbeat computes a target.
+        // If the leader has left partitions out, the hash stays 0, and the first heartbeat computes
+        // a target.
         let topics = group
             .index
             .topics
@@ -130,7 +134,8 @@ impl ConsumerGroup {
         }
 
         for (member_id, mut assigned, owned) in claims {
-            // During a cooperative rebalance a member can still own a partition that is assigned to nobody.
+            // During a cooperative rebalance a member can still own a partition that is assigned to
+            // nobody.
             assigned.extend(
                 owned
                     .into_iter()
@@ -202,8 +207,8 @@ impl ConsumerGroup {
             .is_some()
     }
 
-    /// Downgrades the group if a classic member takes the place of the last static member of the consumer protocol.
-    /// Returns the generation and the protocol of the classic group if it has.
+    /// Downgrades the group if a classic member takes the place of the last static member of the
+    /// consumer protocol. Returns the generation and the protocol of the classic group if it has.
     pub(super) fn downgrade_with(
         &self,
         turn: &mut Turn<'_>,
@@ -224,7 +229,8 @@ impl ConsumerGroup {
                 .filter(|(member_id, _)| *member_id != former_id)
         };
 
-        // Without a rebalance, the assignment must be complete and fit the subscription (KAFKA-19546).
+        // Without a rebalance, the assignment must be complete and fit the subscription
+        // (KAFKA-19546).
         let is_settled = !update.changes_subscription()
             && self.state() != State::Assigning
             && self.hash_checked_at == Some(turn.cluster.topics_version())
@@ -243,8 +249,8 @@ impl ConsumerGroup {
         (1..=turn.config.max_size()).contains(&members) && allows(turn.cluster, "downgrade")
     }
 
-    /// `departed` is the member whose departure calls for a rebalance, if one is needed. Returns `None`, and does
-    /// nothing, if the members have no protocol in common.
+    /// `departed` is the member whose departure calls for a rebalance, if one is needed. Returns
+    /// `None`, and does nothing, if the members have no protocol in common.
     fn downgrade<'a>(
         &self,
         turn: &mut Turn<'_>,
@@ -252,7 +258,8 @@ impl ConsumerGroup {
         departed: Option<&MemberId>,
     ) -> Option<(Generation, Text)> {
         let mut converted = Vec::new();
-        // The group epoch may be ahead of all members. With it, they would lose their partitions before they can commit.
+        // The group epoch may be ahead of all members. With it, they would lose their partitions
+        // before they can commit.
         let mut newest_epoch = None;
         for (member_id, profile, progress) in members {
             converted.push(classic_member(turn.cluster, member_id, profile, progress)?);
@@ -264,8 +271,9 @@ impl ConsumerGroup {
         let (mut classic, mut record) =
             ClassicGroup::import(turn, &self.id, (PROTOCOL_TYPE, generation), converted)?;
         if let Some(member_id) = departed {
-            // The log does not know of a rebalance until it ends. As in any classic group, the departed member stays in
-            // the record, so that a coordinator that takes over meanwhile sees it time out and rebalances.
+            // The log does not know of a rebalance until it ends. As in any classic group, the
+            // departed member stays in the record, so that a coordinator that takes over meanwhile
+            // sees it time out and rebalances.
             let timeout_ms = turn
                 .cluster
                 .settings(&self.id)
@@ -316,8 +324,8 @@ fn read_member(
         subscription::decode(&stored.assignment).map_err(|_| unreadable("assignment"))?;
     if assignment.user_data.is_some_and(|data| !data.is_empty()) {
         return Err(format!(
-            "the assignment of member `{member_id}` has user data of a custom assignor, which would be lost; change to a \
-             built-in assignor, or stop all members first"
+            "the assignment of member `{member_id}` has user data of a custom assignor, which \
+             would be lost; change to a built-in assignor, or stop all members first"
         ));
     }
 

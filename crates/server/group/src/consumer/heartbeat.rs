@@ -176,7 +176,8 @@ impl ConsumerGroup {
             (Some(member), None) => Ok(Sender::Known(member)),
             (None, Some(owner)) => Ok(Sender::Successor(owner, self.member(owner)?)),
             (Some(_), Some(owner)) => Err(Failure::InvalidRequest(format!(
-                "member `{member_id}` is in the group already and cannot take the instance id of `{owner}`; join with a new member id"
+                "member `{member_id}` is in the group already and cannot take the instance id of \
+                 `{owner}`; join with a new member id"
             ))),
         }
     }

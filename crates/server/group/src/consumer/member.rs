@@ -72,7 +72,8 @@ pub(super) enum MemberState {
 }
 
 impl Member {
-    /// The error for an offset request with the wrong epoch. A classic member knows its epoch as a generation.
+    /// The error for an offset request with the wrong epoch. A classic member knows its epoch as a
+    /// generation.
     pub(super) fn stale_epoch(&self, sent: i32) -> Failure {
         let current = self.progress.epoch;
         match self.profile.classic {
@@ -125,7 +126,8 @@ impl Progress {
             .copied()
     }
 
-    /// The same assignment for a member that begins again at `epoch`, as the next process of a static member does.
+    /// The same assignment for a member that begins again at `epoch`, as the next process of a
+    /// static member does.
     pub(super) fn restarted(&self, epoch: i32) -> Self {
         let from_start =
             |held: &HeldPartitions| held.keys().map(|partition| (*partition, 0)).collect_map();

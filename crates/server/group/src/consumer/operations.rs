@@ -25,7 +25,8 @@ pub struct Heartbeat {
     pub rebalance_timeout_ms: Option<i32>,
     /// The topics that the member subscribes to by name.
     pub topics: Option<Vec<Text>>,
-    /// A regular expression that has passed [`check_pattern`](super::check_pattern). The empty text removes it.
+    /// A regular expression that has passed [`check_pattern`](super::check_pattern). The empty text
+    /// removes it.
     pub pattern: Option<Text>,
     /// The assignor that the member prefers.
     pub assignor: Option<Text>,

@@ -1,8 +1,10 @@
-//! Subscriptions by pattern: which topics match is found out off the shard, and then written to the log.
+//! Subscriptions by pattern: which topics match is found out off the shard, and then written to the
+//! log.
 //!
-//! A heartbeat asks for a [`PatternSearch`] when a pattern is new or topics were created or deleted. The shell runs it
-//! and hands the result back. Until then a new pattern matches nothing. As in Kafka, a search finds only topics that
-//! the member whose heartbeat has started it may describe.
+//! A heartbeat asks for a [`PatternSearch`] when a pattern is new or topics were created or
+//! deleted. The shell runs it and hands the result back. Until then a new pattern matches nothing.
+//! As in Kafka, a search finds only topics that the member whose heartbeat has started it may
+//! describe.
 
 use super::{ConsumerGroup, Heartbeat, re2};
 use crate::{Cluster, Effect, GroupId, turn::Turn};
@@ -15,7 +17,8 @@ use std::{
 };
 use wire::Text;
 
-/// Time after which a search is taken to be lost, as when the log refused the turn that asked for it.
+/// Time after which a search is taken to be lost, as when the log refused the turn that asked for
+/// it.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shortest time between two searches for the same patterns, however often topics are created.
 const SEARCH_PAUSE: Duration = Duration::from_secs(1);
@@ -57,8 +60,8 @@ pub(super) struct Searches {
     confirmed_at: Option<u64>,
 }
 
-/// The work of matching a group's patterns against all topics. It can be done in slices, so that an expensive pattern
-/// does not hold up other groups.
+/// The work of matching a group's patterns against all topics. It can be done in slices, so that an
+/// expensive pattern does not hold up other groups.
 #[derive(Clone, Debug)]
 pub struct PatternSearch {
     cluster: Cluster,
@@ -84,7 +87,8 @@ impl PatternSearch {
         &self.result.group_id
     }
 
-    /// Searches until all is done, or until `should_pause` says so after a topic. Returns whether all is done.
+    /// Searches until all is done, or until `should_pause` says so after a topic. Returns whether
+    /// all is done.
     pub fn run(&mut self, mut should_pause: impl FnMut() -> bool) -> bool {
         while let Some(pattern) = self.patterns.front() {
             let (after, mut matches) = self.position.take().unwrap_or_default();

@@ -1,8 +1,9 @@
 //! Compiles regular expressions in the syntax of RE2, which is what consumers subscribe with.
 //!
-//! The `regex` crate has the same design: matching takes time linear in the text, and there is no backtracking. Its
-//! syntax differs in a few places, which are rewritten here: `\Q...\E`, a `{` that begins no repetition, `\<` and `\>`,
-//! and `[`, `-`, `&` and `~` inside a class. A pattern must match the whole name of a topic.
+//! The `regex` crate has the same design: matching takes time linear in the text, and there is no
+//! backtracking. Its syntax differs in a few places, which are rewritten here: `\Q...\E`, a `{`
+//! that begins no repetition, `\<` and `\>`, and `[`, `-`, `&` and `~` inside a class. A pattern
+//! must match the whole name of a topic.
 
 use crate::Failure;
 use regex::bytes::{Regex, RegexBuilder};
@@ -35,7 +36,8 @@ pub(super) enum Error {
     TooManyRepetitions,
 }
 
-/// Checks that a pattern is valid and not too large. That can take milliseconds, so call it off the shard.
+/// Checks that a pattern is valid and not too large. That can take milliseconds, so call it off the
+/// shard.
 pub fn check_pattern(pattern: &str) -> Result<(), Failure> {
     compile(pattern).map(drop).map_err(|problem| {
         let shown: String = pattern.chars().take(MAX_SHOWN_LENGTH).collect();

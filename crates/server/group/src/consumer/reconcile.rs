@@ -1,4 +1,5 @@
-//! Moves one member towards its target assignment, without ever giving it a partition that another one holds.
+//! Moves one member towards its target assignment, without ever giving it a partition that another
+//! one holds.
 
 use super::{
     Assignment, ConsumerGroup, TopicPartition,
@@ -23,8 +24,8 @@ pub(super) struct Step<'a> {
 }
 
 impl ConsumerGroup {
-    /// Writes what has changed: the member, the group epoch, the target, and the member's assignment. `owned` is what
-    /// the member says that it owns, if it says so.
+    /// Writes what has changed: the member, the group epoch, the target, and the member's
+    /// assignment. `owned` is what the member says that it owns, if it says so.
     pub(super) fn update_member<'a>(
         &self,
         turn: &mut Turn<'_>,
@@ -42,7 +43,8 @@ impl ConsumerGroup {
             turn.out
                 .records
                 .push(self.progress_record(update.member_id, Some(after)));
-            // A timeout is checked against the member's state when it is due, so none has to be cancelled.
+            // A timeout is checked against the member's state when it is due, so none has to be
+            // cancelled.
             if after.state == MemberState::Unrevoked && update.profile.classic.is_none() {
                 let timeout = update.profile.rebalance_timeout();
                 turn.start_rebalance_timeout(&self.id, update.member_id, after.epoch, timeout);

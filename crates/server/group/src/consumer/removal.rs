@@ -27,7 +27,8 @@ impl ConsumerGroup {
         self.remove(turn, &[member_id].into());
     }
 
-    /// Writes the removal of members. Their partitions are free at once, and the next heartbeat computes a new target.
+    /// Writes the removal of members. Their partitions are free at once, and the next heartbeat
+    /// computes a new target.
     pub(super) fn remove(&self, turn: &mut Turn<'_>, member_ids: &BTreeSet<&MemberId>) {
         if self.downgrade_without(turn, member_ids) {
             return;

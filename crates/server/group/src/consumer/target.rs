@@ -14,7 +14,8 @@ use std::{
 };
 use wire::Text;
 
-/// A member as a request leaves it. The group does not show that before the records of the turn are replayed.
+/// A member as a request leaves it. The group does not show that before the records of the turn are
+/// replayed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Update<'a> {
     pub(super) member_id: &'a MemberId,
@@ -48,7 +49,8 @@ pub(super) struct MemberTarget<'a> {
 }
 
 impl ConsumerGroup {
-    /// Notes that a change of the cluster's topics does not concern this group, so that the next heartbeats need not look.
+    /// Notes that a change of the cluster's topics does not concern this group, so that the next
+    /// heartbeats need not look.
     pub(super) fn check_metadata_hash(&mut self, turn: &Turn<'_>) {
         if self.may_have_changed_topics(turn.cluster) {
             let subscriptions = self
@@ -94,8 +96,8 @@ impl ConsumerGroup {
                 && changes_assignor())
     }
 
-    /// Raises the group epoch if `has_changed` or if topics have, and computes a new target if one is due. Call
-    /// [`Self::check_metadata_hash`] first.
+    /// Raises the group epoch if `has_changed` or if topics have, and computes a new target if one
+    /// is due. Call [`Self::check_metadata_hash`] first.
     pub(super) fn advance(
         &self,
         turn: &mut Turn<'_>,

@@ -1,7 +1,8 @@
 //! Consumer groups behind a driver, with a clock and a log in memory.
 //!
-//! A topic is named by one letter, and `a0` is its first partition. A response reads `epoch` or `epoch: partitions`, and
-//! an error is its code. The group is `g`, and the assignment interval is 0 unless a test sets it.
+//! A topic is named by one letter, and `a0` is its first partition. A response reads `epoch` or
+//! `epoch: partitions`, and an error is its code. The group is `g`, and the assignment interval is
+//! 0 unless a test sets it.
 
 mod classic_members;
 mod heartbeats;

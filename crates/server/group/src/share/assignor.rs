@@ -1,8 +1,9 @@
 //! Kafka's `simple` assignor for share groups.
 //!
-//! With M members and P partitions, each partition goes to ceil(M / P) members, and the members' numbers of partitions
-//! are as even as that allows. Members keep what they have where they can. If all subscribe to the same topics, the
-//! partitions of all topics are spread together; otherwise each topic is spread over its own subscribers.
+//! With M members and P partitions, each partition goes to ceil(M / P) members, and the members'
+//! numbers of partitions are as even as that allows. Members keep what they have where they can. If
+//! all subscribe to the same topics, the partitions of all topics are spread together; otherwise
+//! each topic is spread over its own subscribers.
 
 use super::PartitionId;
 use crate::epochs::Partitions;

@@ -13,8 +13,9 @@ const EPOCH_PERIOD: i64 = 1 << 30;
 impl Groups {
     /// Has new share groups begin above the deleted ones that compaction has removed from the log.
     ///
-    /// Each group epoch takes a record, and a deletion takes three more. So no deleted group has got as far as the log end offset.
-    /// Leaders compare state epochs for equality, so a lower epoch after the wrap-around fences them as well.
+    /// Each group epoch takes a record, and a deletion takes three more. So no deleted group has
+    /// got as far as the log end offset. Leaders compare state epochs for equality, so a lower
+    /// epoch after the wrap-around fences them as well.
     pub(crate) fn skip_compacted_share_epochs(&mut self, log_end_offset: Offset) {
         let epoch =
             i32::try_from(log_end_offset.0.rem_euclid(EPOCH_PERIOD)).expect("the period fits");

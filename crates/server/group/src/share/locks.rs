@@ -8,12 +8,13 @@
 //!      release, timeout     └──► Archiving (only with a dead letter queue) ──► Archived
 //! ```
 //!
-//! The window reaches from the start offset to the end of what was ever acquired. Everything below it is complete,
-//! and nothing beyond it was delivered.
+//! The window reaches from the start offset to the end of what was ever acquired. Everything below
+//! it is complete, and nothing beyond it was delivered.
 //!
-//! Memory is ahead of the share coordinator. The caller takes the [`Changes`], stores them, and only then confirms
-//! an acknowledgement. A failed write is repeated and nothing is rolled back: it may have succeeded all the same.
-//! Locks are not stored, so the next leader delivers again what was acquired here.
+//! Memory is ahead of the share coordinator. The caller takes the [`Changes`], stores them, and
+//! only then confirms an acknowledgement. A failed write is repeated and nothing is rolled back: it
+//! may have succeeded all the same. Locks are not stored, so the next leader delivers again what
+//! was acquired here.
 //!
 //! Not here: clocks, the log, and the dead letter queue itself.
 
@@ -304,7 +305,8 @@ impl SharePartition {
         self.counts.released += self.release_all(limits, |delivery| delivery.is_held_by(member_id));
     }
 
-    /// Forgets the records that the log no longer has. Acknowledgements for them succeed and change nothing.
+    /// Forgets the records that the log no longer has. Acknowledgements for them succeed and change
+    /// nothing.
     pub fn follow_log_start(&mut self, log_start: Offset) {
         if log_start > self.start {
             let complete = self.complete_within(self.start..log_start);
@@ -322,7 +324,8 @@ impl SharePartition {
         self.advance();
     }
 
-    /// Returns what must be stored. Call [`Self::stored`] or [`Self::not_stored`] before the next call.
+    /// Returns what must be stored. Call [`Self::stored`] or [`Self::not_stored`] before the next
+    /// call.
     pub fn take_changes(&mut self) -> Option<Changes> {
         if self.revision == self.stored_revision {
             return None;

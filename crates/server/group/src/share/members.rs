@@ -1,7 +1,7 @@
 //! The members of a share group and their assignments.
 //!
-//! Members share partitions, so nobody revokes anything: a member gets its part of the target assignment with its next
-//! heartbeat. Only partitions whose state is initialized are assigned.
+//! Members share partitions, so nobody revokes anything: a member gets its part of the target
+//! assignment with its next heartbeat. Only partitions whose state is initialized are assigned.
 
 mod heartbeat;
 mod records;
@@ -58,7 +58,8 @@ pub(crate) struct ShareGroup {
     target: Target<Partitions>,
     topics: StateTopics,
     // The rest is not in the log.
-    /// The version of the cluster's topics with which the group was found up to date, since its last record.
+    /// The version of the cluster's topics with which the group was found up to date, since its
+    /// last record.
     checked_version: Option<u64>,
     /// Until then, an initialization is taken to be under way.
     initializing_until: Option<Instant>,
@@ -93,8 +94,9 @@ impl ShareGroup {
         self.epoch
     }
 
-    /// Has a new group continue from the epoch of the deleted ones. State epochs are group epochs, so its state then
-    /// fences a leader that still has the state of a deleted group with the same id.
+    /// Has a new group continue from the epoch of the deleted ones. State epochs are group epochs,
+    /// so its state then fences a leader that still has the state of a deleted group with the same
+    /// id.
     pub(crate) fn begin_after(&mut self, removed_epoch: i32) {
         if self.epoch == INITIAL_EPOCH {
             self.epoch = self.epoch.max(removed_epoch);
@@ -185,7 +187,8 @@ impl Members for ShareGroup {
         Err(self.not_for_offsets())
     }
 
-    /// The answer is empty, as in Kafka, so that a program can ask for the offsets of all groups that it has listed.
+    /// The answer is empty, as in Kafka, so that a program can ask for the offsets of all groups
+    /// that it has listed.
     fn accept_fetch(&self, _: &FetchOffsets) -> Result<(), Failure> {
         Ok(())
     }

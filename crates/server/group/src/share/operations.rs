@@ -88,7 +88,8 @@ pub struct MemberDescription {
     pub assignment: Vec<TopicPartitions>,
 }
 
-/// Returns the partitions that have state in the share coordinator; none if there is no such share group.
+/// Returns the partitions that have state in the share coordinator; none if there is no such share
+/// group.
 #[derive(Clone, Debug)]
 pub struct ListInitialized(pub GroupId);
 
@@ -115,7 +116,8 @@ pub struct Initialized {
     pub has_failures: bool,
 }
 
-/// The first step of AlterShareGroupOffsets. Creates the group if need be, and returns the epoch for the new state.
+/// The first step of AlterShareGroupOffsets. Creates the group if need be, and returns the epoch
+/// for the new state.
 #[derive(Clone, Debug)]
 pub struct BeginAlter {
     /// The id of the group, which must have no members.
@@ -124,7 +126,8 @@ pub struct BeginAlter {
     pub partitions: Vec<super::PartitionId>,
 }
 
-/// The first step of DeleteShareGroupOffsets and DeleteGroups. Returns the partitions whose state is to be deleted.
+/// The first step of DeleteShareGroupOffsets and DeleteGroups. Returns the partitions whose state
+/// is to be deleted.
 #[derive(Clone, Debug)]
 pub struct BeginDeletion {
     /// The id of the group, which must have no members.

@@ -1,7 +1,9 @@
-//! Share sessions: the partitions that a member fetches from one broker, and the order of its requests.
+//! Share sessions: the partitions that a member fetches from one broker, and the order of its
+//! requests.
 //!
-//! A session belongs to a member and to the connection that used it last. It ends with a request of epoch -1 or with
-//! that connection, and the caller then releases the member's locks. Sessions are never evicted for others.
+//! A session belongs to a member and to the connection that used it last. It ends with a request of
+//! epoch -1 or with that connection, and the caller then releases the member's locks. Sessions are
+//! never evicted for others.
 
 use super::PartitionId;
 use crate::{GroupId, MemberId};
@@ -45,7 +47,8 @@ pub enum Error {
     },
     /// The broker has no room for another session.
     #[error(
-        "the broker has its {0} share sessions; close consumers or raise group.share.max.share.sessions"
+        "the broker has its {0} share sessions; close consumers or raise \
+         group.share.max.share.sessions"
     )]
     LimitReached(usize),
     /// The session names far more partitions than the cluster has.
@@ -128,7 +131,8 @@ impl ShareSessions {
         self.sessions.contains_key(key)
     }
 
-    /// Admits a ShareFetch. One with [`CLOSE_EPOCH`] reads nothing, and the caller closes the session.
+    /// Admits a ShareFetch. One with [`CLOSE_EPOCH`] reads nothing, and the caller closes the
+    /// session.
     pub fn fetch(
         &mut self,
         key: &SessionKey,

@@ -1,15 +1,17 @@
 //! The share coordinator: the core of one partition of `__share_group_state`.
 //!
-//! The state of a share partition is its last snapshot and the updates behind it. Updates are increments under one
-//! key, so the topic must never be compacted. Instead, the log is cut before the oldest snapshot that still counts,
-//! and state that does not change gets a new snapshot so that it does not hold the log back.
+//! The state of a share partition is its last snapshot and the updates behind it. Updates are
+//! increments under one key, so the topic must never be compacted. Instead, the log is cut before
+//! the oldest snapshot that still counts, and state that does not change gets a new snapshot so
+//! that it does not hold the log back.
 //!
-//! Two epochs fence writers. The leader epoch rises when a new leader of the partition reads the state. The state
-//! epoch rises when the group coordinator initializes it again, also for a group that was deleted in between.
+//! Two epochs fence writers. The leader epoch rises when a new leader of the partition reads the
+//! state. The state epoch rises when the group coordinator initializes it again, also for a group
+//! that was deleted in between.
 //!
-//! Writes commute: the start offset only grows, and of two states of an offset the one with the higher delivery count
-//! wins, then the higher state. So a write that is repeated or arrives late does no harm. Only [`Request::Rewind`] takes the
-//! state back, and it fences the writes before it.
+//! Writes commute: the start offset only grows, and of two states of an offset the one with the
+//! higher delivery count wins, then the higher state. So a write that is repeated or arrives late
+//! does no harm. Only [`Request::Rewind`] takes the state back, and it fences the writes before it.
 
 mod operations;
 mod records;
@@ -247,7 +249,8 @@ impl StateShard {
                 let entry = entry.ok_or(Error::Uninitialized)?;
                 entry.check_leader_epoch(leader_epoch)?;
 
-                // Written also for a known epoch: its commit proves that no other coordinator has newer state.
+                // Written also for a known epoch: its commit proves that no other coordinator has
+                // newer state.
                 out.push(self.update(
                     now,
                     key,
@@ -267,7 +270,8 @@ impl StateShard {
                 entry.check_leader_epoch(update.leader_epoch)?;
                 let stored = &entry.summary;
 
-                // A leader sends the epoch that it has read, so a higher one is that of deleted state.
+                // A leader sends the epoch that it has read, so a higher one is that of deleted
+                // state.
                 if update.state_epoch != stored.state_epoch {
                     return Err(Error::FencedStateEpoch {
                         sent: update.state_epoch,
@@ -291,7 +295,8 @@ impl StateShard {
         Ok(ShareState::default())
     }
 
-    /// Returns an update record, or a snapshot that includes the update if there have been enough of them.
+    /// Returns an update record, or a snapshot that includes the update if there have been enough
+    /// of them.
     fn update(
         &self,
         now: Now,
@@ -316,7 +321,8 @@ impl StateShard {
         oldest.map_or(self.written_to, Offset)
     }
 
-    /// Returns the partitions with an old snapshot, if most records behind the oldest one are redundant.
+    /// Returns the partitions with an old snapshot, if most records behind the oldest one are
+    /// redundant.
     fn cold_partitions(&self, now: Now) -> Vec<ShareKey> {
         let records = (self.written_to - self.oldest_snapshot()).unsigned_abs();
         if records <= 2 * self.entries.len() as u64 {

@@ -2,10 +2,12 @@
 //!
 //! - The numbers of active tasks of two members differ by at most one.
 //! - Within that limit a task stays where it is, or goes to a member that has its state.
-//! - A stateful task gets its standby tasks on other processes, as far as there are any. They go first to processes
-//!   whose rack-aware tags differ from those of the task's other copies, and then to the members with the fewest tasks.
+//! - A stateful task gets its standby tasks on other processes, as far as there are any. They go
+//!   first to processes whose rack-aware tags differ from those of the task's other copies, and
+//!   then to the members with the fewest tasks.
 //!
-//! The cost is that of sorting the tasks and the members' reports. How a task gets to its member is the refiner's job.
+//! The cost is that of sorting the tasks and the members' reports. How a task gets to its member is
+//! the refiner's job.
 
 use super::{
     Role, TaskId, Tasks,
@@ -157,8 +159,9 @@ impl Assignor<'_> {
 
     /// Returns the claims on all tasks by `rank`, with the most complete copy of a task first.
     ///
-    /// The claims of a member alternate between subtopologies, and each member begins with another one. So members that
-    /// give up their last tasks keep a mix of subtopologies, and so do the members that get these tasks.
+    /// The claims of a member alternate between subtopologies, and each member begins with another
+    /// one. So members that give up their last tasks keep a mix of subtopologies, and so do the
+    /// members that get these tasks.
     fn claims_by<R: Ord>(&self, rank: impl Fn(usize, &Claim) -> R) -> Vec<(usize, Claim)> {
         let subtopologies = self.tasks.last().map_or(1, |task| task.subtopology + 1);
         let mut claims = Vec::new();
@@ -284,7 +287,8 @@ impl Assignor<'_> {
         }
     }
 
-    /// Whether a copy on `member` would be as far from the copies on `taken` as one on process `best`.
+    /// Whether a copy on `member` would be as far from the copies on `taken` as one on process
+    /// `best`.
     fn is_as_far(&self, member: usize, best: usize, taken: &[usize]) -> bool {
         let process = self.loads.process_of(member);
         !taken.contains(&process)

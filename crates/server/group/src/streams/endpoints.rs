@@ -1,17 +1,19 @@
-//! Tells the members of a group which endpoint has which partitions, so that they can route interactive queries.
+//! Tells the members of a group which endpoint has which partitions, so that they can route
+//! interactive queries.
 
 use super::{EndpointPartitions, MemberMetadata, Role, Tasks, Topology};
 use crate::Cluster;
 use std::collections::BTreeMap;
 use wire::Text;
 
-/// Changes whenever an endpoint or its partitions do. It is not in the log, and 0 until there is an endpoint.
+/// Changes whenever an endpoint or its partitions do. It is not in the log, and 0 until there is an
+/// endpoint.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct EndpointsEpoch(pub(super) i32);
 
 impl EndpointsEpoch {
-    /// Returns a number that the previous coordinator is unlikely to have reached. If it had, members would keep
-    /// outdated endpoints.
+    /// Returns a number that the previous coordinator is unlikely to have reached. If it had,
+    /// members would keep outdated endpoints.
     pub(super) fn after_load(unix_ms: i64) -> Self {
         Self(1 + unix_ms.rem_euclid(i64::from(i32::MAX)) as i32)
     }

@@ -1,7 +1,8 @@
 //! The heartbeat of a member that joins or stays.
 //!
-//! It writes, in this order and only what has changed: the member, the topology, the group epoch, the target
-//! assignment, and the member's own assignment. Everything that can fail is checked before the soft state changes.
+//! It writes, in this order and only what has changed: the member, the topology, the group epoch,
+//! the target assignment, and the member's own assignment. Everything that can fail is checked
+//! before the soft state changes.
 
 use super::{
     Heartbeat, HeartbeatReply, MemberMetadata, Role, Status, StatusCode, StreamsGroup, TaskId,
@@ -114,7 +115,8 @@ impl StreamsGroup {
         let timeout = rebalance_timeout(&round.sender.metadata);
         let member_id = &request.member_id;
         turn.extend_session(group_id, member_id, settings.streams_session_timeout_ms);
-        // The timeout is never cancelled, as the log may refuse this step. It is ignored once it is outdated.
+        // The timeout is never cancelled, as the log may refuse this step. It is ignored once it is
+        // outdated.
         if let Some(next) = next.filter(|next| next.state == MemberState::Unrevoked) {
             turn.start_rebalance_timeout(group_id, member_id, next.epoch, timeout);
         }
@@ -190,7 +192,8 @@ impl<'a> Sender<'a> {
         Ok(sender)
     }
 
-    /// A member that joins again owns nothing. It keeps its tasks, except those that its new process has already.
+    /// A member that joins again owns nothing. It keeps its tasks, except those that its new
+    /// process has already.
     fn rejoin(&mut self, stored: &Stored) {
         let mut current = self.current.as_ref().clone();
         if current.epoch == STATIC_LEAVE_EPOCH {
@@ -251,7 +254,8 @@ fn choose_topology<'a>(
             Ok((known, false))
         }
         (Some(_), Some(_)) if !stored.members.is_empty() => Err(Failure::InvalidRequest(format!(
-            "the topology differs from that of group `{:.255}`; stop all its members before you change the topology",
+            "the topology differs from that of group `{:.255}`; stop all its members before you \
+             change the topology",
             request.group_id.as_str()
         ))),
         (_, Some(sent)) => Ok((sent, true)),
@@ -282,7 +286,8 @@ fn check_tasks(request: &Heartbeat, current: &Assignment, layout: &Layout) -> Re
             subtopology,
             partition,
         }) => Err(Failure::InvalidRequest(format!(
-            "the member owns task {partition} of subtopology `{:.255}`, which the topology does not have",
+            "the member owns task {partition} of subtopology `{:.255}`, which the topology does \
+             not have",
             subtopology.as_str()
         ))),
         None => Ok(()),
@@ -355,7 +360,8 @@ impl Round<'_> {
         metadata
     }
 
-    /// Brings the target assignment and the step towards it up to date. Returns the assignment epoch.
+    /// Brings the target assignment and the step towards it up to date. Returns the assignment
+    /// epoch.
     fn plan(&mut self, metadata: &GroupMetadata) -> i32 {
         let target = &self.stored.target;
         let is_behind = metadata.epoch > target.epoch;
@@ -396,7 +402,8 @@ impl Round<'_> {
         let refined = refiner::refine(&members, self.layout, self.warmups(), known);
         let is_new_step = match known {
             Some(known) => known.tasks != refined.tasks,
-            // Another coordinator has planned this epoch. Its plan shows in the members that have carried it out.
+            // Another coordinator has planned this epoch. Its plan shows in the members that have
+            // carried it out.
             None => members.iter().any(|Participant { id, current, .. }| {
                 (current.state, current.epoch) == (MemberState::Stable, target.epoch)
                     && current.assigned != refined.tasks[*id]
@@ -413,7 +420,8 @@ impl Round<'_> {
             self.writer.target_epoch(epoch, target.computed_ms);
         }
 
-        // A step without an epoch of its own serves only this heartbeat: members that are stable would not take it.
+        // A step without an epoch of its own serves only this heartbeat: members that are stable
+        // would not take it.
         self.soft.refined = Some((
             if is_new_step && is_behind {
                 LEAVE_EPOCH
@@ -504,7 +512,8 @@ impl Round<'_> {
         members
     }
 
-    /// A member with an older topology gets no tasks, because it would take their ids for other ones.
+    /// A member with an older topology gets no tasks, because it would take their ids for other
+    /// ones.
     fn is_stale(&self, metadata: &MemberMetadata) -> bool {
         metadata.topology_epoch < self.topology.epoch()
     }
@@ -639,8 +648,8 @@ impl Round<'_> {
 
         if let Some(member_id) = &self.soft.shutdown_requested_by {
             let detail = format!(
-                "Streams group member {:.255} encountered a fatal error and requested a shutdown for the entire \
-                 application.",
+                "Streams group member {:.255} encountered a fatal error and requested a shutdown \
+                 for the entire application.",
                 member_id.as_str()
             );
             self.status(StatusCode::ShutdownApplication, detail);
@@ -652,8 +661,8 @@ impl Round<'_> {
             .collect();
         if !missing.is_empty() {
             let detail = format!(
-                "Missing required client tags for rack-aware standby assignment: [{:.1000}]. Set client.tag.<key> for \
-                 each.",
+                "Missing required client tags for rack-aware standby assignment: [{:.1000}]. Set \
+                 client.tag.<key> for each.",
                 missing.join(", ")
             );
             self.status(StatusCode::MissingClientTags, detail);

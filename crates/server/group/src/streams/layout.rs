@@ -1,8 +1,9 @@
-//! Works out the tasks of a topology and the partitions of its internal topics, from the topics that exist.
+//! Works out the tasks of a topology and the partitions of its internal topics, from the topics
+//! that exist.
 //!
-//! A repartition topic gets as many partitions as the largest input of the subtopology that writes it, unless it names
-//! a number or is copartitioned with another topic. A subtopology has one task for each partition of its largest input,
-//! and a changelog topic has one partition for each task.
+//! A repartition topic gets as many partitions as the largest input of the subtopology that writes
+//! it, unless it names a number or is copartitioned with another topic. A subtopology has one task
+//! for each partition of its largest input, and a changelog topic has one partition for each task.
 
 use super::{
     InternalTopic, Status, StatusCode, Subtopology, TaskId, Topology, topology::MAX_TASKS,
@@ -118,7 +119,8 @@ impl Layout {
             .sum();
         if total > MAX_TASKS as i64 {
             let detail = format!(
-                "it would have {total} tasks, and the maximum is {MAX_TASKS}; split the application"
+                "it would have {total} tasks, and the maximum is {MAX_TASKS}; split the \
+                 application"
             );
             return Ok(Self {
                 is_too_large: true,
@@ -151,7 +153,8 @@ impl Layout {
         match existing {
             Some(found) if found != partitions => {
                 return Err(incorrectly_partitioned(format!(
-                    "Existing topic {name} has different number of partitions: expected {partitions}, found {found}"
+                    "Existing topic {name} has different number of partitions: expected \
+                     {partitions}, found {found}"
                 )));
             }
             Some(_) => drop(self.partitions.insert(name.clone(), partitions)),
@@ -169,10 +172,11 @@ impl Layout {
 
 /// Returns the number of partitions of each repartition topic, before copartitioning.
 ///
-/// A topology may have loops, as a foreign-key join does. Kafka goes through the subtopologies again and again, in the
-/// order of a hash map, and takes for each the largest input that is known by then. The result depends on that order,
-/// and an application may bring topics that Kafka created. So this function keeps the order, but visits a subtopology
-/// only once: in the first round in which one of its inputs is known.
+/// A topology may have loops, as a foreign-key join does. Kafka goes through the subtopologies
+/// again and again, in the order of a hash map, and takes for each the largest input that is known
+/// by then. The result depends on that order, and an application may bring topics that Kafka
+/// created. So this function keeps the order, but visits a subtopology only once: in the first
+/// round in which one of its inputs is known.
 pub(super) fn repartition_counts(
     topology: &Topology,
     source_count: impl Fn(&Text) -> i32,
@@ -239,8 +243,8 @@ pub(super) fn repartition_counts(
     }
 
     Err(format!(
-        "the partitions of repartition topics {} cannot be derived, because nothing writes them or they form a loop \
-         without a source topic; give them a number of partitions",
+        "the partitions of repartition topics {} cannot be derived, because nothing writes them \
+         or they form a loop without a source topic; give them a number of partitions",
         summarize(open.into_iter())
     ))
 }
@@ -274,7 +278,8 @@ impl Counts<'_> {
             .unwrap_or(0)
     }
 
-    /// Gives the repartition topics of each copartition group the partitions of the group's other topics.
+    /// Gives the repartition topics of each copartition group the partitions of the group's other
+    /// topics.
     fn copartition(&mut self, topology: &Topology) -> Result<(), Status> {
         let fixed: BTreeSet<&Text> = fixed_counts(topology).map(|(name, _)| name).collect_set();
         for subtopology in topology.subtopologies.values() {
@@ -299,7 +304,8 @@ impl Counts<'_> {
                         ""
                     };
                     return Err(incorrectly_partitioned(format!(
-                        "Following topics do not have the same number of partitions: [{{{}{more}}}]",
+                        "Following topics do not have the same number of partitions: \
+                         [{{{}{more}}}]",
                         counts.join(", ")
                     )));
                 }
@@ -318,7 +324,8 @@ impl Counts<'_> {
     }
 }
 
-/// How many topics of a copartition group a status names. A status is a string, whose length is limited.
+/// How many topics of a copartition group a status names. A status is a string, whose length is
+/// limited.
 const LISTED_COUNTS: usize = 50;
 
 fn incorrectly_partitioned(detail: String) -> Status {

@@ -1,7 +1,8 @@
-//! Counts the tasks of members and processes while the assignor runs, and finds the best place for one more.
+//! Counts the tasks of members and processes while the assignor runs, and finds the best place for
+//! one more.
 //!
-//! Members and processes are indexes. A zone is all processes with the same values of the rack-aware tags; without such
-//! tags there is one zone.
+//! Members and processes are indexes. A zone is all processes with the same values of the
+//! rack-aware tags; without such tags there is one zone.
 
 use super::member::Participant;
 use base::CollectOrdered;
@@ -11,8 +12,8 @@ use std::{
 };
 use wire::Text;
 
-/// How many zones are compared for one task. A tag that differs for each process would otherwise make the cost
-/// quadratic.
+/// How many zones are compared for one task. A tag that differs for each process would otherwise
+/// make the cost quadratic.
 const MAX_ZONES_COMPARED: usize = 64;
 
 /// Orders processes: by their least loaded member, then by their tasks per member.

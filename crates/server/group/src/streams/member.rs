@@ -1,4 +1,5 @@
-//! A member of a streams group, and the steps that take it from the tasks it has to those it should have.
+//! A member of a streams group, and the steps that take it from the tasks it has to those it should
+//! have.
 
 use super::{Role, TaskId, Tasks, tasks::Progress};
 use crate::{InstanceId, MemberId};
@@ -100,8 +101,9 @@ impl Assignment {
 
     /// Returns the next step towards the goal, or `None` if nothing changes.
     ///
-    /// The member first gives up tasks, in its old epoch. Then it moves to the goal's epoch and gets each new task that
-    /// `is_free`. It changes the role of a task without closing it, so that in-memory state survives.
+    /// The member first gives up tasks, in its old epoch. Then it moves to the goal's epoch and
+    /// gets each new task that `is_free`. It changes the role of a task without closing it, so that
+    /// in-memory state survives.
     pub(super) fn reconcile(
         &self,
         goal: Goal<'_>,

@@ -79,7 +79,8 @@ impl Heartbeat {
             "a member that joins must send empty lists of tasks".to_owned()
         } else if self.is_join() != self.topology.is_some() {
             format!(
-                "the topology must be sent with member epoch 0 and with no other; the epoch is {epoch}"
+                "the topology must be sent with member epoch 0 and with no other; the epoch is \
+                 {epoch}"
             )
         } else {
             return Ok(());
@@ -108,7 +109,8 @@ pub struct HeartbeatReply {
     pub endpoints_epoch: i32,
     /// The partitions of each member with an endpoint, or `None` if the member knows them.
     pub endpoints: Option<Vec<EndpointPartitions>>,
-    /// Internal topics that the caller must create in the member's name. It reports with [`TopicsCreated`].
+    /// Internal topics that the caller must create in the member's name. It reports with
+    /// [`TopicsCreated`].
     pub create_topics: BTreeMap<Text, InternalTopic>,
 }
 

@@ -55,7 +55,8 @@ pub(super) struct GroupMetadata {
     /// The epoch of the topology once all its topics are in order, and -1 until then.
     pub(super) validated_topology_epoch: i32,
     pub(super) standbys: Standbys,
-    /// The state of Kafka's plugin for topology descriptions, which is carried along for Kafka's brokers.
+    /// The state of Kafka's plugin for topology descriptions, which is carried along for Kafka's
+    /// brokers.
     pub(super) description_epochs: (i32, i32),
 }
 
@@ -424,7 +425,8 @@ fn read_current(value: &CurrentValue) -> Assignment {
         state: match value.state {
             1 => MemberState::Stable,
             3 => MemberState::Unreleased,
-            // In a state of a later version, nothing changes until the member has said which tasks it owns.
+            // In a state of a later version, nothing changes until the member has said which tasks
+            // it owns.
             _ => MemberState::Unrevoked,
         },
         assigned: read([

@@ -1,8 +1,9 @@
 //! Decides how stateful tasks get to the members that the target assignment names.
 //!
-//! A task whose new member lacks its state stays with a member that has it: the one that runs it or, if that one is
-//! gone, one with a standby task. The new member gets a warm-up task, and takes over once it reports an acceptable lag.
-//! A move that was decided is not taken back when the lag grows again.
+//! A task whose new member lacks its state stays with a member that has it: the one that runs it
+//! or, if that one is gone, one with a standby task. The new member gets a warm-up task, and takes
+//! over once it reports an acceptable lag. A move that was decided is not taken back when the lag
+//! grows again.
 //!
 //! A member that reports no offsets could never be seen to catch up, so it gets its tasks at once.
 
@@ -267,7 +268,8 @@ impl Refiner<'_> {
             tasks[successor].insert(task.clone(), Role::Standby);
         }
 
-        // The owner's process cannot have a standby task too. One that is there today stays in its place.
+        // The owner's process cannot have a standby task too. One that is there today stays in its
+        // place.
         if let Some(displaced) = copies
             .target_standbys
             .iter()

@@ -1,8 +1,10 @@
-//! Keeps the task offsets that a member reports, and ends warm-ups whose lag the member cannot report.
+//! Keeps the task offsets that a member reports, and ends warm-ups whose lag the member cannot
+//! report.
 //!
-//! Kafka Streams learns where a changelog ends only from a record that it restores. So it reports no lag for a task with
-//! an empty changelog, or with state on disk that is up to date. Such a task has caught up when its offset stands still.
-//! If only one of its stores is idle, the offset moves and the lag stays unknown; that warm-up ends after a fixed time.
+//! Kafka Streams learns where a changelog ends only from a record that it restores. So it reports
+//! no lag for a task with an empty changelog, or with state on disk that is up to date. Such a task
+//! has caught up when its offset stands still. If only one of its stores is idle, the offset moves
+//! and the lag stays unknown; that warm-up ends after a fixed time.
 
 use super::{Heartbeat, Role, TaskId, TaskOffsets, Tasks, Topology, tasks::Progress};
 use base::CollectOrdered;
@@ -12,7 +14,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// An offset must stand still for this many heartbeat intervals. A lag may be unknown for this many report intervals.
+/// An offset must stand still for this many heartbeat intervals. A lag may be unknown for this many
+/// report intervals.
 const INTERVALS: u32 = 3;
 /// Opening a store can take longer than a few short heartbeat intervals.
 const MIN_IDLE_TIME: Duration = Duration::from_secs(15);
@@ -34,7 +37,8 @@ struct Watch {
 }
 
 impl Report {
-    /// Takes in the offsets of a heartbeat. A state directory can have tasks of an earlier topology; they are left out.
+    /// Takes in the offsets of a heartbeat. A state directory can have tasks of an earlier
+    /// topology; they are left out.
     pub(super) fn update(&mut self, request: &Heartbeat, topology: &Topology) {
         let keep = |offsets: &TaskOffsets| {
             let known = offsets.iter().filter_map(|(task, offset)| {
@@ -79,7 +83,8 @@ impl Report {
             // It has reported to the previous coordinator, and sends offsets only when they change.
             progress.offsets.get_or_insert_default();
         }
-        // A member reports an active task only while it restores it. Its other copies wait for that.
+        // A member reports an active task only while it restores it. Its other copies wait for
+        // that.
         let is_restoring = || with_role(Role::Active).any(|task| progress.offset(task).is_some());
         let mut is_paused = None;
         let watch = |task: &TaskId| {
@@ -108,8 +113,8 @@ impl Report {
     }
 }
 
-/// Returns how often a member with these tasks should report offsets. During a warm-up that is with each heartbeat, or
-/// an offset would seem to stand still.
+/// Returns how often a member with these tasks should report offsets. During a warm-up that is with
+/// each heartbeat, or an offset would seem to stand still.
 pub(super) fn interval(assigned: &Tasks, settings: &GroupSettings) -> Duration {
     match assigned.values().any(|role| *role == Role::Warmup) {
         true => settings

@@ -57,7 +57,8 @@ impl CachedLayout {
     }
 }
 
-/// The attempts to create internal topics. One runs at a time, however many members send heartbeats.
+/// The attempts to create internal topics. One runs at a time, however many members send
+/// heartbeats.
 #[derive(Debug, Default)]
 pub(super) struct Creation {
     next_at: Option<Instant>,

@@ -1,4 +1,5 @@
-//! What the log says about a streams group, with the indexes that keep a heartbeat independent of the group's size.
+//! What the log says about a streams group, with the indexes that keep a heartbeat independent of
+//! the group's size.
 
 use super::{
     Role, TaskId, Tasks, Topology,
@@ -21,7 +22,8 @@ pub(super) struct Stored {
     pub(super) topology: Option<Arc<Topology>>,
     pub(super) members: BTreeMap<MemberId, Member>,
     pub(super) target: Target<Tasks>,
-    /// The members that hold each task. Two can seem to run one task while a compacted log is replayed.
+    /// The members that hold each task. Two can seem to run one task while a compacted log is
+    /// replayed.
     holders: BTreeMap<TaskId, BTreeSet<MemberId>>,
     instances: BTreeSet<(InstanceId, MemberId)>,
     /// The number of stable members in each epoch.

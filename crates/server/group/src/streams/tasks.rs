@@ -49,7 +49,8 @@ pub fn by_subtopology(tasks: &Tasks, role: Role) -> Vec<(Text, Vec<i32>)> {
     lists
 }
 
-/// Reads the lists of active, standby and warm-up tasks. A task that is in several lists gets the first role.
+/// Reads the lists of active, standby and warm-up tasks. A task that is in several lists gets the
+/// first role.
 pub fn from_lists<T>(lists: [&[T]; 3], entry: impl Fn(&T) -> (&Text, &Vec<i32>)) -> Tasks {
     let mut tasks = Tasks::new();
     for (list, role) in lists

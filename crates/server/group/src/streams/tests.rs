@@ -23,8 +23,9 @@ use std::{
 
 const GROUP: &str = "app";
 
-/// Reads subtopologies such as `in <words=4 >counts +log &in,words`, with `;` between them. A plain name is a source
-/// topic, `<` reads and `>` writes a repartition topic, `+` is a changelog topic and `&` a copartition group.
+/// Reads subtopologies such as `in <words=4 >counts +log &in,words`, with `;` between them. A plain
+/// name is a source topic, `<` reads and `>` writes a repartition topic, `+` is a changelog topic
+/// and `&` a copartition group.
 fn topology_record(text: &str) -> StreamsGroupTopologyValue {
     let topic = |word: &str| {
         let (name, partitions) = word.split_once('=').unwrap_or((word, "0"));

@@ -10,7 +10,8 @@ use wire::Text;
 /// Maximum number of active tasks of a group.
 pub const MAX_TASKS: usize = 100_000;
 const MAX_SUBTOPOLOGIES: usize = 10_000;
-/// Maximum number of topics, topic settings and members of copartition groups, over all subtopologies.
+/// Maximum number of topics, topic settings and members of copartition groups, over all
+/// subtopologies.
 const MAX_ENTRIES: usize = 200_000;
 /// The id is part of each task's id, so it is compared very often.
 const MAX_SUBTOPOLOGY_ID_BYTES: usize = 255;
@@ -65,7 +66,8 @@ impl Topology {
     /// Checks the topology that a member joins with.
     ///
     /// # Errors
-    /// If it is too large, contradicts itself, or leaves the partitions of a repartition topic open.
+    /// If it is too large, contradicts itself, or leaves the partitions of a repartition topic
+    /// open.
     pub fn new(record: StreamsGroupTopologyValue) -> Result<Self, Failure> {
         if record
             .subtopologies
@@ -90,7 +92,8 @@ impl Topology {
         match id.len() {
             ..=MAX_SUBTOPOLOGY_ID_BYTES => Ok(()),
             length => Err(format!(
-                "a subtopology id has {length} bytes, and the maximum is {MAX_SUBTOPOLOGY_ID_BYTES}"
+                "a subtopology id has {length} bytes, and the maximum is \
+                 {MAX_SUBTOPOLOGY_ID_BYTES}"
             )),
         }
     }
@@ -192,7 +195,8 @@ impl InternalTopic {
     }
 }
 
-/// A copartition group names topics by their indexes in the subtopology's lists. `None` is an index beyond its list.
+/// A copartition group names topics by their indexes in the subtopology's lists. `None` is an index
+/// beyond its list.
 fn copartitioned_topics<'a>(
     part: &'a value::Subtopology,
     group: &'a value::CopartitionGroup,
@@ -225,8 +229,8 @@ fn check(record: &StreamsGroupTopologyValue) -> Result<(), String> {
     let entries = record.subtopologies.iter().map(entries).sum::<usize>();
     if parts > MAX_SUBTOPOLOGIES || entries > MAX_ENTRIES {
         return Err(format!(
-            "it has {parts} subtopologies with {entries} topics and topic settings, and the maximum is \
-             {MAX_SUBTOPOLOGIES} with {MAX_ENTRIES}; split the application"
+            "it has {parts} subtopologies with {entries} topics and topic settings, and the \
+             maximum is {MAX_SUBTOPOLOGIES} with {MAX_ENTRIES}; split the application"
         ));
     }
 
@@ -270,7 +274,8 @@ fn check_subtopology(part: &value::Subtopology) -> Result<(), String> {
         .find(|topic| topic.partitions != 0)
     {
         return Err(format!(
-            "changelog topic `{}` asks for {} partitions; send 0, because it gets one for each task",
+            "changelog topic `{}` asks for {} partitions; send 0, because it gets one for each \
+             task",
             topic.name, topic.partitions
         ));
     }
@@ -282,7 +287,8 @@ fn check_subtopology(part: &value::Subtopology) -> Result<(), String> {
         .find(|topic| !is_possible(topic.partitions))
     {
         return Err(format!(
-            "repartition topic `{}` asks for {} partitions; use 1 to {MAX_TASKS}, or 0 to have them derived",
+            "repartition topic `{}` asks for {} partitions; use 1 to {MAX_TASKS}, or 0 to have \
+             them derived",
             topic.name, topic.partitions
         ));
     }

@@ -34,7 +34,8 @@ fn offsets_are_deleted_where_nobody_reads() {
          6 fetch f -> f: at t-1@6",
     );
 
-    // Members whose metadata the broker cannot read: consumers may read anything, others are left alone.
+    // Members whose metadata the broker cannot read: consumers may read anything, others are left
+    // alone.
     play(
         "0 commit c t-0@5 -> c: done t-0
          1 join a -> a: c#1 gen 1 range leader c#1 of c#1

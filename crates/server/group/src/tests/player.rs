@@ -1,10 +1,11 @@
 //! Plays a script of lines `ms command label arguments -> answers`.
 //!
-//! Time goes to the line's moment, and every timer on the way fires; then the command runs, then what is due at
-//! that very moment. The answers that came out are compared, joined by ` | `, each as `label: reply`.
+//! Time goes to the line's moment, and every timer on the way fires; then the command runs, then
+//! what is due at that very moment. The answers that came out are compared, joined by ` | `, each
+//! as `label: reply`.
 //!
-//! Member ids are written `c#1`: client `c`, and a random part that is the number of the join. The group is `g`
-//! unless `group=` names another.
+//! Member ids are written `c#1`: client `c`, and a random part that is the number of the join. The
+//! group is `g` unless `group=` names another.
 //!
 //! | command | arguments | |
 //! |---|---|---|

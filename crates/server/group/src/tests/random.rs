@@ -13,8 +13,8 @@ use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
-/// What a client does next. A member is a place among those that there are, and beyond them a stranger; a
-/// generation is how far behind the client is.
+/// What a client does next. A member is a place among those that there are, and beyond them a
+/// stranger; a generation is how far behind the client is.
 #[derive(Clone, Debug)]
 enum Act {
     Join {
@@ -359,8 +359,8 @@ fn all(log: &MemoryLog) -> impl DoubleEndedIterator<Item = (Offset, &Entry)> {
         .map(|(offset, entry)| (Offset(offset as i64), entry))
 }
 
-/// What compaction leaves of a log once the retention of deletions is over: the last record of each key, unless it is a
-/// deletion. Nothing is removed from the first open transaction on.
+/// What compaction leaves of a log once the retention of deletions is over: the last record of each
+/// key, unless it is a deletion. Nothing is removed from the first open transaction on.
 fn compacted(log: &MemoryLog) -> Vec<(Offset, &Entry)> {
     let mut ends = BTreeMap::new();
     let mut aborted = BTreeSet::new();

@@ -1,4 +1,5 @@
-//! The bytes are those that the serializers of Kafka 4.3.1 give, and `kafka-4.3.1.txt` is a log that it wrote.
+//! The bytes are those that the serializers of Kafka 4.3.1 give, and `kafka-4.3.1.txt` is a log
+//! that it wrote.
 
 use super::player::Entry;
 use crate::{
@@ -296,8 +297,9 @@ fn odd_group_records_are_replayed() {
     odd(&|group| group.members[1].session_timeout_ms = -1);
 }
 
-/// A `__consumer_offsets` that Kafka 4.3.1 wrote for these groups, by name: one whose member left, one with a
-/// static member, one of KIP-848, one that only commits, one that was deleted, and one in transactions.
+/// A `__consumer_offsets` that Kafka 4.3.1 wrote for these groups, by name: one whose member left,
+/// one with a static member, one of KIP-848, one that only commits, one that was deleted, and one
+/// in transactions.
 #[test]
 fn replays_what_kafka_wrote() {
     let mut shard = Shard::new(GroupConfig::default());

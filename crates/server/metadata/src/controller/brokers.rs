@@ -1,7 +1,8 @@
 //! The life of a broker: registered and fenced, unfenced, shutting down, gone (KIP-631, KIP-841).
 //!
-//! A fenced broker leads nothing and is in no in-sync replica set, except that the last member of one stays in it so
-//! that the partition knows who had everything. One batch of records fences the broker and moves all that it led.
+//! A fenced broker leads nothing and is in no in-sync replica set, except that the last member of
+//! one stays in it so that the partition knows who had everything. One batch of records fences the
+//! broker and moves all that it led.
 use super::{
     Decision, ElectionType, configs,
     partition_change::PartitionChange,
@@ -36,7 +37,8 @@ pub struct RegisterBroker {
     pub rack: Option<Text>,
     /// The ids of the broker's log directories.
     pub directories: Vec<DirectoryId>,
-    /// The last epoch of which the broker still has every record; [`BrokerEpoch::NONE`] if it may have lost some (KIP-966).
+    /// The last epoch of which the broker still has every record; [`BrokerEpoch::NONE`] if it may
+    /// have lost some (KIP-966).
     pub previous_epoch: BrokerEpoch,
 }
 
@@ -49,8 +51,8 @@ pub struct RegisteredBroker {
 
 /// Registers a new incarnation, or what changed about the present one.
 ///
-/// `session_is_valid`: the registered incarnation was heard from within its session timeout, so another may not
-/// take its place.
+/// `session_is_valid`: the registered incarnation was heard from within its session timeout, so
+/// another may not take its place.
 pub fn register_broker(
     image: &MetadataImage,
     cluster_id: &str,
@@ -161,7 +163,8 @@ fn check_features(image: &MetadataImage, request: &RegisterBroker) -> Result<(),
         if !range.contains(level) {
             let VersionRange { min, max } = range;
             let text = format!(
-                "the broker supports levels {min} to {max} of feature `{name}`, which is at {level}"
+                "the broker supports levels {min} to {max} of feature `{name}`, which is at \
+                 {level}"
             );
             return Err(Error::UnsupportedVersion(text));
         }
@@ -187,7 +190,8 @@ pub struct Heartbeat {
 /// The response to a [`Heartbeat`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeartbeatReply {
-    /// The broker knows its own registration and all before it, and which partitions it lost while it was silent.
+    /// The broker knows its own registration and all before it, and which partitions it lost while
+    /// it was silent.
     pub is_caught_up: bool,
     /// Whether the broker is fenced now.
     pub is_fenced: bool,
@@ -256,7 +260,8 @@ pub fn fence_broker(
     Ok(Decision { records, reply: () })
 }
 
-/// Takes a silent broker out of the partitions that have another in-sync replica that is not `overdue`. Fences it if that leaves it none.
+/// Takes a silent broker out of the partitions that have another in-sync replica that is not
+/// `overdue`. Fences it if that leaves it none.
 pub(super) fn demote(
     image: &MetadataImage,
     broker: &BrokerRegistration,
@@ -277,7 +282,8 @@ pub(super) fn demote(
     partitions_without_if(image, broker.id, false, can_spare)
 }
 
-/// Forgets a broker. If it comes back, nobody knows what its replicas have, so none of them is eligible to lead.
+/// Forgets a broker. If it comes back, nobody knows what its replicas have, so none of them is
+/// eligible to lead.
 ///
 /// Its marks go with it. They would keep all work from the next broker with this id.
 pub fn unregister_broker(image: &MetadataImage, id: NodeId) -> Result<Decision<()>, Error> {

@@ -1,4 +1,5 @@
-//! Changing settings: the legacy way, which replaces all of a resource, and the incremental one (KIP-339).
+//! Changing settings: the legacy way, which replaces all of a resource, and the incremental one
+//! (KIP-339).
 use super::{ConfigSchema, Decision, MIN_IN_SYNC_REPLICAS, repeated};
 use crate::{ConfigResource, ConfigResourceType, ConfigValues, Error, MetadataImage, Record};
 use base::{CollectOrdered, NodeId};
@@ -78,7 +79,8 @@ pub fn incremental_alter_configs(
     })
 }
 
-/// Sets exactly `values` and removes what else was set. Answers for each resource in the order of the request.
+/// Sets exactly `values` and removes what else was set. Answers for each resource in the order of
+/// the request.
 pub fn alter_configs(
     image: &MetadataImage,
     resources: &[(ConfigResource, Vec<(Text, Text)>)],
@@ -173,7 +175,8 @@ fn decide<'a>(
     }
 
     check_existence(image, resource)?;
-    // A broker is told even of what stays the same, because a file that the value names may be new (KAFKA-14136).
+    // A broker is told even of what stays the same, because a file that the value names may be new
+    // (KAFKA-14136).
     let always = resource.resource_type == ConfigResourceType::Broker;
     let mut records = Vec::new();
     let mut told = BTreeSet::new();
@@ -214,7 +217,8 @@ fn check_existence(image: &MetadataImage, resource: &ConfigResource) -> Result<(
     }
 }
 
-/// With eligible leader replicas, all brokers must agree on the minimum of in-sync replicas (KIP-966).
+/// With eligible leader replicas, all brokers must agree on the minimum of in-sync replicas
+/// (KIP-966).
 fn check_min_in_sync_replicas(
     image: &MetadataImage,
     resource: &ConfigResource,
@@ -242,7 +246,8 @@ fn check_min_in_sync_replicas(
     })
 }
 
-/// Which replicas are eligible was judged by the old minimum, so they are forgotten when it changes.
+/// Which replicas are eligible was judged by the old minimum, so they are forgotten when it
+/// changes.
 fn clear_eligible_leader_replicas(image: &MetadataImage, records: &mut Vec<Record>) {
     if !image.elr_enabled() {
         return;

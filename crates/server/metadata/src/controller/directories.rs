@@ -1,8 +1,9 @@
-//! Log directories of brokers: which one holds a replica (KIP-858), and what follows when one fails.
+//! Log directories of brokers: which one holds a replica (KIP-858), and what follows when one
+//! fails.
 //!
-//! A broker with one directory needs no assignment: the controller knows where its replicas are. One with several chooses, and
-//! says so. When a directory fails, the controller takes what is in it out of the in-sync replicas; the broker goes on with the
-//! others.
+//! A broker with one directory needs no assignment: the controller knows where its replicas are.
+//! One with several chooses, and says so. When a directory fails, the controller takes what is in
+//! it out of the in-sync replicas; the broker goes on with the others.
 use super::{
     Decision,
     brokers::{check_epoch, partitions_without_if, registration_change},
@@ -95,7 +96,8 @@ fn assign(
     Ok(change.build().map(Record::from).into_iter().collect())
 }
 
-/// Takes the replicas in these directories of a broker out of the in-sync replicas and gives what they led to others.
+/// Takes the replicas in these directories of a broker out of the in-sync replicas and gives what
+/// they led to others.
 ///
 /// # Errors
 /// If the broker is not the incarnation that it claims to be.

@@ -1,15 +1,17 @@
 //! Elections that the controller holds by itself.
 //!
-//! A partition goes back to its first replica when that one is in sync again, so that a broker that was away gets its share of the
-//! work back (`auto.leader.rebalance.enable`). A partition without a leader gets one that may lack records, if its topic allows
-//! that. Both are looked at in intervals. In between, a partition changes its leader only when its leader is lost.
+//! A partition goes back to its first replica when that one is in sync again, so that a broker that
+//! was away gets its share of the work back (`auto.leader.rebalance.enable`). A partition without a
+//! leader gets one that may lack records, if its topic allows that. Both are looked at in
+//! intervals. In between, a partition changes its leader only when its leader is lost.
 //!
 //! Not here: clocks.
 use super::{Decision, ElectionType, partitions::elect_leader};
 use crate::MetadataImage;
 use std::time::{Duration, Instant};
 
-/// What the file of the controller's node says about elections. It counts where neither the topic nor the cluster has a setting.
+/// What the file of the controller's node says about elections. It counts where neither the topic
+/// nor the cluster has a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ElectionDefaults {
     /// `unclean.leader.election.enable`
@@ -36,8 +38,9 @@ impl MetadataImage {
     }
 }
 
-/// Gives every partition its first replica as leader where that one is in sync, or a leader to every partition that has none and
-/// may get one that lacks records. The reply is the number of elections.
+/// Gives every partition its first replica as leader where that one is in sync, or a leader to
+/// every partition that has none and may get one that lacks records. The reply is the number of
+/// elections.
 pub fn hold_elections(image: &MetadataImage, election: ElectionType) -> Decision<usize> {
     let mut records = Vec::new();
     for topic in image.topics() {

@@ -43,7 +43,8 @@ pub struct FeatureUpdate {
     pub upgrade_type: UpgradeType,
 }
 
-/// The first records of a new cluster. The metadata version is the very first, as readers of the log expect.
+/// The first records of a new cluster. The metadata version is the very first, as readers of the
+/// log expect.
 pub fn bootstrap(features: &[(&'static str, i16)]) -> Vec<Record> {
     let others = features
         .iter()
@@ -56,8 +57,8 @@ pub fn bootstrap(features: &[(&'static str, i16)]) -> Vec<Record> {
         .collect()
 }
 
-/// What belongs to [`bootstrap`] when eligible leader replicas are on: they are judged by the minimum of in-sync replicas, so
-/// that all nodes must know the same one (KIP-966).
+/// What belongs to [`bootstrap`] when eligible leader replicas are on: they are judged by the
+/// minimum of in-sync replicas, so that all nodes must know the same one (KIP-966).
 pub fn cluster_min_in_sync_replicas(minimum: i32) -> Record {
     let value = Text::from(minimum.to_string());
     configs::record(
@@ -69,7 +70,8 @@ pub fn cluster_min_in_sync_replicas(minimum: i32) -> Record {
 
 /// All of the updates or none.
 ///
-/// `supported` says what the controllers can work with; every registered broker is asked by its registration.
+/// `supported` says what the controllers can work with; every registered broker is asked by its
+/// registration.
 pub fn update_features(
     image: &MetadataImage,
     updates: &[FeatureUpdate],
@@ -99,7 +101,8 @@ pub fn update_features(
     Ok(Decision { records, reply: () })
 }
 
-/// What must come before eligible leader replicas are turned on: all brokers go by the minimum of the cluster (KIP-966).
+/// What must come before eligible leader replicas are turned on: all brokers go by the minimum of
+/// the cluster (KIP-966).
 fn one_minimum(image: &MetadataImage) -> Vec<Record> {
     let mut records = Vec::new();
     if image
@@ -141,7 +144,8 @@ fn check_dependency(
     }) {
         ELIGIBLE_LEADER_REPLICAS_LEVEL.. => Ok(()),
         found => Err(Error::InvalidFeatureLevel(format!(
-            "level {level} of feature `{name}` needs level {ELIGIBLE_LEADER_REPLICAS_LEVEL} of `metadata.version`, which is at {found}; raise that first"
+            "level {level} of feature `{name}` needs level {ELIGIBLE_LEADER_REPLICAS_LEVEL} of \
+             `metadata.version`, which is at {found}; raise that first"
         ))),
     }
 }
@@ -220,7 +224,8 @@ fn check(
 
     match image.brokers().find(|broker| lacks(broker)) {
         Some(broker) => refuse(format!(
-            "broker {} does not support level {level} of feature `{name}`; upgrade or unregister it first",
+            "broker {} does not support level {level} of feature `{name}`; upgrade or unregister \
+             it first",
             broker.id
         )),
         None => Ok(()),

@@ -1,6 +1,7 @@
 //! What must be true of every change of the metadata, whoever decided it.
 //!
-//! Debug builds check it where a change is applied, so that a test finds a wrong decision at once and not by its consequences.
+//! Debug builds check it where a change is applied, so that a test finds a wrong decision at once
+//! and not by its consequences.
 use super::MIN_IN_SYNC_REPLICAS;
 use crate::{Change, Changes, MetadataImage, Partition, PartitionUpdate, Topic};
 use base::NodeId;

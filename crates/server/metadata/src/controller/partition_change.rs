@@ -1,8 +1,9 @@
 //! From a partition and what should become of its in-sync replicas to the record that makes it so.
 //!
-//! The one place where leaders are elected and where eligible leader replicas are kept (KIP-966):
-//! a leader is an acceptable member of the ISR; with an empty ISR, of the ELR; with both empty, the last known leader;
-//! and only on request any acceptable replica, which may lose records and says so by the recovery state.
+//! The one place where leaders are elected and where eligible leader replicas are kept (KIP-966): a
+//! leader is an acceptable member of the ISR; with an empty ISR, of the ELR; with both empty, the
+//! last known leader; and only on request any acceptable replica, which may lose records and says
+//! so by the recovery state.
 use super::reassignment::Assignment;
 use crate::{
     DirectoryId, LeaderRecoveryState, MetadataImage, Partition,
@@ -41,7 +42,8 @@ pub(super) struct PartitionChange<'a> {
     /// What the topic asks for. No partition needs more than it has.
     pub(super) min_in_sync_replicas: usize,
     pub(super) elr_enabled: bool,
-    /// `None` elects only where there is no leader left, and only from replicas that have everything.
+    /// `None` elects only where there is no leader left, and only from replicas that have
+    /// everything.
     pub(super) election: Option<ElectionType>,
     /// Whether a broker is alive and may lead.
     pub(super) acceptable: &'a dyn Fn(NodeId) -> bool,
@@ -83,7 +85,8 @@ impl PartitionChange<'_> {
             record.eligible_leader_replicas = Some(ids(&elr));
         }
 
-        // Without eligible leader replicas the last in-sync replica stays in the ISR, to be remembered.
+        // Without eligible leader replicas the last in-sync replica stays in the ISR, to be
+        // remembered.
         let may_be_empty = self.elr_enabled;
         if record.isr.is_none()
             && (may_be_empty || !self.isr.is_empty())

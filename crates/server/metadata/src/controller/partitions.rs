@@ -224,7 +224,8 @@ pub struct ElectedPartition {
     pub result: Result<(), Error>,
 }
 
-/// Elects leaders for the named partitions and answers for each; or for all, and answers for those that needed it.
+/// Elects leaders for the named partitions and answers for each; or for all, and answers for those
+/// that needed it.
 pub fn elect_leaders(
     image: &MetadataImage,
     election: ElectionType,

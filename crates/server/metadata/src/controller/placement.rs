@@ -1,9 +1,10 @@
 //! On which brokers the replicas of new partitions go.
 //!
-//! Racks take turns, and the brokers of a rack take turns within it. So the first replicas, which become leaders, are
-//! spread evenly, a partition has no second replica in a rack before every rack has one, and fenced brokers come last.
-//! Each time that every broker has led, the others follow in another order. So when a broker is lost, several share its work.
-//! A broker in maintenance counts as fenced, and one that is being emptied gets nothing, as long as the others are enough.
+//! Racks take turns, and the brokers of a rack take turns within it. So the first replicas, which
+//! become leaders, are spread evenly, a partition has no second replica in a rack before every rack
+//! has one, and fenced brokers come last. Each time that every broker has led, the others follow in
+//! another order. So when a broker is lost, several share its work. A broker in maintenance counts
+//! as fenced, and one that is being emptied gets nothing, as long as the others are enough.
 //! Partitions that a topic gets later go on where the earlier ones ended.
 //! Source: KIP-36, and the placement that KRaft controllers make.
 use crate::{BrokerRegistration, ConfigResource, Error, MetadataImage, Topic};
@@ -49,8 +50,8 @@ impl Rack {
     }
 }
 
-/// Returns the replicas of so many new partitions: of a new topic, or `after` those that a topic has. Equal arguments give equal
-/// placements.
+/// Returns the replicas of so many new partitions: of a new topic, or `after` those that a topic
+/// has. Equal arguments give equal placements.
 pub(super) fn place(
     image: &MetadataImage,
     after: Option<&Topic>,
@@ -98,7 +99,8 @@ pub(super) fn place(
     Ok((0..partitions).map(place_one).collect())
 }
 
-/// Gives each rack the turn after the last that it had in this topic. Returns the rack that led last, if that is known.
+/// Gives each rack the turn after the last that it had in this topic. Returns the rack that led
+/// last, if that is known.
 fn go_on(racks: &mut [Rack], topic: &Topic) -> Option<usize> {
     let position = |rack: &Rack, id: &NodeId| rack.unfenced.iter().position(|broker| broker == id);
     for rack in &mut *racks {
@@ -285,7 +287,8 @@ mod tests {
         }
     }
 
-    /// What Apache Kafka's placement does in the same clusters: partitions that are added begin where the earlier ones ended.
+    /// What Apache Kafka's placement does in the same clusters: partitions that are added begin
+    /// where the earlier ones ended.
     #[test]
     fn partitions_that_are_added_go_on() {
         let numbers = |placed: Vec<Vec<NodeId>>| -> Vec<Vec<i32>> {

@@ -5,11 +5,13 @@
 //! | the reassignment starts | 2, 3, 1: broker 3 copies the log, and is no longer being added once it is in sync |
 //! | the new replicas are in sync | 2, 3: broker 1 leaves the in-sync replicas, leads no longer, and deletes its log |
 //!
-//! The second step is part of the change that makes it possible, whoever asks for that: mostly the leader, with a new in-sync
-//! replica. Until then nothing is taken away. So a partition never has fewer in-sync replicas than it would have had, and whoever
-//! cancels the reassignment gets the former replicas back.
+//! The second step is part of the change that makes it possible, whoever asks for that: mostly the
+//! leader, with a new in-sync replica. Until then nothing is taken away. So a partition never has
+//! fewer in-sync replicas than it would have had, and whoever cancels the reassignment gets the
+//! former replicas back.
 //!
-//! Another target may come while replicas are still on their way. Those that it keeps go on, and the others leave at the end.
+//! Another target may come while replicas are still on their way. Those that it keeps go on, and
+//! the others leave at the end.
 //!
 //! Not here: copying, deleting, throttles. Sources: KIP-455, KIP-860 and KRaft's controller.
 use super::{
@@ -27,7 +29,8 @@ pub struct Reassignment {
     pub topic: Text,
     /// The index of the partition.
     pub partition: i32,
-    /// The brokers that shall have the partition, with the preferred leader first. `None` cancels a reassignment.
+    /// The brokers that shall have the partition, with the preferred leader first. `None` cancels a
+    /// reassignment.
     pub replicas: Option<Vec<NodeId>>,
 }
 
@@ -120,12 +123,14 @@ fn cancel(
         ..
     } = partition;
 
-    // Only new replicas may have everything, so one of the former ones would have to lead without it.
+    // Only new replicas may have everything, so one of the former ones would have to lead without
+    // it.
     let mut complete = isr.iter().chain(eligible).chain(last).peekable();
     let loses_records = complete.peek().is_some() && complete.all(leaves);
     let may_lose_records = image.unclean_leader_election(&topic.name);
     if loses_records && !may_lose_records {
-        let text = "only replicas that are being added have all records, and unclean leader election is off";
+        let text = "only replicas that are being added have all records, and unclean leader election is \
+             off";
         return Err(Error::InvalidReplicaAssignment(text.to_owned()));
     }
 
@@ -196,10 +201,12 @@ impl Assignment {
         self.replicas.len() - self.adding.len()
     }
 
-    /// The end of the reassignment, with the in-sync replicas that are left then. `None` if there is none, or not yet.
+    /// The end of the reassignment, with the in-sync replicas that are left then. `None` if there
+    /// is none, or not yet.
     ///
-    /// All new replicas must be in sync. If the partition gets fewer replicas than it had, all that stay must be: otherwise those that
-    /// leave could be more than those that are new, and the partition would lose in-sync replicas.
+    /// All new replicas must be in sync. If the partition gets fewer replicas than it had, all that
+    /// stay must be: otherwise those that leave could be more than those that are new, and the
+    /// partition would lose in-sync replicas.
     pub(super) fn completed(&self, isr: &[NodeId]) -> Option<(Self, Vec<NodeId>)> {
         let Self {
             replicas,

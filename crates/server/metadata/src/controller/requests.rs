@@ -1,8 +1,8 @@
 //! Kafka's own requests to the controller, decided.
 //!
-//! Brokers and clients send these requests, and this process sends them to its own controller. So it makes no difference to a
-//! decision where the request comes from. What the sender leaves open comes from the controller: default settings, random
-//! numbers and ids.
+//! Brokers and clients send these requests, and this process sends them to its own controller. So
+//! it makes no difference to a decision where the request comes from. What the sender leaves open
+//! comes from the controller: default settings, random numbers and ids.
 use super::{ConfigSchema, Decision, MAX_RECORDS_PER_REQUEST, NewTopic, Sessions, TopicDefaults};
 use crate::{ConfigValues, Error, MetadataImage, VersionRange};
 use base::NodeId;
@@ -32,7 +32,8 @@ pub use tokens::{TokenContext, remove_expired_tokens};
 /// A request that the controller decides.
 pub trait Decide: Request {
     /// # Errors
-    /// Those that concern the whole request. Errors of single topics or resources are in the response.
+    /// Those that concern the whole request. Errors of single topics or resources are in the
+    /// response.
     fn decide(
         &self,
         image: &MetadataImage,
@@ -68,7 +69,8 @@ pub trait Settings: ConfigSchema {
     /// Returns what a new topic gets if its request leaves it open.
     fn topic_defaults(&self) -> TopicDefaults;
 
-    /// Sets what the request leaves open, if the brokers keep their own state in this topic. `brokers` are registered.
+    /// Sets what the request leaves open, if the brokers keep their own state in this topic.
+    /// `brokers` are registered.
     fn complete_topic(&self, topic: &mut NewTopic, brokers: usize);
 
     /// Returns all settings of a topic on which these are set.
@@ -77,7 +79,8 @@ pub trait Settings: ConfigSchema {
     /// `delete.topic.enable`
     fn may_delete_topics(&self) -> bool;
 
-    /// Returns the levels of a feature that this node supports. `None` if it does not know the feature.
+    /// Returns the levels of a feature that this node supports. `None` if it does not know the
+    /// feature.
     fn supported_levels(&self, feature: &str) -> Option<VersionRange>;
 
     /// Returns the quorum of the controller that decides. `None` if it is not known.
@@ -85,7 +88,8 @@ pub trait Settings: ConfigSchema {
         None
     }
 
-    /// Returns a registered broker that lacks [the features of coordinators](crate::feature::OF_COORDINATORS), whatever its registration says.
+    /// Returns a registered broker that lacks [the features of
+    /// coordinators](crate::feature::OF_COORDINATORS), whatever its registration says.
     fn outdated_broker(&self) -> Option<NodeId> {
         None
     }
@@ -123,7 +127,8 @@ impl QuorumMembers {
 fn within_limit<T>(changes: &[T], what: &str) -> Result<(), Error> {
     if changes.len() > MAX_RECORDS_PER_REQUEST {
         return Err(Error::PolicyViolation(format!(
-            "one request can change at most {MAX_RECORDS_PER_REQUEST} {what}; send several requests"
+            "one request can change at most {MAX_RECORDS_PER_REQUEST} {what}; send several \
+             requests"
         )));
     }
     Ok(())

@@ -1,20 +1,23 @@
 //! Decides which brokers have been silent too long, and when a broker that shuts down may go.
 //!
-//! Kept in the memory of the leading controller only: a new leader [starts every session anew](Sessions::restart), so that a
-//! change of controller never fences a broker that is alive. A caller that hands over all heartbeats it has received
-//! before it asks for the [expired](Sessions::expire) sessions fences nobody who has spoken in time, also after a pause.
+//! Kept in the memory of the leading controller only: a new leader [starts every session
+//! anew](Sessions::restart), so that a change of controller never fences a broker that is alive. A
+//! caller that hands over all heartbeats it has received before it asks for the
+//! [expired](Sessions::expire) sessions fences nobody who has spoken in time, also after a pause.
 //!
-//! A session ends early if the broker's port [refuses connections](Sessions::note_refused), but never sooner than
-//! [`Sessions::MINIMUM`] after its last heartbeat. A firewall can refuse for a broker that lives. So a fenced broker is unfenced only
-//! when it has applied its own fencing: a broker that is told that it is not fenced has missed no change of leaders that fencing made.
+//! A session ends early if the broker's port [refuses connections](Sessions::note_refused), but
+//! never sooner than [`Sessions::MINIMUM`] after its last heartbeat. A firewall can refuse for a
+//! broker that lives. So a fenced broker is unfenced only when it has applied its own fencing: a
+//! broker that is told that it is not fenced has missed no change of leaders that fencing made.
 //!
-//! A broker that several controllers find [silent](Sessions::replace_silent) can lose partitions without being fenced. It is told that it
-//! has not caught up until it has applied that.
+//! A broker that several controllers find [silent](Sessions::replace_silent) can lose partitions
+//! without being fenced. It is told that it has not caught up until it has applied that.
 //!
-//! The broker in the controller's own process needs no sign of life: it lives as long as the controller does.
+//! The broker in the controller's own process needs no sign of life: it lives as long as the
+//! controller does.
 //!
-//! A controlled shutdown ends when all other brokers know that the broker leads nothing any more. Until then their
-//! clients may be sent to it.
+//! A controlled shutdown ends when all other brokers know that the broker leads nothing any more.
+//! Until then their clients may be sent to it.
 //!
 //! Not here: clocks; what fencing means (`fence_broker`).
 use super::{
@@ -48,9 +51,11 @@ pub struct Sessions {
 struct Session {
     epoch: BrokerEpoch,
     heard_at: Instant,
-    /// How far the broker has applied the metadata log; [`Offset::NONE`] until it has said so to this controller.
+    /// How far the broker has applied the metadata log; [`Offset::NONE`] until it has said so to
+    /// this controller.
     metadata_offset: Offset,
-    /// The last record that took a partition from the broker, once it leads none and wants to shut down.
+    /// The last record that took a partition from the broker, once it leads none and wants to shut
+    /// down.
     led_until: Option<Offset>,
     /// Whether `heard_at` is the time of a heartbeat, and not only the start of the session.
     has_heartbeat: bool,
@@ -77,7 +82,8 @@ impl Session {
     }
 
     fn end(&self, timeout: Duration) -> Instant {
-        // The last heartbeat of a killed process may arrive after its connection was closed. A later one proves that it lives.
+        // The last heartbeat of a killed process may arrive after its connection was closed. A
+        // later one proves that it lives.
         let is_gone =
             |closed_at| !self.has_heartbeat || self.heard_at < closed_at + Sessions::MINIMUM;
         self.heard_at
@@ -90,8 +96,8 @@ impl Session {
 }
 
 impl Sessions {
-    /// The shortest time from a broker's heartbeat to the early end of its session. For that long, the broker can be sure that it is not
-    /// fenced.
+    /// The shortest time from a broker's heartbeat to the early end of its session. For that long,
+    /// the broker can be sure that it is not fenced.
     pub const MINIMUM: Duration = Duration::from_millis(250);
 
     /// Returns no sessions. Each will end `timeout` after its last heartbeat.
@@ -113,8 +119,8 @@ impl Sessions {
         }
     }
 
-    /// Starts every session anew if the image is the first of another epoch than before. The controller calls this before each
-    /// decision.
+    /// Starts every session anew if the image is the first of another epoch than before. The
+    /// controller calls this before each decision.
     pub fn enter_epoch_of(&mut self, image: &MetadataImage, now: Instant) {
         let epoch = Some(image.epoch());
         if self.epoch != epoch {
@@ -123,7 +129,8 @@ impl Sessions {
         }
     }
 
-    /// Begins a session for every broker that is not fenced, as if it had just been heard. A new controller does this first.
+    /// Begins a session for every broker that is not fenced, as if it had just been heard. A new
+    /// controller does this first.
     pub fn restart(&mut self, image: &MetadataImage, now: Instant) {
         self.sessions.clear();
         for broker in image.live_brokers() {
@@ -135,8 +142,9 @@ impl Sessions {
 
     /// Takes note of a broker's sign of life, and decides what it changes like [`heartbeat`].
     ///
-    /// A broker that wants to shut down is let go when all other brokers that are active have applied the records that took
-    /// its partitions away. It is fenced then, and its next process need not wait for the end of the session.
+    /// A broker that wants to shut down is let go when all other brokers that are active have
+    /// applied the records that took its partitions away. It is fenced then, and its next process
+    /// need not wait for the end of the session.
     pub fn heartbeat(
         &mut self,
         image: &MetadataImage,
@@ -201,14 +209,16 @@ impl Sessions {
 
     /// Begins or extends the session of a broker.
     pub fn renew(&mut self, broker: NodeId, epoch: BrokerEpoch, now: Instant) {
-        // A broker that registers has led nothing in this epoch, so it need only know its registration.
+        // A broker that registers has led nothing in this epoch, so it need only know its
+        // registration.
         self.session(broker, epoch, now)
             .unfence_at
             .get_or_insert(Offset(epoch.0));
     }
 
-    /// Notes that a broker closed a connection at `closed_at`, and that its address has refused a new one since. Its session ends
-    /// [`Sessions::MINIMUM`] after its last heartbeat, unless heartbeats go on.
+    /// Notes that a broker closed a connection at `closed_at`, and that its address has refused a
+    /// new one since. Its session ends [`Sessions::MINIMUM`] after its last heartbeat, unless
+    /// heartbeats go on.
     pub fn note_refused(&mut self, broker: NodeId, epoch: BrokerEpoch, closed_at: Instant) {
         if let Some(session) = self
             .sessions
@@ -219,10 +229,12 @@ impl Sessions {
         }
     }
 
-    /// Gives the partitions of a silent broker to other in-sync replicas, and fences it. Replies whether anything changes.
+    /// Gives the partitions of a silent broker to other in-sync replicas, and fences it. Replies
+    /// whether anything changes.
     ///
-    /// A partition whose other in-sync replicas are all `overdue`, or that has none, would only go offline or lose records. The broker
-    /// keeps it, and stays unfenced until its session times out.
+    /// A partition whose other in-sync replicas are all `overdue`, or that has none, would only go
+    /// offline or lose records. The broker keeps it, and stays unfenced until its session times
+    /// out.
     pub fn replace_silent(
         &mut self,
         image: &MetadataImage,
@@ -237,7 +249,8 @@ impl Sessions {
             return Decision::reply(false);
         };
 
-        // Heartbeats that go on without keepalives prove that it lives. A broker that receives nothing sends only one more.
+        // Heartbeats that go on without keepalives prove that it lives. A broker that receives
+        // nothing sends only one more.
         let has_later_heartbeat = session.has_heartbeat && session.heard_at >= node.overdue_at;
         let grace = if has_later_heartbeat {
             NEXT_HEARTBEAT
@@ -291,8 +304,8 @@ impl Sessions {
         self.sessions.remove(&broker);
     }
 
-    /// Whether no other process may register as this broker. The one in the controller's own process is registered by that process,
-    /// so it is always a new start of it.
+    /// Whether no other process may register as this broker. The one in the controller's own
+    /// process is registered by that process, so it is always a new start of it.
     pub fn is_valid(&self, broker: NodeId, epoch: BrokerEpoch, now: Instant) -> bool {
         let session = self
             .sessions
@@ -314,8 +327,8 @@ impl Sessions {
             .collect()
     }
 
-    /// Has [`Sessions::expire`] name a broker again after a pause, because it could not be fenced. Nothing comes of it if the broker is
-    /// heard first.
+    /// Has [`Sessions::expire`] name a broker again after a pause, because it could not be fenced.
+    /// Nothing comes of it if the broker is heard first.
     pub fn expire_again(&mut self, broker: NodeId, epoch: BrokerEpoch, now: Instant) {
         const PAUSE: Duration = Duration::from_millis(500);
         let heard_at = (now + PAUSE).checked_sub(self.timeout).unwrap_or(now);

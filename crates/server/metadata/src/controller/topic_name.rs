@@ -5,7 +5,8 @@ use wire::Text;
 const MAX_TOPIC_NAME: usize = 249;
 
 /// # Errors
-/// [`Error::InvalidTopicName`]. The name becomes the name of a folder, so nothing here may be loosened.
+/// [`Error::InvalidTopicName`]. The name becomes the name of a folder, so nothing here may be
+/// loosened.
 pub fn validate_topic_name(name: &str) -> Result<(), Error> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let reason = match name {
@@ -23,7 +24,8 @@ pub fn validate_topic_name(name: &str) -> Result<(), Error> {
     })
 }
 
-/// Refuses a name that only `.` and `_` tell from that of another topic: metric names make no difference.
+/// Refuses a name that only `.` and `_` tell from that of another topic: metric names make no
+/// difference.
 pub(super) fn check_collision(image: &MetadataImage, name: &Text) -> Result<(), Error> {
     match image.topic_named_like(name) {
         Some(existing) => Err(Error::TopicNameCollision {

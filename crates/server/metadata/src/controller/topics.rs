@@ -73,7 +73,8 @@ pub struct CreatedTopic {
     pub configs: ConfigValues,
 }
 
-/// Answers for each topic in the order of the request. One that cannot be created does not hinder the others.
+/// Answers for each topic in the order of the request. One that cannot be created does not hinder
+/// the others.
 pub fn create_topics(
     image: &MetadataImage,
     topics: &[NewTopic],
@@ -251,7 +252,8 @@ fn place_partitions(
 
 fn assigned_partitions(image: &MetadataImage, topic: &NewTopic) -> Result<Vec<Partition>, Error> {
     if topic.partitions != -1 || topic.replication_factor != -1 {
-        let text = "with a manual assignment, the number of partitions and the replication factor must be -1";
+        let text = "with a manual assignment, the number of partitions and the replication factor must \
+             be -1";
         return Err(Error::InvalidRequest(text.to_owned()));
     }
 

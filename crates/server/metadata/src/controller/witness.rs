@@ -1,20 +1,25 @@
 //! Decides which nodes are silent, from the keepalives that one controller receives.
 //!
-//! Every node sends keepalives to every voter. A voter's keepalives also name the nodes that it does not hear. A silence is
-//! [confirmed](Witness::confirmed) when a majority of the voters, and at least two, report it.
+//! Every node sends keepalives to every voter. A voter's keepalives also name the nodes that it
+//! does not hear. A silence is [confirmed](Witness::confirmed) when a majority of the voters, and
+//! at least two, report it.
 //!
-//! - Only a node that has sent a keepalive can be silent. Apache Kafka and earlier releases send none.
-//! - A controller that was paused, or did not hear a majority of the voters, may be at fault itself. It counts every silence anew.
+//! - Only a node that has sent a keepalive can be silent. Apache Kafka and earlier releases send
+//!   none.
+//! - A controller that was paused, or did not hear a majority of the voters, may be at fault
+//!   itself. It counts every silence anew.
 //! - The report of a voter counts only while that voter is heard.
 //!
-//! Not here: clocks; what follows from a silence ([`Sessions::replace_silent`](super::Sessions::replace_silent)).
+//! Not here: clocks; what follows from a silence
+//! ([`Sessions::replace_silent`](super::Sessions::replace_silent)).
 use base::{BrokerEpoch, CollectOrdered, NodeId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
-/// A node is forgotten after this many timeouts. It may come back as a process that sends no keepalives.
+/// A node is forgotten after this many timeouts. It may come back as a process that sends no
+/// keepalives.
 const FORGET_AFTER_TIMEOUTS: u32 = 5;
 
 /// A node's sign of life.
@@ -94,7 +99,8 @@ impl Witness {
         }
     }
 
-    /// Notes that this controller could receive keepalives until now. A third of the timeout without a tick counts as a pause.
+    /// Notes that this controller could receive keepalives until now. A third of the timeout
+    /// without a tick counts as a pause.
     pub fn tick(&mut self, voters: BTreeSet<NodeId>, now: Instant) {
         self.voters = voters;
         if self.was_paused(now) || !self.is_majority_with(self.heard_voters(now).count()) {

@@ -1,8 +1,9 @@
 //! Which topics were deleted on purpose.
 //!
-//! A node that finds a log without a topic must know whether the topic was deleted, just before a crash perhaps, or whether
-//! it is the metadata that lacks something. Only a record of the deletion is proof. The list is not part of a snapshot:
-//! a log that is still there by then is kept, which is the smaller mistake.
+//! A node that finds a log without a topic must know whether the topic was deleted, just before a
+//! crash perhaps, or whether it is the metadata that lacks something. Only a record of the deletion
+//! is proof. The list is not part of a snapshot: a log that is still there by then is kept, which
+//! is the smaller mistake.
 use base::TopicId;
 use imbl::{OrdSet, Vector};
 

@@ -1,6 +1,7 @@
 //! What a cluster knows about the restore that made it.
 //!
-//! The facts are settings of the metadata log's own topic. No request can change those, and Kafka's records can hold them.
+//! The facts are settings of the metadata log's own topic. No request can change those, and Kafka's
+//! records can hold them.
 use super::{ConfigResource, ConfigResourceType, MetadataImage};
 use crate::Record;
 use base::ProducerId;
@@ -63,8 +64,8 @@ impl MetadataImage {
         })
     }
 
-    /// Returns the prefix under which the cluster writes to a bucket. A restored cluster keeps its id, so only this keeps it apart from the
-    /// original.
+    /// Returns the prefix under which the cluster writes to a bucket. A restored cluster keeps its
+    /// id, so only this keeps it apart from the original.
     pub fn timeline(&self) -> &str {
         self.restore()
             .map_or(MAIN_TIMELINE, |restore| restore.timeline)

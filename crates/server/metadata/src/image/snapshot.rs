@@ -6,8 +6,8 @@ use protocol::metadata_records::*;
 use wire::Text;
 
 impl MetadataImage {
-    /// Records that, applied to an empty image, make this one. The metadata version comes first, because a reader
-    /// needs it to understand the rest; then what later records refer to.
+    /// Records that, applied to an empty image, make this one. The metadata version comes first,
+    /// because a reader needs it to understand the rest; then what later records refer to.
     pub fn to_records(&self) -> Vec<Record> {
         let mut records = Vec::new();
         self.write_features(&mut records);

@@ -1,7 +1,8 @@
 //! The elections in which a partition may have lost its newest records.
 //!
-//! Offsets and transactions can point into such a lost tail long after the partition has recovered. Kafka's records of a snapshot
-//! have no field for this list, so the quorum stores it in the snapshot's header.
+//! Offsets and transactions can point into such a lost tail long after the partition has recovered.
+//! Kafka's records of a snapshot have no field for this list, so the quorum stores it in the
+//! snapshot's header.
 use super::MetadataImage;
 use crate::{LeaderRecoveryState, Partition};
 use base::{LeaderEpoch, TopicId};
@@ -17,7 +18,8 @@ pub struct UncleanElection {
     pub leader_epoch: LeaderEpoch,
     /// When the controller decided it, in milliseconds since 1970.
     pub timestamp_ms: i64,
-    /// Whether the last leader came back after an unclean shutdown. It lacks only what it had not flushed.
+    /// Whether the last leader came back after an unclean shutdown. It lacks only what it had not
+    /// flushed.
     pub is_same_leader: bool,
 }
 

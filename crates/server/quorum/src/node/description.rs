@@ -36,7 +36,8 @@ pub struct ReplicaState {
 }
 
 impl Quorum {
-    /// Returns the voters, and where they listen. Unlike [`Quorum::describe`], it does not look at the log.
+    /// Returns the voters, and where they listen. Unlike [`Quorum::describe`], it does not look at
+    /// the log.
     pub fn voter_endpoints(&self) -> BTreeMap<NodeId, Vec<VoterEndpoint>> {
         let stored = self.stored_membership();
         let endpoints = |key: VoterKey| {

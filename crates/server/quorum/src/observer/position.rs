@@ -1,9 +1,10 @@
 //! Pure: how far a broker has read the metadata log of the controllers, and what it asks for next.
 //!
-//! Only committed records enter the image. A leader also sends records that are not committed yet. They wait here, and are
-//! dropped if the next leader does not have them.
+//! Only committed records enter the image. A leader also sends records that are not committed yet.
+//! They wait here, and are dropped if the next leader does not have them.
 //!
-//! The epoch of a leader only rises. What a controller of an older epoch says about records does not count.
+//! The epoch of a leader only rises. What a controller of an older epoch says about records does
+//! not count.
 //!
 //! Sources: KIP-595 (Fetch and its epochs), KIP-630 (snapshots), KIP-853 (addresses of leaders).
 use super::transaction::Transaction;
@@ -118,7 +119,8 @@ impl Position {
         &self.image
     }
 
-    /// Everything that counts by now. `None` within a transaction, because the next start could not continue there.
+    /// Everything that counts by now. `None` within a transaction, because the next start could not
+    /// continue there.
     pub(crate) fn snapshot(&self) -> Option<Snapshot> {
         let last_membership = StoredMembership::new(None, self.voters.clone());
         let meta = SnapshotMeta {
@@ -142,7 +144,8 @@ impl Position {
             .collect_map()
     }
 
-    /// Follows a controller that says that it leads, unless a leader of that epoch or a later epoch is known. Returns whether it does.
+    /// Follows a controller that says that it leads, unless a leader of that epoch or a later epoch
+    /// is known. Returns whether it does.
     pub(crate) fn adopt_leader(&mut self, leader: ControllerAt) -> bool {
         let is_new = leader.epoch > self.leader_epoch
             || leader.epoch == self.leader_epoch && self.leader.is_none();
@@ -425,7 +428,8 @@ impl Position {
         }
     }
 
-    /// Returns a part of the snapshot; nothing if another controller leads, or the snapshot is gone.
+    /// Returns a part of the snapshot; nothing if another controller leads, or the snapshot is
+    /// gone.
     ///
     /// # Errors
     /// If this node cannot follow these controllers at all.

@@ -23,7 +23,8 @@ use transport::{Address, Backoff, Chain, Peers, Purpose};
 
 /// How long the leader holds a Fetch while nothing new is committed.
 const MAX_WAIT: Duration = Duration::from_millis(500);
-/// Pauses between attempts to find the leader. They stay short, because partitions get no new leaders meanwhile.
+/// Pauses between attempts to find the leader. They stay short, because partitions get no new
+/// leaders meanwhile.
 const BACKOFF: Backoff = Backoff {
     initial: Duration::from_millis(20),
     max: Duration::from_millis(200),
@@ -63,7 +64,8 @@ impl Search {
             .map(ToString::to_string)
             .collect::<Vec<_>>()
             .join(",");
-        tracing::warn!(%asked, "no leading controller was found; most controllers must run, and these must be their listeners, not those for clients");
+        tracing::warn!(%asked, "no leading controller was found; most controllers must run, and these must be their \
+             listeners, not those for clients");
     }
 }
 
@@ -123,7 +125,8 @@ impl Run {
                 next => next,
             };
             let next = match next {
-                // The name of a controller can point to another cluster for a while, when addresses are reused.
+                // The name of a controller can point to another cluster for a while, when addresses
+                // are reused.
                 Err(error @ Error::OtherCluster { .. }) if self.progress.borrow().is_caught_up => {
                     self.position.forget_leader_at(&address);
                     self.search.failed(&address, &error);

@@ -523,7 +523,8 @@ async fn begins_with_a_snapshot_where_the_log_does_not_go_back_far_enough() {
 #[tokio::test]
 async fn says_which_controllers_did_not_answer() {
     let folder = tempfile::tempdir().unwrap();
-    // A socket that does not listen refuses connections, and keeps other tests from getting its port.
+    // A socket that does not listen refuses connections, and keeps other tests from getting its
+    // port.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
 

@@ -1,7 +1,7 @@
 //! Pure: decides which records of a metadata log count (KIP-868).
 //!
-//! Kafka's controllers write a change that is too large for one batch between a BeginTransaction and an EndTransaction. Its
-//! records count together, or not at all after an AbortTransaction.
+//! Kafka's controllers write a change that is too large for one batch between a BeginTransaction
+//! and an EndTransaction. Its records count together, or not at all after an AbortTransaction.
 use metadata::Record;
 
 #[derive(Debug, Default)]

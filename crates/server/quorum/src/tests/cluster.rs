@@ -1,4 +1,5 @@
-//! Several voters in one process, whose messages a test can hold back, and whose machines it can turn off.
+//! Several voters in one process, whose messages a test can hold back, and whose machines it can
+//! turn off.
 use super::*;
 use crate::messages::{self, Answer, Message};
 use bytes::Bytes;
@@ -591,7 +592,8 @@ async fn a_voter_that_lost_its_disk_gets_the_log_again() {
     cluster.stop(lead).await;
     cluster.cut_off(&[]);
     cluster.open(lost).await;
-    // The one has nothing and the other too little: together they must not go on without what was committed.
+    // The one has nothing and the other too little: together they must not go on without what was
+    // committed.
     for _ in 0..600 {
         tokio::time::sleep(Duration::from_millis(100)).await;
         assert!(!others.iter().any(|id| cluster.member(*id).is_leader()));

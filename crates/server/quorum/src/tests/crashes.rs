@@ -49,7 +49,8 @@ fn config_on(disk: &MemoryFileSystem) -> QuorumConfig {
     }
 }
 
-/// Starts on what is left, and finds the topics from 0 on: all that were answered, and perhaps the next.
+/// Starts on what is left, and finds the topics from 0 on: all that were answered, and perhaps the
+/// next.
 async fn check(disk: &MemoryFileSystem, answered: u128, what: &str) -> Quorum {
     let quorum = match Quorum::start(config_on(disk)).await {
         Ok(quorum) => quorum,
@@ -71,7 +72,8 @@ async fn check(disk: &MemoryFileSystem, answered: u128, what: &str) -> Quorum {
     quorum
 }
 
-/// Creates topics and takes snapshots, and returns the disk as it may be found after a crash before any operation.
+/// Creates topics and takes snapshots, and returns the disk as it may be found after a crash before
+/// any operation.
 async fn live(leave: fn(&MemoryFileSystem, u64) -> MemoryFileSystem) -> Vec<Moment> {
     let disk = MemoryFileSystem::new();
     let recorder = Recorder::default();
@@ -173,7 +175,8 @@ async fn new_voters_start_after_a_crash() {
     check_voter(&cluster, 4, true, &recorder).await;
 }
 
-/// The log of a leader that was cut off may reach beyond the offset at which the snapshot of the others ends.
+/// The log of a leader that was cut off may reach beyond the offset at which the snapshot of the
+/// others ends.
 #[tokio::test(start_paused = true)]
 async fn what_was_never_committed_gives_way_to_a_snapshot() {
     let cluster = Cluster::start(3).await;

@@ -1,4 +1,5 @@
-//! Leaders that end or lose their majority, and slow links. The clock is simulated, and the timeouts are the defaults.
+//! Leaders that end or lose their majority, and slow links. The clock is simulated, and the
+//! timeouts are the defaults.
 use super::{
     cluster::{Cluster, endpoint, key},
     *,

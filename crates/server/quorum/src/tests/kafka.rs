@@ -1,7 +1,8 @@
 //! Folders that Apache Kafka wrote, or went on with.
 use super::*;
 
-/// A folder as Kafka leaves it: a leader, what was committed, a transaction that ended, one that did not, a torn end.
+/// A folder as Kafka leaves it: a leader, what was committed, a transaction that ended, one that
+/// did not, a torn end.
 fn write_like_kafka(dir: &Path) {
     use records::{BatchBuilder, Compression, NewRecord, control};
     let epoch = base::LeaderEpoch(1);
@@ -240,7 +241,8 @@ async fn what_is_aside_is_not_read_again() {
     );
 }
 
-/// Kafka opens a folder of ours, changes things, and leaves it to us again. The second time there is a folder aside already.
+/// Kafka opens a folder of ours, changes things, and leaves it to us again. The second time there
+/// is a folder aside already.
 #[tokio::test]
 async fn a_log_that_kafka_went_on_with_is_taken_over() {
     let dir = tempfile::tempdir().unwrap();
@@ -425,7 +427,8 @@ async fn kafka_is_told_where_the_controller_listens() {
     }
 }
 
-/// Byte for byte, in the log and in a snapshot: the level of `kraft.version`, and a voter with its directory and its address.
+/// Byte for byte, in the log and in a snapshot: the level of `kraft.version`, and a voter with its
+/// directory and its address.
 #[tokio::test]
 async fn kafka_reads_who_votes() {
     let dir = tempfile::tempdir().unwrap();
@@ -480,7 +483,8 @@ fn recovered(dir: &Path) -> Offset {
     log_end(dir).unwrap()
 }
 
-/// Earlier releases put Kafka's log aside under a name at which Kafka stops, and forgot the features that they lacked.
+/// Earlier releases put Kafka's log aside under a name at which Kafka stops, and forgot the
+/// features that they lacked.
 #[tokio::test]
 async fn what_an_earlier_release_put_aside_gets_a_better_name() {
     let dir = tempfile::tempdir().unwrap();

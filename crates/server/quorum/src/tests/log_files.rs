@@ -66,7 +66,8 @@ async fn only_what_was_never_flushed_is_cut_off() {
     quorum.shutdown().await;
     let bytes = fs::read(&log).unwrap();
 
-    // The body of the last batch is damaged; the flushed offset says whether a crash can have done it.
+    // The body of the last batch is damaged; the flushed offset says whether a crash can have done
+    // it.
     for (flushed, expected) in [
         (Some(before), Some(before)),
         (Some(end), None),
@@ -97,7 +98,8 @@ async fn only_what_was_never_flushed_is_cut_off() {
         }
     }
 
-    // With nothing known, a batch behind the damage shows that it is no torn end; an orderly stop says so as well.
+    // With nothing known, a batch behind the damage shows that it is no torn end; an orderly stop
+    // says so as well.
     let copy = copy(dir.path());
     fs::remove_file(log_dir(copy.path()).join(flushed_offset::FILE_NAME)).unwrap();
     let path = log_dir(copy.path()).join(log.file_name().unwrap());

@@ -187,7 +187,8 @@ async fn a_segment_that_a_snapshot_reaches_into_is_closed() {
     );
 }
 
-/// The files as they are when a machine loses power after it got the snapshot of another controller. They say more than was committed.
+/// The files as they are when a machine loses power after it got the snapshot of another
+/// controller. They say more than was committed.
 #[tokio::test]
 async fn another_controllers_snapshot_takes_the_place_of_the_log() {
     let dir = tempfile::tempdir().unwrap();

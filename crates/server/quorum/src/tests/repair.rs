@@ -1,4 +1,5 @@
-//! A damaged metadata log is repaired: from the other voters at a start, and from memory while it runs.
+//! A damaged metadata log is repaired: from the other voters at a start, and from memory while it
+//! runs.
 use super::{cluster::Cluster, *};
 use host::files::{Access, FileSystem};
 use std::io::IoSlice;

@@ -1,4 +1,5 @@
-//! How a quorum of one starts: on nothing, after a stop or a kill, and not on the folder of another voter.
+//! How a quorum of one starts: on nothing, after a stop or a kill, and not on the folder of another
+//! voter.
 use super::*;
 
 #[tokio::test]

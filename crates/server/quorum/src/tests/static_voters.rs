@@ -1,4 +1,5 @@
-//! After the upgrade from a static quorum, a new disk never takes the key of the voter that its node was.
+//! After the upgrade from a static quorum, a new disk never takes the key of the voter that its
+//! node was.
 use super::{
     cluster::{Cluster, endpoint, key},
     *,

@@ -255,7 +255,8 @@ fn a_follower_that_is_behind_for_too_long_leaves() {
         (50, Fetch(2, 20), (10, None)),
         (100, Tick, (10, None)),
         (101, Tick, (10, Some(&[1, 2]))),
-        // It counts until the controller has agreed, and until the metadata says that it is not eligible.
+        // It counts until the controller has agreed, and until the metadata says that it is not
+        // eligible.
         (102, Tick, (10, None)),
         (103, Agreed, (10, None)),
     ]);

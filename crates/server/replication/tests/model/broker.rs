@@ -1,4 +1,5 @@
-//! A broker's shell around the decisions for one partition: it holds the log, the role and what it knows of the metadata.
+//! A broker's shell around the decisions for one partition: it holds the log, the role and what it
+//! knows of the metadata.
 use crate::{
     controller::{MIN_IN_SYNC_REPLICAS, partition_of},
     log::{Record, ReplicaLog},
@@ -135,7 +136,8 @@ impl Broker {
         self.image = image.clone();
         self.known_image = version;
 
-        // Metadata from before the start may name the broker as a leader although it has lost its tail since.
+        // Metadata from before the start may name the broker as a leader although it has lost its
+        // tail since.
         let knows_itself = image.broker(self.id).map(|broker| broker.epoch) == self.registration;
         let Some(partition) = partition_of(image).filter(|_| knows_itself) else {
             return Progress::default();
@@ -191,7 +193,8 @@ impl Broker {
         Progress::default()
     }
 
-    /// Appends a record as the leader. Returns nothing if the broker does not lead, or not with enough replicas in sync.
+    /// Appends a record as the leader. Returns nothing if the broker does not lead, or not with
+    /// enough replicas in sync.
     pub(crate) fn produce(&mut self, value: u64, wait_for_all: bool) -> Option<Progress> {
         let Role::Leader(role) = &mut self.role else {
             return None;

@@ -1,7 +1,9 @@
-//! Four brokers of which some have the partition, a controller and a bad network, in one thread and with chances from a seed.
+//! Four brokers of which some have the partition, a controller and a bad network, in one thread and
+//! with chances from a seed.
 //!
-//! What is promised is [checked](Cluster::check) after each step. The promise has a condition, that of KIP-966 with
-//! `min.insync.replicas=2`: one replica at a time may lose records in a power cut. Processes may die as often as they like.
+//! What is promised is [checked](Cluster::check) after each step. The promise has a condition, that
+//! of KIP-966 with `min.insync.replicas=2`: one replica at a time may lose records in a power cut.
+//! Processes may die as often as they like.
 use crate::{
     broker::{Broker, Change, Produce, Role},
     controller::{Controller, MIN_IN_SYNC_REPLICAS},
@@ -155,7 +157,8 @@ impl Cluster {
 
     /// A process is killed, or its machine loses power and with it what was not synced.
     fn crash(&mut self, at: usize) {
-        // Whoever holds the only complete copy is not to be harmed, so one loss is repaired before the next.
+        // Whoever holds the only complete copy is not to be harmed, so one loss is repaired before
+        // the next.
         let is_repaired = self.brokers.iter().all(|broker| !broker.has_lost_records);
         if !self.brokers[at].is_running() || !is_repaired {
             return;
@@ -575,7 +578,8 @@ impl Cluster {
             let may_lead = is_in_sync || partition.eligible_leader_replicas.contains(&broker.id);
             let is_complete = may_lead && !broker.has_lost_records;
 
-            // Consumers may see what is below a broker's high watermark. Whoever may lead next has all that is committed.
+            // Consumers may see what is below a broker's high watermark. Whoever may lead next has
+            // all that is committed.
             let committed = Offset(self.committed.len() as i64);
             let end = if is_complete {
                 committed
@@ -586,7 +590,8 @@ impl Cluster {
             let agrees = broker.log.agrees(&self.committed, end);
             assert!(
                 agrees,
-                "broker {id} lacks committed records before {end} (complete: {is_complete}): {partition}"
+                "broker {id} lacks committed records before {end} (complete: {is_complete}): \
+                 {partition}"
             );
         }
 

@@ -143,7 +143,8 @@ impl Controller {
         self.commit(decision);
     }
 
-    /// Moves the partition to these brokers, or cancels that. Returns whether there was anything to do.
+    /// Moves the partition to these brokers, or cancels that. Returns whether there was anything to
+    /// do.
     pub(crate) fn reassign(&mut self, replicas: Option<Vec<NodeId>>) -> bool {
         let wish = controller::Reassignment {
             topic: Text::from("topic"),

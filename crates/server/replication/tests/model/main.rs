@@ -1,7 +1,9 @@
-//! A model of a partition that moves between brokers, while messages are lost, late and in disorder, processes die and power is cut.
+//! A model of a partition that moves between brokers, while messages are lost, late and in
+//! disorder, processes die and power is cut.
 //!
-//! The decisions are the real ones: of leaders and followers from this crate, of the controller from `metadata`. All else is
-//! memory. Each seed is another history, and the promises of this crate are checked after each step of it.
+//! The decisions are the real ones: of leaders and followers from this crate, of the controller
+//! from `metadata`. All else is memory. Each seed is another history, and the promises of this
+//! crate are checked after each step of it.
 //!
 //! | variable | effect |
 //! |---|---|
@@ -23,7 +25,8 @@ use std::collections::BTreeSet;
 const SEEDS: u64 = 200;
 const STEPS: usize = 2000;
 
-/// What a good model lets happen in some history. A promise that is never put to the test is worth nothing.
+/// What a good model lets happen in some history. A promise that is never put to the test is worth
+/// nothing.
 const MUST_BE_SEEN: &[&str] = &[
     "cancelled reassignment",
     "change of the ISR",
@@ -72,7 +75,8 @@ fn play(seed: u64) -> BTreeSet<&'static str> {
     std::mem::take(&mut history.cluster.seen)
 }
 
-/// A model that finds no faults proves nothing. So each of these is turned on, and some history must fail.
+/// A model that finds no faults proves nothing. So each of these is turned on, and some history
+/// must fail.
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn planted_faults_are_found() {

@@ -1,8 +1,9 @@
 //! Decides which logs are cleaned, up to which offset, and which segments become one.
 //!
-//! A log has a clean part, which was compacted before, and a dirty part. Cleaning looks at the keys of the dirty part and then
-//! removes older records with these keys from both parts. Three things stay dirty: the active segment, everything from the last
-//! stable offset on, and segments with records that are younger than `min.compaction.lag.ms`.
+//! A log has a clean part, which was compacted before, and a dirty part. Cleaning looks at the keys
+//! of the dirty part and then removes older records with these keys from both parts. Three things
+//! stay dirty: the active segment, everything from the last stable offset on, and segments with
+//! records that are younger than `min.compaction.lag.ms`.
 //!
 //! Only whole segments are cleaned. So the end of a round is always the start of a segment.
 use super::CompactionConfig;
@@ -42,7 +43,8 @@ pub(super) struct CleanableRange {
     pub(super) overdue_ms: i64,
 }
 
-/// Where the dirty part of a log begins. A checkpoint outside of the log says nothing: records were deleted, or lost.
+/// Where the dirty part of a log begins. A checkpoint outside of the log says nothing: records were
+/// deleted, or lost.
 pub(crate) fn first_dirty(
     checkpoint: Option<Offset>,
     log_start: Offset,
@@ -123,7 +125,8 @@ impl SegmentLimits {
     }
 }
 
-/// How many segments at the front of `parts` become one. Sizes are those before the cleaning, so there is always room.
+/// How many segments at the front of `parts` become one. Sizes are those before the cleaning, so
+/// there is always room.
 pub(super) fn group(parts: &[Part], limits: &SegmentLimits) -> usize {
     let Some(first) = parts.first().filter(|first| !first.is_damaged) else {
         return parts.len().min(1);
@@ -131,7 +134,8 @@ pub(super) fn group(parts: &[Part], limits: &SegmentLimits) -> usize {
     let mut size = first.size;
     let joins = |part: &&Part| {
         size += part.size;
-        // An offset within a segment has 31 bits. Empty segments have no offsets, so any number of them becomes one.
+        // An offset within a segment has 31 bits. Empty segments have no offsets, so any number of
+        // them becomes one.
         let is_near = part.size == 0 || i32::try_from(part.end - first.base - 1).is_ok();
         !part.is_damaged && is_near && limits.allow(size)
     };
@@ -166,8 +170,8 @@ mod tests {
         }
     }
 
-    /// Three dirty segments of 100 bytes, ending at 10, 20 and 30. Their first records have the times 1000, 2000 and 3000,
-    /// their last ones 1900, 2900 and 3900.
+    /// Three dirty segments of 100 bytes, ending at 10, 20 and 30. Their first records have the
+    /// times 1000, 2000 and 3000, their last ones 1900, 2900 and 3900.
     fn facts(clean_bytes: u64, last_stable_offset: i64) -> LogFacts {
         let segment = |i: i64| DirtySegment {
             end: Offset(i * 10),

@@ -1,4 +1,5 @@
-//! The cleaner's work on one batch: notes its keys, and removes the records that the [rules](super::retained) do not keep.
+//! The cleaner's work on one batch: notes its keys, and removes the records that the
+//! [rules](super::retained) do not keep.
 use super::{
     key_map::{Fingerprint, KeyHasher, KeyMap},
     retained::{Kind, RetainedRecords, Retention, Rules, Verdict},
@@ -47,8 +48,8 @@ impl BatchFilter {
 
     /// Returns the offset of the first record for whose key there is no room.
     ///
-    /// A batch that turns out to be unreadable must not leave keys in the map: readers could not get the records for which
-    /// older ones would go.
+    /// A batch that turns out to be unreadable must not leave keys in the map: readers could not
+    /// get the records for which older ones would go.
     pub(super) fn map_batch(
         &mut self,
         keys: &mut KeyMap,
@@ -189,7 +190,8 @@ impl BatchFilter {
     }
 }
 
-/// The batch without its compression, if it has one and is small. So its records are inflated once and not twice.
+/// The batch without its compression, if it has one and is small. So its records are inflated once
+/// and not twice.
 fn inflate_small(header: &BatchHeader, body: &[u8]) -> Option<RecordBatch> {
     if header.compression().ok()? == Compression::None || body.len() > SMALL {
         return None;

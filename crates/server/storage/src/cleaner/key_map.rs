@@ -1,12 +1,13 @@
 //! The latest offset of each key, in a fixed amount of memory.
 //!
-//! The map is a hash table with open addressing. It does not store keys, only fingerprints of 96 bits: two keys that look the
-//! same would cost a record, and with a billion keys the chance of that is less than one in 10^10. The hash has a secret key,
-//! so nobody can make such keys on purpose. An entry takes 16 bytes (Kafka's takes 24).
+//! The map is a hash table with open addressing. It does not store keys, only fingerprints of 96
+//! bits: two keys that look the same would cost a record, and with a billion keys the chance of
+//! that is less than one in 10^10. The hash has a secret key, so nobody can make such keys on
+//! purpose. An entry takes 16 bytes (Kafka's takes 24).
 //!
-//! Most lookups find nothing, because most keys of an old segment were not written again. The table is a Robin Hood table:
-//! entries that are far from their place push aside those that are near. So a search for a key that is not there ends early,
-//! even in a table that is 90 % full.
+//! Most lookups find nothing, because most keys of an old segment were not written again. The table
+//! is a Robin Hood table: entries that are far from their place push aside those that are near. So
+//! a search for a key that is not there ends early, even in a table that is 90 % full.
 use base::{ByteCount, Offset};
 use siphasher::sip128::{Hasher128, SipHasher13};
 use std::hash::Hasher;
@@ -37,7 +38,8 @@ impl KeyHasher {
     }
 }
 
-/// The part of an entry that has the offset: relative to the first one, plus one. An entry of zero is free.
+/// The part of an entry that has the offset: relative to the first one, plus one. An entry of zero
+/// is free.
 const OFFSET_BITS: u128 = u32::MAX as u128;
 
 const ENTRY_BYTES: usize = size_of::<u128>();
@@ -67,7 +69,8 @@ enum Slot {
 }
 
 impl KeyMap {
-    /// A map for keys at offsets from `first` on. There are at most `records` of them, so a short log needs little memory.
+    /// A map for keys at offsets from `first` on. There are at most `records` of them, so a short
+    /// log needs little memory.
     pub(super) fn new(limits: Limits, first: Offset, records: u64) -> Self {
         let load_factor = limits.load_factor.clamp(0.01, 0.99);
         // One entry stays free, so that every search ends.
@@ -82,7 +85,8 @@ impl KeyMap {
         }
     }
 
-    /// Notes the latest offset of a key. Returns false if there is no room for it; then nothing changes.
+    /// Notes the latest offset of a key. Returns false if there is no room for it; then nothing
+    /// changes.
     #[must_use]
     pub(super) fn insert(&mut self, key: Fingerprint, offset: Offset) -> bool {
         let Ok(relative) = u32::try_from(offset - self.first + 1) else {
@@ -110,8 +114,8 @@ impl KeyMap {
         }
     }
 
-    /// Brings the places of some keys into the processor's cache, all at the same time. One after the other, waiting for them
-    /// is a quarter of the work of a cleaning.
+    /// Brings the places of some keys into the processor's cache, all at the same time. One after
+    /// the other, waiting for them is a quarter of the work of a cleaning.
     pub(super) fn touch<T>(&self, keys: &[(Fingerprint, T)]) {
         let places = keys.iter().map(|(key, _)| self.entries[self.home(key.0)]);
         std::hint::black_box(places.fold(0, |all, entry| all ^ entry));
@@ -142,7 +146,8 @@ impl KeyMap {
     /// Puts an entry at its place. Whatever is there moves on, up to the next free place.
     fn push_aside(&mut self, mut at: usize, mut entry: u128) {
         while entry != 0 {
-            // Entries of one run stand in the order of their homes, so each may take the place of the next.
+            // Entries of one run stand in the order of their homes, so each may take the place of
+            // the next.
             std::mem::swap(&mut self.entries[at], &mut entry);
             at = self.after(at);
         }

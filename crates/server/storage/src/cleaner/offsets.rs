@@ -1,7 +1,9 @@
-//! Kafka's file `cleaner-offset-checkpoint`, one in each log directory: up to which offset each log was compacted.
+//! Kafka's file `cleaner-offset-checkpoint`, one in each log directory: up to which offset each log
+//! was compacted.
 //!
-//! The file is read when it is first needed. An offset that is too small costs only time. One that is too large would leave old
-//! records in the log, so it is lowered before anything is appended to a log that was truncated.
+//! The file is read when it is first needed. An offset that is too small costs only time. One that
+//! is too large would leave old records in the log, so it is lowered before anything is appended to
+//! a log that was truncated.
 use crate::{Error, TopicPartition, checkpoint::Offsets, directory::Directory, names};
 use base::Offset;
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! The segment that a cleaning writes, in files that end in `.cleaned`.
 //!
-//! Nothing is written as long as every batch stays what it is and where it is. So a segment without old records costs only the
-//! reading.
+//! Nothing is written as long as every batch stays what it is and where it is. So a segment without
+//! old records costs only the reading.
 use crate::{
     AbortedTransaction, Error,
     fs::{self, Access, LogFile},
@@ -22,7 +22,8 @@ pub(crate) struct Output<'a> {
     index_interval: ByteCount,
     /// The segment so far, with its indexes.
     segment: Active,
-    /// The first segment that this one is made from. Its front part is copied when the first difference comes.
+    /// The first segment that this one is made from. Its front part is copied when the first
+    /// difference comes.
     source: Arc<dyn LogFile>,
     file: Option<Arc<dyn LogFile>>,
     /// The end of the segment, which is not in the file yet.
@@ -147,7 +148,8 @@ impl<'a> Output<'a> {
         Ok(())
     }
 
-    /// Makes the files durable. `None` if the segment is what its one source was, which had `txn_bytes` of transaction index.
+    /// Makes the files durable. `None` if the segment is what its one source was, which had
+    /// `txn_bytes` of transaction index.
     pub(crate) fn finish(
         mut self,
         end: Offset,

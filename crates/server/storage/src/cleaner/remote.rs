@@ -12,9 +12,11 @@ use bytes::Bytes;
 use records::Batches;
 use std::{collections::HashMap, ops::Range};
 
-/// Takes the dirty batches in [`Self::map`], and then all batches from the oldest on in [`Self::clean`].
+/// Takes the dirty batches in [`Self::map`], and then all batches from the oldest on in
+/// [`Self::clean`].
 ///
-/// No aborted record is left. No batch stays for its producer's sake, because the tier has snapshots of the producers.
+/// No aborted record is left. No batch stays for its producer's sake, because the tier has
+/// snapshots of the producers.
 #[derive(Debug)]
 pub struct RemoteRound {
     filter: BatchFilter,
@@ -54,12 +56,14 @@ impl Cleaner {
 }
 
 impl RemoteRound {
-    /// Returns up to where this round cleans. That is less than planned if the memory for keys is used up.
+    /// Returns up to where this round cleans. That is less than planned if the memory for keys is
+    /// used up.
     pub fn clean_end(&self) -> Offset {
         self.dirty.end
     }
 
-    /// Notes the keys of the next batches. `aborted` has the aborted transactions that overlap them.
+    /// Notes the keys of the next batches. `aborted` has the aborted transactions that overlap
+    /// them.
     pub fn map(
         &mut self,
         batches: Bytes,

@@ -11,9 +11,10 @@
 //!
 //! If the last batch of an active producer is a marker, it stays too.
 //!
-//! A batch gets its delete horizon when it is first cleaned with a tombstone in it, or with a marker that has no batches left:
-//! `delete.retention.ms` from then on. So a reader that needs less time than that sees every deletion. While a replica may lack
-//! them, tombstones and markers stay beyond their horizon.
+//! A batch gets its delete horizon when it is first cleaned with a tombstone in it, or with a
+//! marker that has no batches left: `delete.retention.ms` from then on. So a reader that needs less
+//! time than that sees every deletion. While a replica may lack them, tombstones and markers stay
+//! beyond their horizon.
 //!
 //! Sources: KIP-534 (delete horizon), KIP-98 (markers and the last batch of a producer).
 use super::{
@@ -101,7 +102,8 @@ impl Rules<'_> {
         }
     }
 
-    /// Whether a record stays. `keeps_tombstones` is for a log in which older records of the key may be left.
+    /// Whether a record stays. `keeps_tombstones` is for a log in which older records of the key
+    /// may be left.
     pub(super) fn keeps(
         &self,
         header: &BatchHeader,

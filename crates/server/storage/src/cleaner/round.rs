@@ -1,4 +1,5 @@
-//! One round of cleaning: reads segments, asks the [rules](super::retained) about each batch, and puts new segments in place.
+//! One round of cleaning: reads segments, asks the [rules](super::retained) about each batch, and
+//! puts new segments in place.
 use super::{
     Candidate, CleanableRange, Error, Pace, Report,
     choice::{self, Part, SegmentLimits},
@@ -80,12 +81,14 @@ struct Round<'a> {
 #[derive(Clone, Debug, Default)]
 struct EarlierSegments {
     transactions: Transactions,
-    /// Something stayed that could not be read. It may hold older records of any key, so deletions must stay too.
+    /// Something stayed that could not be read. It may hold older records of any key, so deletions
+    /// must stay too.
     has_unread: bool,
 }
 
 impl Round<'_> {
-    /// With a wrong index, an aborted record would replace a committed one. Its marker can lie in any later segment.
+    /// With a wrong index, an aborted record would replace a committed one. Its marker can lie in
+    /// any later segment.
     fn prove_txn_indexes(&mut self) -> Result<(), Error> {
         let closed = self.log.closed_segments(Offset::MAX);
         for base in closed
@@ -99,7 +102,8 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Notes the latest offset of each key in the dirty part. Returns the offset up to which the map has all keys.
+    /// Notes the latest offset of each key in the dirty part. Returns the offset up to which the
+    /// map has all keys.
     fn map_keys(
         &mut self,
         cleanable: &CleanableRange,
@@ -185,8 +189,8 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Puts one segment in the place of a group. If damage comes to light, nothing changes, and the index of the segment with
-    /// the damage is returned.
+    /// Puts one segment in the place of a group. If damage comes to light, nothing changes, and the
+    /// index of the segment with the damage is returned.
     fn rewrite_group(
         &mut self,
         group: &[Arc<Closed>],

@@ -1,8 +1,8 @@
-//! Follows transactions while segments are read from the oldest to the newest: which records were aborted, and which markers
-//! have no records left.
+//! Follows transactions while segments are read from the oldest to the newest: which records were
+//! aborted, and which markers have no records left.
 //!
-//! A marker must outlive the records of its transaction. Without it, a reader of committed data would take aborted records for
-//! committed ones, or would skip what the producer committed later.
+//! A marker must outlive the records of its transaction. Without it, a reader of committed data
+//! would take aborted records for committed ones, or would skip what the producer committed later.
 //!
 //! Sources: KIP-98 (transactions), KIP-534 (markers without records).
 use crate::AbortedTransaction;

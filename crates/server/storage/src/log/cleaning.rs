@@ -1,4 +1,5 @@
-//! What the cleaner needs of a log: what there is to clean, and a way to put a clean segment in the place of others.
+//! What the cleaner needs of a log: what there is to clean, and a way to put a clean segment in the
+//! place of others.
 use super::Log;
 use crate::{
     Error,
@@ -21,8 +22,9 @@ use std::{
     },
 };
 
-/// A segment's files in the order in which they get their last names. The log comes first, because recovery takes the segments
-/// that a swap file replaces out of the log for as long as there is a `.log.swap`.
+/// A segment's files in the order in which they get their last names. The log comes first, because
+/// recovery takes the segments that a swap file replaces out of the log for as long as there is a
+/// `.log.swap`.
 const FILES: [&str; 4] = [
     suffix::LOG,
     suffix::INDEX,
@@ -31,10 +33,12 @@ const FILES: [&str; 4] = [
 ];
 
 impl Log {
-    /// Returns what `read` returns. If the cleaner replaced a segment meanwhile, `read` is called again.
+    /// Returns what `read` returns. If the cleaner replaced a segment meanwhile, `read` is called
+    /// again.
     ///
-    /// Records and the [aborted transactions](Self::aborted_transactions) among them must be read in one such call: once aborted
-    /// records are removed, the log no longer tells that they were aborted.
+    /// Records and the [aborted transactions](Self::aborted_transactions) among them must be read
+    /// in one such call: once aborted records are removed, the log no longer tells that they were
+    /// aborted.
     pub fn read_together<T>(&self, mut read: impl FnMut() -> T) -> T {
         loop {
             let removals = self.offsets.removals.load(Acquire);
@@ -54,7 +58,8 @@ impl Log {
         &self.files
     }
 
-    /// `checkpoint` is where the last cleaning ended. `with_first_times` costs a read for each dirty segment, once.
+    /// `checkpoint` is where the last cleaning ended. `with_first_times` costs a read for each
+    /// dirty segment, once.
     pub(crate) fn cleaning_facts(
         &self,
         checkpoint: Option<Offset>,
@@ -131,11 +136,13 @@ impl Log {
         super::append::read_marker(header, || Bytes::copy_from_slice(body)).unwrap_or_default()
     }
 
-    /// Puts a segment whose files end in `.cleaned` in the place of others. Its files and theirs are never mixed, whenever the
-    /// server stops: recovery finishes what has got the names `.swap`, and removes what has not.
+    /// Puts a segment whose files end in `.cleaned` in the place of others. Its files and theirs
+    /// are never mixed, whenever the server stops: recovery finishes what has got the names
+    /// `.swap`, and removes what has not.
     ///
-    /// Returns false if the old segments are no longer what they were, or records were taken back since `truncations` was
-    /// read. Then the log is unchanged, and the files are the caller's to remove.
+    /// Returns false if the old segments are no longer what they were, or records were taken back
+    /// since `truncations` was read. Then the log is unchanged, and the files are the caller's to
+    /// remove.
     pub(crate) fn replace_segments(
         &self,
         old: &[Arc<Closed>],
@@ -173,7 +180,8 @@ impl Log {
         Ok(true)
     }
 
-    /// A transaction that is open in such a snapshot may lose its marker to compaction. A replay from there would never end it.
+    /// A transaction that is open in such a snapshot may lose its marker to compaction. A replay
+    /// from there would never end it.
     fn remove_snapshots_before(&self, end: Offset) {
         let mut writer = self.writer.lock();
         let kept = writer.snapshots.split_off(&end.0);
@@ -215,7 +223,8 @@ impl Log {
             .try_for_each(|kind| self.rename_if_exists(base, kind, suffix::SWAP, ""))
     }
 
-    /// Whether these segments are still in the log, and no damage was found in them since they were read.
+    /// Whether these segments are still in the log, and no damage was found in them since they were
+    /// read.
     fn has_unharmed(&self, segments: &[Arc<Closed>]) -> bool {
         let view = self.view.read();
         segments.iter().all(|segment| {
@@ -252,7 +261,8 @@ impl Log {
     }
 }
 
-/// Makes readers wait while names change hands, and look again if they were looking. The writer's lock is held all the while.
+/// Makes readers wait while names change hands, and look again if they were looking. The writer's
+/// lock is held all the while.
 pub(super) struct Replacement<'a>(&'a AtomicU64);
 
 impl<'a> Replacement<'a> {

@@ -1,7 +1,8 @@
 //! Closes the logs of a directory, so that they open without recovery.
 //!
-//! A log that has changed needs about nine syncs by itself. Where many have, three syncs of the whole file system take their place. They
-//! keep the order that one log keeps: first the records, then the files that describe them, then the renames and the manifests. So a loss of power in
+//! A log that has changed needs about nine syncs by itself. Where many have, three syncs of the
+//! whole file system take their place. They keep the order that one log keeps: first the records,
+//! then the files that describe them, then the renames and the manifests. So a loss of power in
 //! between leaves nothing that a flush could not have left.
 use super::{Log, Writer, manifest::SyncMode};
 use crate::{Error, directory::Directory, fs, names, parallel::try_each};
@@ -12,7 +13,8 @@ use std::{
     sync::{Arc, atomic::Ordering::Release},
 };
 
-/// For fewer changed logs it is not worth waiting for all that other programs have written to the file system.
+/// For fewer changed logs it is not worth waiting for all that other programs have written to the
+/// file system.
 const MIN_LOGS_FOR_ONE_SYNC: usize = 100;
 
 /// A log that is closed, and whose files are written but not durable.
@@ -98,7 +100,8 @@ impl Log {
         self.check_usable()?;
         self.closed.store(true, Release);
 
-        // The records are on the disk, unless some have come since. But only a file itself is sure to report that a write of it has failed.
+        // The records are on the disk, unless some have come since. But only a file itself is sure
+        // to report that a write of it has failed.
         let is_synced = self.end_and_truncations() == synced;
         self.sync_segments_by(self.unsynced(), |file| {
             if is_synced {

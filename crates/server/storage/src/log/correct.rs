@@ -9,8 +9,8 @@ use crate::{
 use base::Offset;
 
 impl Log {
-    /// If damage has changed nothing of a batch but what no checksum covers, and its neighbours tell what that was, writes it.
-    /// Returns whether another look finds more.
+    /// If damage has changed nothing of a batch but what no checksum covers, and its neighbours
+    /// tell what that was, writes it. Returns whether another look finds more.
     ///
     /// Not to be called with the writer's lock held.
     pub(crate) fn correct_header(&self, error: &Error) -> Result<bool, Error> {

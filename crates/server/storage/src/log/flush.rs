@@ -1,5 +1,5 @@
-//! Making the log durable: its bytes, for those who wait for them; and all that a restart needs, to move the recovery
-//! point.
+//! Making the log durable: its bytes, for those who wait for them; and all that a restart needs, to
+//! move the recovery point.
 use super::{Log, manifest::SyncMode};
 use crate::{
     Error, FlushCallback,
@@ -38,7 +38,8 @@ pub(super) struct SegmentPosition {
     pub(super) position: u32,
 }
 
-/// The segments with records that may not be on the disk, and where the log ended when they were listed.
+/// The segments with records that may not be on the disk, and where the log ended when they were
+/// listed.
 pub(super) struct UnsyncedSegments {
     bases: Vec<Offset>,
     end: Offset,
@@ -114,8 +115,8 @@ impl Log {
         written
     }
 
-    /// Syncs the segments if records below `end` are durable only in the write-ahead log. That forgets a segment whose file is gone, and
-    /// after a loss of power the file can be there again.
+    /// Syncs the segments if records below `end` are durable only in the write-ahead log. That
+    /// forgets a segment whose file is gone, and after a loss of power the file can be there again.
     pub(super) fn sync_flushed(
         &self,
         state: &mut super::FlushState,
@@ -316,8 +317,8 @@ impl Log {
         Ok(())
     }
 
-    /// Writes the same files for a log that is closed, and syncs none. Returns whether the epochs are among them, which then have their
-    /// temporary name.
+    /// Writes the same files for a log that is closed, and syncs none. Returns whether the epochs
+    /// are among them, which then have their temporary name.
     pub(super) fn write_checkpoint_unsynced(
         &self,
         writer: &mut super::Writer,
@@ -363,8 +364,8 @@ impl Log {
         self.directory().note_recovery_point(&self.partition, end);
     }
 
-    /// Writes the epochs that have records, if the file says otherwise. Each start of a server begins a new epoch in every
-    /// log; where nothing is appended, that is nothing to remember.
+    /// Writes the epochs that have records, if the file says otherwise. Each start of a server
+    /// begins a new epoch in every log; where nothing is appended, that is nothing to remember.
     fn write_changed_epochs(&self, epochs: &LeaderEpochs, end: Offset) -> Result<(), Error> {
         let (with_records, has_empty) = self.epochs_with_records(epochs.clone(), end);
         if !self.file_has_epochs(&with_records)? {

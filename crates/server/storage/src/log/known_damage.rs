@@ -1,7 +1,8 @@
 //! What is known to be wrong with a log, for metrics and for people.
 //!
-//! Damaged places are written down in the file `damaged-batches` of the log's folder, so that they are known at once after a
-//! restart. The file is only a hint: each place is checked again. Kafka does not know the file, and ignores it.
+//! Damaged places are written down in the file `damaged-batches` of the log's folder, so that they
+//! are known at once after a restart. The file is only a hint: each place is checked again. Kafka
+//! does not know the file, and ignores it.
 use super::{Gap, Log};
 use crate::{
     Error, fs,
@@ -20,7 +21,8 @@ pub struct DamageSummary {
     pub damaged_places: u64,
     /// The first offset that lies in one of these places.
     pub first_damaged_offset: Option<Offset>,
-    /// Offsets at or beyond the log start offset that were given out, and whose records are not in the log.
+    /// Offsets at or beyond the log start offset that were given out, and whose records are not in
+    /// the log.
     pub missing_offsets: u64,
     /// The size of the files that recovery has set aside in the log's folder.
     pub set_aside_bytes: u64,
@@ -81,7 +83,8 @@ impl Log {
         self.update_damage()
     }
 
-    /// Brings the [summary](Self::damage) and the file up to date. It costs next to nothing for a log without damage.
+    /// Brings the [summary](Self::damage) and the file up to date. It costs next to nothing for a
+    /// log without damage.
     pub(crate) fn update_damage(&self) -> Result<(), Error> {
         self.forget_removed_files();
         let as_of = (
@@ -119,7 +122,8 @@ impl Log {
         Ok(())
     }
 
-    /// A failure costs only the time until the damage is found again, so it takes no directory offline.
+    /// A failure costs only the time until the damage is found again, so it takes no directory
+    /// offline.
     fn write_damage(&self, text: String) {
         // The folder is neither renamed nor closed meanwhile.
         let _flush = self.flush_lock.lock();

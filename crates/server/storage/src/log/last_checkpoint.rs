@@ -1,4 +1,5 @@
-//! Reads what is written down about a log that opens, beside its segments: the manifest, the leader epochs and the log start offset.
+//! Reads what is written down about a log that opens, beside its segments: the manifest, the leader
+//! epochs and the log start offset.
 use super::{
     OpenLog,
     listing::{Listing, remove},
@@ -123,7 +124,8 @@ fn read_manifest(
     Ok((None, ends))
 }
 
-/// Returns the log start offset of the manifest, unless the leader epochs confirm that another program has moved it to `claimed`.
+/// Returns the log start offset of the manifest, unless the leader epochs confirm that another
+/// program has moved it to `claimed`.
 fn start_by(
     manifest: &Manifest,
     claimed: Offset,

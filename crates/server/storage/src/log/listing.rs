@@ -116,8 +116,8 @@ pub(super) fn list(files: &Files) -> Result<Listing, Error> {
     })
 }
 
-/// Removes unfinished files and finishes what compaction had decided: `.swap` files take the place of the segments that
-/// they were made from. Returns whether anything changed.
+/// Removes unfinished files and finishes what compaction had decided: `.swap` files take the place
+/// of the segments that they were made from. Returns whether anything changed.
 fn finish_swaps(directory: &Directory, folder: &Path, entries: &[Entry]) -> Result<bool, Error> {
     let named = |end: &'static str| {
         entries

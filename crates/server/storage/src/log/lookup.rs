@@ -1,8 +1,8 @@
 //! Finding records by time (ListOffsets).
 //!
-//! A log may hold batches that nobody can read: from before producers' batches were looked into, or damaged since. They are
-//! passed over. If no record of a segment is young enough, though its index says so, the search goes on in the next one;
-//! Kafka then finds nothing.
+//! A log may hold batches that nobody can read: from before producers' batches were looked into, or
+//! damaged since. They are passed over. If no record of a segment is young enough, though its index
+//! says so, the search goes on in the next one; Kafka then finds nothing.
 use super::{Log, read::Segment};
 use crate::{
     Error, TimestampedOffset,

@@ -1,8 +1,8 @@
 //! Keeps the [manifest](crate::manifest) of a log true.
 //!
-//! It is written before the recovery point or the checkpoint of the log start offset moves, and before retention removes segments.
-//! While segments are replaced or truncated there is none. It is overwritten in place, which a full disk allows; a torn one fails
-//! its checksum.
+//! It is written before the recovery point or the checkpoint of the log start offset moves, and
+//! before retention removes segments. While segments are replaced or truncated there is none. It is
+//! overwritten in place, which a full disk allows; a torn one fails its checksum.
 use super::{FlushState, Log};
 use crate::{
     Error,
@@ -54,7 +54,8 @@ pub(super) enum SyncMode {
 }
 
 impl Log {
-    /// Writes the manifest for this recovery point, unless the file says the same. The caller holds the flush lock.
+    /// Writes the manifest for this recovery point, unless the file says the same. The caller holds
+    /// the flush lock.
     pub(super) fn write_manifest(&self, end: Offset, mode: SyncMode) -> Result<(), Error> {
         let manifest = self.manifest_at(end);
         let before = *self.manifest.lock();
@@ -143,7 +144,8 @@ impl Log {
         self.update_manifest(&flush)
     }
 
-    /// Returns where the last compaction ended. Too high a value would let deleted keys come back, so the lower copy counts.
+    /// Returns where the last compaction ended. Too high a value would let deleted keys come back,
+    /// so the lower copy counts.
     pub(crate) fn cleaned_offset(&self) -> Result<Option<Offset>, Error> {
         let own = self.manifest.lock().cleaned.unwrap_or(Offset::MAX);
         Ok(self

@@ -1,7 +1,8 @@
-//! What a move to another log directory needs of a log: its files, and a moment in which it stands still.
+//! What a move to another log directory needs of a log: its files, and a moment in which it stands
+//! still.
 //!
-//! The log stays the same object, so leaders, followers, readers and producers notice nothing but a short wait. A crash at any
-//! moment leaves one log with all records:
+//! The log stays the same object, so leaders, followers, readers and producers notice nothing but a
+//! short wait. A crash at any moment leaves one log with all records:
 //!
 //! 1. The copy gets what is missing and is flushed. Then it is marked as complete.
 //! 2. The log's folder is renamed for deletion. From here on, a restart takes the copy.
@@ -40,7 +41,8 @@ impl Writer {
 }
 
 impl Log {
-    /// While a log moves, it is not compacted: that could change segments faster than a throttled move copies them.
+    /// While a log moves, it is not compacted: that could change segments faster than a throttled
+    /// move copies them.
     pub(crate) fn set_moving(&self, is_moving: bool) {
         // The cleaner replaces segments under this lock.
         let _flush = self.flush_lock.lock();
@@ -117,8 +119,8 @@ impl Log {
         base.plus((i128::from(self.end_of(segment) - base) * copied / size) as i64)
     }
 
-    /// Completes the copy and makes it the log. Appends wait meanwhile. Returns how many bytes were copied for it, or `None`
-    /// if the log was changed and the copy needs another round.
+    /// Completes the copy and makes it the log. Appends wait meanwhile. Returns how many bytes were
+    /// copied for it, or `None` if the log was changed and the copy needs another round.
     ///
     /// The checkpoints of the copy's directory must know the log already.
     pub(crate) fn switch_to(
@@ -177,8 +179,8 @@ impl Log {
         Ok(Some(bytes))
     }
 
-    /// Indexes may have been made anew since they were copied. And a cleaning that began in the former folder finds its
-    /// segments replaced.
+    /// Indexes may have been made anew since they were copied. And a cleaning that began in the
+    /// former folder finds its segments replaced.
     fn reopen_closed_segments(&self, future: &FutureFolder) {
         for (base, old) in &mut self.view.write().closed {
             let [index, time_index] =
@@ -191,7 +193,8 @@ impl Log {
 /// A folder of a directory, and its new name.
 type Rename<'a> = (&'a Directory, &'a Path, &'a Path);
 
-/// Renames the log's folder durably, and then the copy. After a failure the log has its folder again, or its directory is offline.
+/// Renames the log's folder durably, and then the copy. After a failure the log has its folder
+/// again, or its directory is offline.
 fn exchange(
     (source, folder, deleted): Rename<'_>,
     (target, future, to): Rename<'_>,

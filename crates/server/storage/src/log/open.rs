@@ -1,8 +1,9 @@
-//! Opening a log: what its files say, and what they say of each other where one is missing or damaged.
+//! Opening a log: what its files say, and what they say of each other where one is missing or
+//! damaged.
 //!
-//! The segments themselves are [recovery](super::recovery)'s. Of the other files none is believed over the batches, and
-//! none keeps a log from opening: epochs, producers and aborted transactions can be had from the batches, and the topic id
-//! from the cluster's metadata.
+//! The segments themselves are [recovery](super::recovery)'s. Of the other files none is believed
+//! over the batches, and none keeps a log from opening: epochs, producers and aborted transactions
+//! can be had from the batches, and the topic id from the cluster's metadata.
 use super::{
     FlushState, Log, Offsets, Settings, View, Writer,
     last_checkpoint::{LastCheckpoint, report_log_start},
@@ -165,7 +166,8 @@ impl Log {
             .filter(|first| open.clean && (start.next()..=end).contains(first));
         epochs.truncate_end(end);
         epochs.truncate_start(start);
-        // Below the recovery point the transaction indexes were whole; the rest comes from the batches.
+        // Below the recovery point the transaction indexes were whole; the rest comes from the
+        // batches.
         let trusted = if open.clean {
             end
         } else {
@@ -278,7 +280,8 @@ impl Log {
         Ok(log)
     }
 
-    /// Says so if the log has records before the offset at which it started when its epochs were written.
+    /// Says so if the log has records before the offset at which it started when its epochs were
+    /// written.
     fn report_deleted_records(&self, earlier_start: Offset) -> Result<(), Error> {
         let start = self.log_start_offset();
         let first = self.undisturbed(|| {
@@ -287,8 +290,8 @@ impl Log {
         })?;
         if first.is_some_and(|(_, header)| header.base_offset < earlier_start) {
             let what = format!(
-                "{} starts at {start}, but its leader epochs start at {earlier_start}; if the records between were deleted, \
-                 delete them again",
+                "{} starts at {start}, but its leader epochs start at {earlier_start}; if the \
+                 records between were deleted, delete them again",
                 self.partition
             );
             report(
@@ -301,8 +304,8 @@ impl Log {
     }
 }
 
-/// Where a log starts. What the checkpoint says is no reason to throw all records away: beyond the end it is wrong, and the
-/// epochs, which start with the log, tell.
+/// Where a log starts. What the checkpoint says is no reason to throw all records away: beyond the
+/// end it is wrong, and the epochs, which start with the log, tell.
 fn log_start(
     checkpointed: Option<Offset>,
     first_segment: Offset,
@@ -353,9 +356,11 @@ fn rebuild_epochs(
     Ok(())
 }
 
-/// Removes snapshots of producers that know of lost records. Who sends those again must not hear that they are there.
+/// Removes snapshots of producers that know of lost records. Who sends those again must not hear
+/// that they are there.
 ///
-/// Below `trusted` everything was on the disk when a snapshot was made, and what was missing then it did not know.
+/// Below `trusted` everything was on the disk when a snapshot was made, and what was missing then
+/// it did not know.
 fn remove_outdated_snapshots(
     files: &Files,
     snapshots: &mut BTreeSet<i64>,
@@ -373,7 +378,8 @@ fn remove_outdated_snapshots(
     Ok(())
 }
 
-/// Removes indexes whose log is missing. Returns the offset up to which they prove that there were records.
+/// Removes indexes whose log is missing. Returns the offset up to which they prove that there were
+/// records.
 fn remove_orphans(files: &Files, stop: &LastStop, listing: &Listing) -> Result<Offset, Error> {
     let mut end = Offset::ZERO;
     for &base in &listing.orphans {

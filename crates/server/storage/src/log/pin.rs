@@ -49,7 +49,8 @@ impl LogPin {
         self.from.store(offset.0, Relaxed);
     }
 
-    /// Reads batches like [`Log::read`], also below a log start offset that DeleteRecords has moved since. It fails after a truncation.
+    /// Reads batches like [`Log::read`], also below a log start offset that DeleteRecords has moved
+    /// since. It fails after a truncation.
     pub fn read(&self, read: Read) -> Result<Bytes, Error> {
         let log = &self.log;
         // A removal that began before the pin ends first.

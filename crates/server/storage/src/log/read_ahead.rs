@@ -1,8 +1,9 @@
 //! Reads and checks batches ahead of a reader that has had to wait for the disk.
 //!
-//! A fetch looks at the header of its last batch before it reads the first. The system takes that for random access, and reads only
-//! what is asked for, in small pages. So another thread goes through the segment in order. What it has [checked](crate::checked) is sent
-//! from the page cache, while it reads the next part.
+//! A fetch looks at the header of its last batch before it reads the first. The system takes that
+//! for random access, and reads only what is asked for, in small pages. So another thread goes
+//! through the segment in order. What it has [checked](crate::checked) is sent from the page cache,
+//! while it reads the next part.
 //!
 //! It only saves time. It reports no damage: it stops there, and the reader finds it.
 use super::Log;
@@ -41,8 +42,8 @@ struct Cursor {
     truncations: u64,
     /// Where the last response ended.
     reader: u32,
-    /// Ends where reading goes on, and begins with an earlier batch: a batch is compared with its neighbours. `None` after a failure, and at
-    /// the end of the segment.
+    /// Ends where reading goes on, and begins with an earlier batch: a batch is compared with its
+    /// neighbours. `None` after a failure, and at the end of the segment.
     last_read: Arc<Mutex<Option<Range<u32>>>>,
 }
 
@@ -54,8 +55,8 @@ impl Cursor {
 }
 
 impl ReadAhead {
-    /// Takes note of the records of a response, and returns what to read now, with at most `max_bytes` ahead in each log. Steps that are not
-    /// run are returned again.
+    /// Takes note of the records of a response, and returns what to read now, with at most
+    /// `max_bytes` ahead in each log. Steps that are not run are returned again.
     #[must_use = "the caller runs the steps"]
     pub fn advance<'a>(
         &mut self,
@@ -105,7 +106,8 @@ impl ReadAhead {
         steps
     }
 
-    /// Whether the next response needs what is not read yet. It is then faster to wait for the steps than to ask the disk as well.
+    /// Whether the next response needs what is not read yet. It is then faster to wait for the
+    /// steps than to ask the disk as well.
     pub fn is_behind(&self) -> bool {
         self.is_behind
     }
@@ -183,7 +185,8 @@ impl ReadAheadStep {
         let Self {
             log, file, after, ..
         } = &self;
-        // What comes from the disk must be checked again. The system reads more than it is asked for, but nothing before the first page.
+        // What comes from the disk must be checked again. The system reads more than it is asked
+        // for, but nothing before the first page.
         let front = cached_only(|| file.read_into(&mut [0], u64::from(after.end)));
         log.checked
             .forget_from(file, if front.is_some() { after.end } else { 0 });

@@ -30,7 +30,8 @@ impl Log {
         self.roll_to(&mut writer, self.log_end_offset(), now_ms)
     }
 
-    /// Moves the log end offset forward, over offsets whose records compaction has removed elsewhere.
+    /// Moves the log end offset forward, over offsets whose records compaction has removed
+    /// elsewhere.
     pub fn skip_to(&self, end: Offset, now_ms: i64) -> Result<(), Error> {
         let mut writer = self.writer.lock();
         self.check_usable()?;
@@ -41,8 +42,8 @@ impl Log {
         }
     }
 
-    /// Closes the active segment and begins one at `base`, which is the log end offset, or beyond it where a leader's
-    /// log has a gap.
+    /// Closes the active segment and begins one at `base`, which is the log end offset, or beyond
+    /// it where a leader's log has a gap.
     ///
     /// What can fail comes first, so that after a failure the active segment is what it was.
     pub(super) fn roll_to(
@@ -104,7 +105,8 @@ impl Log {
         Ok(())
     }
 
-    /// A truncation to the start of the new segment, or a loss of everything in it, begins from here.
+    /// A truncation to the start of the new segment, or a loss of everything in it, begins from
+    /// here.
     fn write_snapshot(&self, writer: &mut Writer, offset: Offset) -> Result<(), Error> {
         if writer.snapshots.contains(&offset.0) {
             return Ok(());
@@ -119,7 +121,8 @@ impl Log {
 
     /// Applies retention by time, by size, and by log start offset. Returns how many segments went.
     ///
-    /// The active segment stays open until the next append, however old it is, unless all of it goes.
+    /// The active segment stays open until the next append, however old it is, unless all of it
+    /// goes.
     pub fn delete_old_segments(&self, now_ms: i64) -> Result<usize, Error> {
         let mut config = self.config();
         // Only the tier knows what may leave this disk.
@@ -260,7 +263,8 @@ impl Log {
         true
     }
 
-    /// Removes the records below `offset` from view (DeleteRecords). Returns the log start offset then in force.
+    /// Removes the records below `offset` from view (DeleteRecords). Returns the log start offset
+    /// then in force.
     ///
     /// Beyond the high watermark it is an error. Files go with the next round of retention.
     pub fn increment_log_start_offset(&self, offset: Offset) -> Result<Offset, Error> {

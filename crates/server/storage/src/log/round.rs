@@ -21,7 +21,8 @@ struct UnflushedRange {
     end: Offset,
 }
 
-/// Moves the flushed offsets of these logs to their ends, with one sync. A log is left out if it is busy, or if the write-ahead log does not take it.
+/// Moves the flushed offsets of these logs to their ends, with one sync. A log is left out if it is
+/// busy, or if the write-ahead log does not take it.
 pub(crate) fn flush_together<'a>(
     directory: &Directory,
     logs: impl Iterator<Item = &'a Log>,
@@ -29,7 +30,8 @@ pub(crate) fn flush_together<'a>(
     let mut entries = Vec::new();
     let mut locked = Vec::new();
     for log in logs {
-        // Nothing is truncated, moved or deleted until the round is over. But nobody waits for one who does that.
+        // Nothing is truncated, moved or deleted until the round is over. But nobody waits for one
+        // who does that.
         let Some(lock) = log.flush_lock.try_lock() else {
             continue;
         };
@@ -96,7 +98,8 @@ impl Log {
         let base = view.active.base;
         let size = view.active.size;
 
-        // A replay creates no file, so the names must be durable. A roll says so before the first append to its segment.
+        // A replay creates no file, so the names must be durable. A roll says so before the first
+        // append to its segment.
         let fits = base == flushed.base
             && size.checked_sub(flushed.position)? <= MAX_ENTRY_BYTES
             && !self.offsets.folder_unsynced.load(Acquire);
@@ -107,7 +110,8 @@ impl Log {
         })
     }
 
-    /// Reads the batches back from the page cache, which costs less than to keep them from each append.
+    /// Reads the batches back from the page cache, which costs less than to keep them from each
+    /// append.
     fn entry(&self, range: &UnflushedRange) -> Result<Entry, Error> {
         let base = range.base;
         let position = range.positions.start;
@@ -139,7 +143,8 @@ impl Log {
         })
     }
 
-    /// To be called with the flush lock, before these segments change otherwise than by growing, or change their path.
+    /// To be called with the flush lock, before these segments change otherwise than by growing, or
+    /// change their path.
     pub(super) fn leave_write_ahead_log(&self, bases: RangeInclusive<Offset>) -> Result<(), Error> {
         let directory = self.directory();
         directory.wal.release(directory, self.number(), bases)

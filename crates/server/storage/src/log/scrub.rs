@@ -1,7 +1,8 @@
 //! Checks a piece of a log as the disk has it.
 //!
-//! The piece is read past the page cache. Only if something is wrong with it, it is read as readers do: that takes note of the
-//! damage, or corrects a header. If the page cache still has what the disk has lost, it is written once more.
+//! The piece is read past the page cache. Only if something is wrong with it, it is read as readers
+//! do: that takes note of the damage, or corrects a header. If the page cache still has what the
+//! disk has lost, it is written once more.
 use super::{Log, read::Segment};
 use crate::{
     Error,
@@ -229,7 +230,8 @@ impl Log {
         })
     }
 
-    /// Where the disk has other bytes than the page cache, writes those of the cache, which were just checked.
+    /// Where the disk has other bytes than the page cache, writes those of the cache, which were
+    /// just checked.
     fn write_cached_again(
         &self,
         base: Offset,
@@ -284,7 +286,8 @@ impl Log {
         Ok(())
     }
 
-    /// Copies a segment from a file that is still open to the one that has taken its name. Appends wait.
+    /// Copies a segment from a file that is still open to the one that has taken its name. Appends
+    /// wait.
     fn restore_from(&self, open: &dyn LogFile, base: Offset) -> io::Result<()> {
         let _writer = self.writer.lock();
         let size = self.view.read().segment_at(base).size();
@@ -310,7 +313,8 @@ impl Log {
     }
 }
 
-/// Counts what is read, and keeps an error to itself: a sector that nobody needs now is no reason to take a directory offline.
+/// Counts what is read, and keeps an error to itself: a sector that nobody needs now is no reason
+/// to take a directory offline.
 #[derive(Debug)]
 struct Disk {
     file: Arc<dyn LogFile>,

@@ -93,7 +93,8 @@ impl RemotePrefix {
                     report(
                         &path,
                         0,
-                        "the file does not match its checksum, and is made anew from the remote tier",
+                        "the file does not match its checksum, and is made anew from the remote \
+                         tier",
                     );
                     start = UNCONFIRMED;
                 }

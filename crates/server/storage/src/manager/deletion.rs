@@ -4,15 +4,16 @@ use crate::{DirectoryId, Error, TopicPartition, names, policy};
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
 
 impl LogManager {
-    /// Takes a log out of use. Its folder is renamed at once and removed by [`maintain`](Self::maintain) after
-    /// `file.delete.delay.ms`.
+    /// Takes a log out of use. Its folder is renamed at once and removed by
+    /// [`maintain`](Self::maintain) after `file.delete.delay.ms`.
     pub fn delete(&self, partition: &TopicPartition, now_ms: i64) -> Result<(), Error> {
         self.delete_all(std::slice::from_ref(partition), now_ms)
             .pop()
             .map_or(Ok(()), |(_, error)| Err(error))
     }
 
-    /// [Deletes](Self::delete) logs, and makes that durable for all at once. Returns those that stay, and why.
+    /// [Deletes](Self::delete) logs, and makes that durable for all at once. Returns those that
+    /// stay, and why.
     pub fn delete_all(
         &self,
         partitions: &[TopicPartition],
@@ -30,23 +31,29 @@ impl LogManager {
         })
     }
 
-    /// Takes logs out of use whose topics nobody knows, and keeps all that they have. The folders are renamed as Kafka does;
-    /// if the topic is there again, so is its log. Returns those that stay, and why.
+    /// Takes logs out of use whose topics nobody knows, and keeps all that they have. The folders
+    /// are renamed as Kafka does; if the topic is there again, so is its log. Returns those that
+    /// stay, and why.
     pub fn set_aside(&self, partitions: &[TopicPartition]) -> Vec<(TopicPartition, Error)> {
         self.take_out(partitions, |partition| {
-            let log = self.get(partition).ok_or_else(|| self.why_not_open(partition))?;
+            let log = self
+                .get(partition)
+                .ok_or_else(|| self.why_not_open(partition))?;
             log.flush()?;
             let folder =
                 log.close_for_deletion(&names::stray_folder_name(partition, uuid::Uuid::new_v4()))?;
             tracing::warn!(
                 %partition, folder = %folder.display(),
-                "no topic of the cluster owns this log; it is set aside and stays. `mainstem dump` shows what it has. To serve it \
-                 again, create the topic, stop the server, put this folder in place of the new partition's and remove \
-                 `partition.metadata` from it. If nobody needs it, remove the folder"
+                "no topic of the cluster owns this log; it is set aside and stays. `mainstem \
+                 dump` shows what it has. To serve it again, create the topic, stop the server, \
+                 put this folder in place of the new partition's and remove `partition.metadata` \
+                 from it. If nobody needs it, remove the folder"
             );
             if let Some(topic_id) = log.topic_id() {
                 let stray = UnopenedLog::set_aside(log.directory_id(), folder);
-                self.strays.lock().insert((topic_id, partition.partition), stray);
+                self.strays
+                    .lock()
+                    .insert((topic_id, partition.partition), stray);
             }
             Ok(log.directory_id())
         })
@@ -95,7 +102,8 @@ impl LogManager {
             .filter(|(_, touched)| *touched)
         {
             if let Err(error) = slot.directory.sync_names() {
-                // The names are durable with the next that are made so; if the power fails before, the logs go at the next start.
+                // The names are durable with the next that are made so; if the power fails before,
+                // the logs go at the next start.
                 tracing::warn!(%error, "deletions may have to be done again after a loss of power");
             }
         }

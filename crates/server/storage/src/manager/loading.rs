@@ -17,7 +17,8 @@ const CLUSTER_METADATA: &str = "__cluster_metadata-0";
 type LostLog = (TopicPartition, CheckpointedOffsets);
 
 impl LogManager {
-    /// Opens all logs and recovers those that need it, several at a time. `__cluster_metadata-0` is left alone.
+    /// Opens all logs and recovers those that need it, several at a time. `__cluster_metadata-0` is
+    /// left alone.
     ///
     /// A log whose files make no sense is [set aside](Self::broken_logs); the others open.
     pub fn load(
@@ -57,8 +58,8 @@ impl LogManager {
         }
     }
 
-    /// Gives a log whose folder is gone a new one, in which all its offsets are missing. An empty log would give them out again, and
-    /// other replicas would truncate theirs to it.
+    /// Gives a log whose folder is gone a new one, in which all its offsets are missing. An empty
+    /// log would give them out again, and other replicas would truncate theirs to it.
     fn begin_lost_log(
         &self,
         slot: &DirectorySlot,

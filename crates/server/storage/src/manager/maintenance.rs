@@ -14,11 +14,13 @@ use std::sync::{
 const IDLE_FILE_MS: i64 = 60_000;
 /// All logs together may have this many times what one may have unflushed.
 const UNFLUSHED_LOGS: u64 = 4;
-/// Logs that are closed at the same time. They wait for the disk, which takes many small writes in the time of one.
+/// Logs that are closed at the same time. They wait for the disk, which takes many small writes in
+/// the time of one.
 const PARALLEL_CLOSES: usize = 32;
 
 impl LogManager {
-    /// Applies retention to every log; returns how many segments went. Once every `log.retention.check.interval.ms`.
+    /// Applies retention to every log; returns how many segments went. Once every
+    /// `log.retention.check.interval.ms`.
     pub fn apply_retention(&self, now_ms: i64) -> usize {
         let mut count = 0;
         for log in self.logs() {
@@ -33,10 +35,11 @@ impl LogManager {
         count
     }
 
-    /// What is due by time: `flush.ms`, the removal of deleted files, recovery points, silent producers, idle files. To be
-    /// called every second or so.
+    /// What is due by time: `flush.ms`, the removal of deleted files, recovery points, silent
+    /// producers, idle files. To be called every second or so.
     pub fn maintain(&self, now_ms: i64) {
-        // Before the folders of deleted logs go: one that only the checkpoints know counts as lost. The directory reports a failure.
+        // Before the folders of deleted logs go: one that only the checkpoints know counts as lost.
+        // The directory reports a failure.
         if !self.former_names.is_empty() {
             let _ = self.checkpoint_log_start_offsets();
         }
@@ -76,8 +79,8 @@ impl LogManager {
         self.bound_recovery(&logs);
     }
 
-    /// Keeps what all logs together would have to read after a crash within its bound, beginning with those that would
-    /// have to read most.
+    /// Keeps what all logs together would have to read after a crash within its bound, beginning
+    /// with those that would have to read most.
     fn bound_recovery(&self, logs: &[Arc<Log>]) {
         let unflushed = logs.iter().map(|log| (log.unflushed_bytes(), log));
         let mut unflushed: Vec<_> = unflushed.filter(|(bytes, _)| *bytes > 0).collect();
@@ -101,7 +104,8 @@ impl LogManager {
         }
     }
 
-    /// Flushes and closes all logs, and leaves the directories so that the next start need not check them.
+    /// Flushes and closes all logs, and leaves the directories so that the next start need not
+    /// check them.
     ///
     /// A directory that fails in this, or that is too full, is left as after a crash.
     pub fn shutdown(&self, broker_epoch: BrokerEpoch) -> Result<(), Error> {

@@ -1,7 +1,7 @@
 //! What the checkpoints of a directory say about its logs.
 //!
-//! A log that could not be opened keeps what they said until it can. Without it, the log would give offsets out twice and show
-//! deleted records again.
+//! A log that could not be opened keeps what they said until it can. Without it, the log would give
+//! offsets out twice and show deleted records again.
 use super::{DirectorySlot, LogManager};
 use crate::{
     Error, Log, TopicPartition, checkpoint::Offsets, directory::Directory, fs::Entry, names,
@@ -69,10 +69,12 @@ impl Checkpoints {
         }
     }
 
-    /// Whether the folder of a log with records is gone, although the server has not renamed it to take it out of use.
+    /// Whether the folder of a log with records is gone, although the server has not renamed it to
+    /// take it out of use.
     pub(super) fn is_lost(&self, partition: &TopicPartition, renamed: &[String]) -> bool {
         let marks = self.of(partition);
-        // An orderly stop writes both lines, so one alone is damage. Long names are cut when a folder is renamed.
+        // An orderly stop writes both lines, so one alone is damage. Long names are cut when a
+        // folder is renamed.
         let had_records = marks.high_watermark > Offset::ZERO
             && (marks.recovery_point > Offset::ZERO || !self.clean);
         let name: String = format!("{partition}.").chars().take(200).collect();
@@ -85,8 +87,8 @@ impl Checkpoints {
         had_records && is_valid && !was_renamed
     }
 
-    /// Reports if the log start offsets have lost a line: deleted records could be served again. The leader epochs of the logs
-    /// without a line then tell where those start.
+    /// Reports if the log start offsets have lost a line: deleted records could be served again.
+    /// The leader epochs of the logs without a line then tell where those start.
     pub(super) fn check_log_starts(&mut self, directory: &Directory, entries: &[Entry]) {
         let path = directory.path.join(names::LOG_START_OFFSETS);
         let folders: BTreeSet<&str> = entries
@@ -126,7 +128,8 @@ impl Checkpoints {
         self.lacks_starts = true;
         tracing::warn!(
             path = %path.display(), what,
-            "log start offsets may be lost, and are taken from the folders of the logs; if deleted records are served, delete them again"
+            "log start offsets may be lost, and are taken from the folders of the logs; if \
+             deleted records are served, delete them again"
         );
     }
 }

@@ -1,7 +1,8 @@
 //! Moves of logs between the directories of one server (KIP-113).
 //!
-//! [`LogManager::move_log`] begins a move, and the caller drives it with [`LogManager::continue_move`] at the pace that it likes. The
-//! `-future` folder is all that says that a log is to move, so a restart finds it.
+//! [`LogManager::move_log`] begins a move, and the caller drives it with
+//! [`LogManager::continue_move`] at the pace that it likes. The `-future` folder is all that says
+//! that a log is to move, so a restart finds it.
 mod restart;
 
 use super::{DirectorySlot, LogManager, marks};
@@ -54,7 +55,8 @@ pub enum MoveProgress {
     Ended,
 }
 
-/// Locks are taken in this order: the manager's `changing`, a move's `copy`, the manager's `checkpointing`, those of the log.
+/// Locks are taken in this order: the manager's `changing`, a move's `copy`, the manager's
+/// `checkpointing`, those of the log.
 #[derive(Debug, Default)]
 pub(super) struct Moves {
     running: Mutex<BTreeMap<TopicPartition, Arc<Move>>>,
@@ -104,7 +106,8 @@ impl Moves {
 
     /// Waits for what is being copied, and leaves an empty folder of each move for the next start.
     ///
-    /// A copy may end within a batch. After an orderly stop, Kafka would append to it without a check.
+    /// A copy may end within a batch. After an orderly stop, Kafka would append to it without a
+    /// check.
     pub(super) fn stop(&self) {
         let running = std::mem::take(&mut *self.running.lock());
         for (partition, stopped) in running {
@@ -123,12 +126,13 @@ impl Moves {
 }
 
 impl LogManager {
-    /// Begins to move a log to another directory. A move to a third one is cancelled, and naming the directory that has the log
-    /// only cancels.
+    /// Begins to move a log to another directory. A move to a third one is cancelled, and naming
+    /// the directory that has the log only cancels.
     ///
     /// # Errors
-    /// [`Error::NoLog`] if the log does not exist: it is made in this directory, should that happen before the next restart.
-    /// [`Error::NoSpace`] if it does not fit, [`Error::NoDirectory`] for an unknown directory, and the failure of a directory that is offline.
+    /// [`Error::NoLog`] if the log does not exist: it is made in this directory, should that happen
+    /// before the next restart. [`Error::NoSpace`] if it does not fit, [`Error::NoDirectory`] for
+    /// an unknown directory, and the failure of a directory that is offline.
     pub fn move_log(&self, partition: &TopicPartition, target: DirectoryId) -> Result<(), Error> {
         let _changing = self.changing.lock();
         if self.closed.load(Acquire) {
@@ -209,8 +213,9 @@ impl LogManager {
         self.moves.running.lock().values().map(describe).collect()
     }
 
-    /// Copies up to `max_bytes` of a log that moves. If little is left, the log changes over to the copy, and appends wait for
-    /// that. So that a move ends while the log grows, that step may copy up to 64 times as much.
+    /// Copies up to `max_bytes` of a log that moves. If little is left, the log changes over to the
+    /// copy, and appends wait for that. So that a move ends while the log grows, that step may copy
+    /// up to 64 times as much.
     pub fn continue_move(
         &self,
         partition: &TopicPartition,
@@ -231,7 +236,8 @@ impl LogManager {
             Ok(progress) => progress,
             Err(error @ Error::NoSpace(_)) => {
                 if !was_paused {
-                    tracing::warn!(%partition, %error, "the move to another log directory waits; free some space there, or cancel the move");
+                    tracing::warn!(%partition, %error, "the move to another log directory waits; free some space there, or \
+                         cancel the move");
                 }
                 MoveProgress::Paused
             }
@@ -345,7 +351,8 @@ impl Move {
     }
 }
 
-/// Whether so many bytes fit, with room to spare. A file system that cannot tell leaves it to the writes.
+/// Whether so many bytes fit, with room to spare. A file system that cannot tell leaves it to the
+/// writes.
 fn has_room(directory: &Directory, bytes: u64) -> bool {
     let Ok(space) = directory.fs.space(&directory.path) else {
         return true;

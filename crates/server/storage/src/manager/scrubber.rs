@@ -1,11 +1,14 @@
 //! The scrubber: reads all logs piece by piece, so that damage is found before a consumer meets it.
 //!
-//! A pass checks the logs of one directory in the order of their names, each up to where it ended when its turn came. The
-//! directories take turns. A pass begins when the server has started, and then after each interval.
+//! A pass checks the logs of one directory in the order of their names, each up to where it ended
+//! when its turn came. The directories take turns. A pass begins when the server has started, and
+//! then after each interval.
 //!
-//! How far a pass has come is in the file `.mainstem-scrubber`, so that a restart goes on there. Kafka ignores the file.
+//! How far a pass has come is in the file `.mainstem-scrubber`, so that a restart goes on there.
+//! Kafka ignores the file.
 //!
-//! Not here: the pace, and the repair. A log with damage has a [gap](crate::Log::first_gap), which replication fills.
+//! Not here: the pace, and the repair. A log with damage has a [gap](crate::Log::first_gap), which
+//! replication fills.
 use super::{DirectorySlot, LogManager};
 use crate::{
     Error, Log, TopicPartition, directory::Directory, fs, log::ScrubCursor, names, policy::millis,
@@ -147,8 +150,8 @@ impl Work {
 }
 
 impl LogManager {
-    /// Checks about `max_bytes` in each directory whose pass is under way or due. Returns `None` if there is none. Blocks for the
-    /// disk.
+    /// Checks about `max_bytes` in each directory whose pass is under way or due. Returns `None` if
+    /// there is none. Blocks for the disk.
     pub fn scrub(&self, max_bytes: u32, interval: Duration, now_ms: i64) -> Option<ScrubCounts> {
         let mut all = None;
         for slot in self.online() {
@@ -169,7 +172,8 @@ impl LogManager {
         all
     }
 
-    /// Returns the directories that the scrubber has ever finished, each with the last such time in milliseconds since 1970.
+    /// Returns the directories that the scrubber has ever finished, each with the last such time in
+    /// milliseconds since 1970.
     pub fn last_scrubs(&self) -> Vec<(PathBuf, i64)> {
         let last = |slot: &DirectorySlot| {
             Some((

@@ -15,7 +15,8 @@ use std::{
     sync::{Arc, atomic::AtomicUsize},
 };
 
-/// The write-ahead log is drained at this part of the bytes that one log may have to read after a crash.
+/// The write-ahead log is drained at this part of the bytes that one log may have to read after a
+/// crash.
 const WAL_PART: u64 = 4;
 /// Segments that a drain syncs at the same time.
 const PARALLEL_SYNCS: usize = 8;
@@ -118,7 +119,8 @@ impl DirectorySlot {
             path: self.directory.path.join(names::META_PROPERTIES),
             what: "directory of this server",
             why: format!(
-                "it belongs to node {} of cluster `{}`, this is node {node_id} of cluster `{cluster_id}`",
+                "it belongs to node {} of cluster `{}`, this is node {node_id} of cluster \
+                 `{cluster_id}`",
                 meta.1, meta.0
             ),
         }

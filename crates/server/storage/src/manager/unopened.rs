@@ -1,7 +1,7 @@
 //! Logs that are not open: some could not be opened, others belong to no topic and were set aside.
 //!
-//! Both are opened when somebody asks for them. Until then nothing of them changes, neither in their folder nor in what the
-//! checkpoints say about them.
+//! Both are opened when somebody asks for them. Until then nothing of them changes, neither in
+//! their folder nor in what the checkpoints say about them.
 use super::{DirectorySlot, LogManager, marks::CheckpointedOffsets};
 use crate::{
     DirectoryId, Error, Log, LogConfig, TopicPartition, checkpoint::Offsets, directory::Directory,
@@ -19,7 +19,8 @@ pub(super) struct UnopenedLog {
 }
 
 impl UnopenedLog {
-    /// A log that was flushed and then set aside. Its name in the checkpoints may be another log's by now.
+    /// A log that was flushed and then set aside. Its name in the checkpoints may be another log's
+    /// by now.
     pub(super) fn set_aside(directory: DirectoryId, folder: PathBuf) -> Self {
         Self {
             directory,
@@ -57,7 +58,8 @@ impl LogManager {
         )
     }
 
-    /// The id of the topic that a log belongs to, also if the log could not be opened. `None` if its folder does not say.
+    /// The id of the topic that a log belongs to, also if the log could not be opened. `None` if
+    /// its folder does not say.
     pub fn topic_id(&self, partition: &TopicPartition) -> Option<TopicId> {
         if let Some(log) = self.get(partition) {
             return log.topic_id();
@@ -66,7 +68,8 @@ impl LogManager {
         read_topic_id(&self.slot_of(log.directory)?.directory, &log.folder)
     }
 
-    /// Whether the partition has a log, and it is one of this topic. Also if the log could not be opened.
+    /// Whether the partition has a log, and it is one of this topic. Also if the log could not be
+    /// opened.
     pub fn has_log_of(&self, topic_id: TopicId, partition: &TopicPartition) -> bool {
         let has_log = self.get(partition).is_some() || self.broken.lock().contains_key(partition);
         has_log && is_folder_of(self.topic_id(partition), topic_id)

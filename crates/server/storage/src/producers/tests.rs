@@ -49,7 +49,8 @@ fn header(step: Step, base_offset: i64) -> (BatchHeader, Option<EndTransactionMa
     (header, marker)
 }
 
-/// Appends `before`, which must be fine, and then says what becomes of `last`. Markers are of the given version.
+/// Appends `before`, which must be fine, and then says what becomes of `last`. Markers are of the
+/// given version.
 #[track_caller]
 fn check_with(
     before: &[Step],
@@ -233,7 +234,8 @@ fn markers_are_fenced() {
     );
 }
 
-/// Plays steps of several producers and says where the log is unstable after each, with the high watermark behind.
+/// Plays steps of several producers and says where the log is unstable after each, with the high
+/// watermark behind.
 #[test]
 fn unstable_from_the_first_record_until_the_end_is_replicated() {
     let mut producers = Producers::default();

@@ -87,8 +87,9 @@ pub(crate) fn replay(
         let say_to_keep = |_: &Error| {
             tracing::error!(
                 path = %path.display(),
-                "the write-ahead log could not be written back, and may have the only copy of acknowledged records. Do not remove it; \
-                 make room on the disk or repair it, and start again"
+                "the write-ahead log could not be written back, and may have the only copy of \
+                 acknowledged records. Do not remove it; make room on the disk or repair it, and \
+                 start again"
             );
         };
 
@@ -98,8 +99,9 @@ pub(crate) fn replay(
             let to = path.with_extension(format!("wal{}", suffix::SET_ASIDE));
             tracing::warn!(
                 path = %to.display(),
-                "the logs were changed after a crash, and this write-ahead log no longer fits them; it is set aside. If the power had \
-                 failed, it may have records that the logs lack. Otherwise remove it"
+                "the logs were changed after a crash, and this write-ahead log no longer fits \
+                 them; it is set aside. If the power had failed, it may have records that the \
+                 logs lack. Otherwise remove it"
             );
             directory.last_run.doubt();
             directory.fs.rename(&path, &to)
@@ -178,7 +180,8 @@ fn read(directory: &Directory, name: FileName) -> Result<(Copies, bool), Error> 
             }
             Item::Unknown(position) => {
                 let why = format!(
-                    "the entry at byte {position} is of an unknown format; start the version that wrote it, and stop that in order"
+                    "the entry at byte {position} is of an unknown format; start the version \
+                     that wrote it, and stop that in order"
                 );
                 return Err(Error::Malformed {
                     path,

@@ -1,7 +1,9 @@
-//! Logs that Apache Kafka 4.4.0 wrote, compacted by its cleaner and by ours: the same batches stay, with the same records.
+//! Logs that Apache Kafka 4.4.0 wrote, compacted by its cleaner and by ours: the same batches stay,
+//! with the same records.
 //!
-//! `cargo xtask interop compaction --against-kafka` records `kafka-4.4.0.txt` anew. Each line is a segment: its partition, whether
-//! it is from before or after Kafka's compaction, its base offset, and its bytes.
+//! `cargo xtask interop compaction --against-kafka` records `kafka-4.4.0.txt` anew. Each line is a
+//! segment: its partition, whether it is from before or after Kafka's compaction, its base offset,
+//! and its bytes.
 use super::*;
 
 const RECORDED: &str = include_str!("kafka-4.4.0.txt");
@@ -40,7 +42,8 @@ fn recorded(partition: &str, state: &str) -> Vec<Segment> {
         .collect()
 }
 
-/// A log with these segments, all of it committed. Everything but the segments is made anew, as after a crash.
+/// A log with these segments, all of it committed. Everything but the segments is made anew, as
+/// after a crash.
 fn open_with(fs: &MemoryFileSystem, segments: &[Segment]) -> (LogManager, Arc<Log>) {
     let config = LogConfig {
         segment_bytes: ByteCount::mib(1),
@@ -84,7 +87,8 @@ fn shown(segments: &[Segment]) -> Vec<String> {
             let batch = batch.unwrap();
             batch.verify_crc().unwrap();
             lines.push(format!(
-                "{}..{} by {}/{} from {} in {:?}, transactional {}, control {}, with horizon {}, newest {}",
+                "{}..{} by {}/{} from {} in {:?}, transactional {}, control {}, with horizon {}, \
+                 newest {}",
                 batch.base_offset,
                 batch.last_offset(),
                 batch.producer_id.0,
@@ -145,7 +149,8 @@ fn what_stays_is_what_kafka_leaves() {
     assert!(lines[0] > 500 && lines[1] < lines[0] / 2, "{lines:?}");
 }
 
-/// Kafka's compaction is one state among others: no record is left to remove, until deletions have stayed long enough.
+/// Kafka's compaction is one state among others: no record is left to remove, until deletions have
+/// stayed long enough.
 #[test]
 fn goes_on_with_what_kafka_compacted() {
     for partition in ["table-0", "table-1", "switched-0"] {

@@ -1,4 +1,5 @@
-//! Random work on several logs in two directories, with a loss of power during or after each step that is more than an append.
+//! Random work on several logs in two directories, with a loss of power during or after each step
+//! that is more than an append.
 use super::{files_ending, flushed};
 use crate::support::*;
 use base::{ByteCount, LeaderEpoch};
@@ -142,7 +143,8 @@ fn act(action: u64, random: &mut Random, manager: &LogManager, log: &Arc<Log>) {
     }
 }
 
-/// The disk has all that was acknowledged `before` and still there `after`, and nothing that was there at neither time.
+/// The disk has all that was acknowledged `before` and still there `after`, and nothing that was
+/// there at neither time.
 #[track_caller]
 fn check(disk: &MemoryFileSystem, before: &[Content], after: &[Content], context: &str) {
     for ((found, before), after) in contents(&open_both(disk)).iter().zip(before).zip(after) {

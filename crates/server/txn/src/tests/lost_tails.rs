@@ -1,4 +1,5 @@
-//! What the coordinator tells a partition about an open transaction, and what it does when its own log has lost its tail.
+//! What the coordinator tells a partition about an open transaction, and what it does when its own
+//! log has lost its tail.
 use super::player::*;
 use crate::{
     Inquiry,
@@ -6,8 +7,9 @@ use crate::{
     Version,
 };
 
-/// Plays a step for each letter: `w` writes, `c` and `a` begin a commit or an abort, `.` completes it, and `i` starts a new producer.
-/// `W` is the write that is still open in the partition. Returns the state after the inquiry.
+/// Plays a step for each letter: `w` writes, `c` and `a` begin a commit or an abort, `.` completes
+/// it, and `i` starts a new producer. `W` is the write that is still open in the partition. Returns
+/// the state after the inquiry.
 #[track_caller]
 fn check(version: Version, steps: &str, may_lack_marker: bool, expected: Resolution) -> State {
     let mut player = Player::at_epoch(0);

@@ -52,7 +52,8 @@ fn compacted(records: &[CoordinatorRecord]) -> Vec<CoordinatorRecord> {
     last.into_values().cloned().collect()
 }
 
-/// Lets every open or prepared transaction end, and checks that no request is left without a response.
+/// Lets every open or prepared transaction end, and checks that no request is left without a
+/// response.
 fn settle(player: &mut Player, first_token: u64) {
     player.log.refusal = None;
     for _ in 0..3 {
@@ -129,7 +130,8 @@ fn play(events: Vec<Event>) {
     check_prefixes(&player.log.records);
 }
 
-/// Each record follows from the one before, and a coordinator that loads any prefix ends all its transactions as they were decided.
+/// Each record follows from the one before, and a coordinator that loads any prefix ends all its
+/// transactions as they were decided.
 fn check_prefixes(records: &[CoordinatorRecord]) {
     let mut before = BTreeMap::<Text, Transaction>::new();
     for end in 1..=records.len() {

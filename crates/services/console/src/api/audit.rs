@@ -1,4 +1,5 @@
-//! Searches the audit log, and adds the changes that people make here. The brokers log those, too, but see the console's address.
+//! Searches the audit log, and adds the changes that people make here. The brokers log those, too,
+//! but see the console's address.
 use super::Reply;
 use crate::{
     access::Access,

@@ -81,7 +81,8 @@ impl VisibleCluster {
     }
 }
 
-/// Returns the records written to some topics, their size, and the records read and the lag of some groups.
+/// Returns the records written to some topics, their size, and the records read and the lag of some
+/// groups.
 pub(super) fn chart(
     history: &History,
     topics: &[&Arc<str>],

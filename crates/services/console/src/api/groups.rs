@@ -161,7 +161,8 @@ pub(super) async fn delete(access: Access, Query(Group { id }): Query<Group>) ->
     done(&access)
 }
 
-/// Writes the lag in time, which Kafka's brokers do not know, for Prometheus. Numbers of a sampler that fails are left out.
+/// Writes the lag in time, which Kafka's brokers do not know, for Prometheus. Numbers of a sampler
+/// that fails are left out.
 pub(super) async fn encode_time_lags(access: &Access, encoder: &mut Encoder) -> Result<()> {
     let visible = VisibleCluster::fetch(access).await?;
     let history = access.console.sampler.history();

@@ -1,4 +1,5 @@
-//! Resets the offsets of a group in two requests: one computes them, and the other commits what the person has seen.
+//! Resets the offsets of a group in two requests: one computes them, and the other commits what the
+//! person has seen.
 use super::{Reply, body, done, exact, groups::Group, integer};
 use crate::{access::Access, error::Error};
 use axum::{Json, body::Bytes, extract::Query, http::StatusCode};

@@ -24,7 +24,8 @@ use std::{
     sync::Arc,
 };
 
-/// Whether Kafka, Connect, SQL or a registry keeps its own state in the topic, as far as its name says so.
+/// Whether Kafka, Connect, SQL or a registry keeps its own state in the topic, as far as its name
+/// says so.
 pub(super) fn is_internal(topic: &Topic) -> bool {
     topic.internal || topic.name.starts_with('_') || inspect::topics::is_platform_topic(&topic.name)
 }
@@ -239,7 +240,8 @@ pub(super) async fn add_partitions(
     done(&access)
 }
 
-/// The body has an offset for each partition. They are those that the person has seen, so newer records stay.
+/// The body has an offset for each partition. They are those that the person has seen, so newer
+/// records stay.
 pub(super) async fn empty(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {
     let mut before = BTreeMap::new();
     for (partition, offset) in body::<BTreeMap<i32, String>>(&bytes)? {

@@ -1,4 +1,5 @@
-//! Turns the offsets of a sample into numbers of records, so that markers and the gaps of compaction do not count.
+//! Turns the offsets of a sample into numbers of records, so that markers and the gaps of
+//! compaction do not count.
 use super::store::Sample;
 use base::CollectOrdered;
 use client::{Cluster, TopicPartition};
@@ -16,7 +17,8 @@ const TIMEOUT: Duration = Duration::from_millis(400);
 
 const MAX_PAGES: usize = 32;
 
-/// The counters of the pages of single topics and groups, so that a page that refreshes reads only new records.
+/// The counters of the pages of single topics and groups, so that a page that refreshes reads only
+/// new records.
 #[derive(Default)]
 pub(crate) struct PageCounters(Mutex<HashMap<String, Arc<tokio::sync::Mutex<Counter>>>>);
 
@@ -75,7 +77,8 @@ impl Counters {
         sample.counts.0 = keys.zip(counts).collect_map();
     }
 
-    /// Returns what was written and what was read since the previous sample, and what groups have not read.
+    /// Returns what was written and what was read since the previous sample, and what groups have
+    /// not read.
     fn recent_ranges(&mut self, sample: &Sample) -> Vec<(TopicPartition, Range<i64>)> {
         let earlier = std::mem::take(&mut self.previous);
         let mut ranges = Vec::new();

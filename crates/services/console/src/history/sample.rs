@@ -1,4 +1,5 @@
-//! Requests one sample from the cluster. Requests are batched, so their number does not grow with topics or groups.
+//! Requests one sample from the cluster. Requests are batched, so their number does not grow with
+//! topics or groups.
 use super::{
     counters::Counters,
     store::{GroupSample, Position, Sample},
@@ -16,7 +17,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Time that a sample may spend on fetching records for their timestamps. Groups that are left have their turn next.
+/// Time that a sample may spend on fetching records for their timestamps. Groups that are left have
+/// their turn next.
 const TIME_LAG_BUDGET: Duration = Duration::from_millis(250);
 const TIME_LAG_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -100,7 +102,8 @@ async fn group_offsets(admin: &Admin, listed: &[GroupListing]) -> BTreeMap<Strin
     found
 }
 
-/// The latest measurement of each group. A group that stands still is not measured again: its records only grow older.
+/// The latest measurement of each group. A group that stands still is not measured again: its
+/// records only grow older.
 #[derive(Default)]
 pub(super) struct TimeLags(HashMap<String, Measurement>);
 

@@ -1,7 +1,8 @@
 //! Pure: a number over time. Only its changes are stored, so an idle topic costs one point.
 use std::collections::VecDeque;
 
-/// Points of time in milliseconds and value, the oldest first. Before the first point, the value is unknown.
+/// Points of time in milliseconds and value, the oldest first. Before the first point, the value is
+/// unknown.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Series(VecDeque<(i64, i64)>);
 
@@ -41,7 +42,8 @@ impl Series {
         (to > from).then(|| change as f64 * 1000.0 / (to - from) as f64)
     }
 
-    /// Adds its changes to `steps`, each at the first of the ascending `times` that is not before it.
+    /// Adds its changes to `steps`, each at the first of the ascending `times` that is not before
+    /// it.
     pub(super) fn add_steps(&self, times: &[i64], steps: &mut [i64]) {
         let mut previous = 0;
         for (time, value) in &self.0 {

@@ -1,4 +1,5 @@
-//! Pure: keeps the samples of an hour, and computes rates, charts and the time until a group has caught up.
+//! Pure: keeps the samples of an hour, and computes rates, charts and the time until a group has
+//! caught up.
 use super::Series;
 use client::TopicPartition;
 use inspect::counts::Count;
@@ -9,7 +10,8 @@ use std::{
 };
 
 const KEPT_MS: i64 = 3_600_000;
-/// A rate is the mean of about this time. Consumers commit every 5 seconds, so a shorter one would jump.
+/// A rate is the mean of about this time. Consumers commit every 5 seconds, so a shorter one would
+/// jump.
 const RATE_WINDOW_MS: i64 = 15_000;
 const TREND_WINDOW_MS: i64 = 60_000;
 const MAX_CHART_POINTS: usize = 180;
@@ -103,7 +105,8 @@ pub(crate) struct Progress {
 struct Offsets(Vec<(i32, i64)>);
 
 impl Offsets {
-    /// Returns the offsets since the previous call. A partition that is new, or has gone back, adds nothing to a rate.
+    /// Returns the offsets since the previous call. A partition that is new, or has gone back, adds
+    /// nothing to a rate.
     fn advance(&mut self, partition: i32, offset: i64) -> Range<i64> {
         match self.0.binary_search_by_key(&partition, |(known, _)| *known) {
             Ok(index) => std::mem::replace(&mut self.0[index].1, offset)..offset,
@@ -281,7 +284,8 @@ impl GroupHistory {
 mod tests {
     use super::*;
 
-    /// Adds a sample for each second and its log end offsets. A group has committed offset 0 in the first partition.
+    /// Adds a sample for each second and its log end offsets. A group has committed offset 0 in the
+    /// first partition.
     fn history(samples: &[(i64, &[Option<i64>])]) -> History {
         let mut history = History::default();
         for (second, ends) in samples {

@@ -1,7 +1,8 @@
 //! Pure: a single sign-on between the redirect to the provider and the callback.
 //!
-//! The browser keeps it in a cookie, so a stranger costs the server no memory. `state`, `nonce` and the code verifier of PKCE
-//! are hashes of one secret, which never appears in a URL. Each attempt has its own cookie, so several tabs can sign in at once.
+//! The browser keeps it in a cookie, so a stranger costs the server no memory. `state`, `nonce` and
+//! the code verifier of PKCE are hashes of one secret, which never appears in a URL. Each attempt
+//! has its own cookie, so several tabs can sign in at once.
 //!
 //! Sources: RFC 7636 (PKCE), RFC 9700 section 2.1.
 use super::{cookies, tokens::base64url};

@@ -2,7 +2,8 @@
 use axum::http::{HeaderMap, header};
 use core::time::Duration;
 
-/// Returns the values of the cookies with this name. A browser sends one for each path that has set it.
+/// Returns the values of the cookies with this name. A browser sends one for each path that has set
+/// it.
 pub(super) fn values<'a>(headers: &'a HeaderMap, name: &'a str) -> impl Iterator<Item = &'a str> {
     // Other programs on the same host may have cookies that are not ASCII.
     let pairs = headers

@@ -1,6 +1,8 @@
-//! Talks to an OpenID Connect provider: discovery, the authorization code flow with PKCE, and the renewal of tokens.
+//! Talks to an OpenID Connect provider: discovery, the authorization code flow with PKCE, and the
+//! renewal of tokens.
 //!
-//! Sources: OpenID Connect Core 3.1, Discovery 4 and RP-Initiated Logout; RFC 6749 sections 2.3.1, 4.4 and 6; RFC 8707.
+//! Sources: OpenID Connect Core 3.1, Discovery 4 and RP-Initiated Logout; RFC 6749 sections 2.3.1,
+//! 4.4 and 6; RFC 8707.
 use super::{
     attempt::Attempt,
     tokens::{Expected, Identity, Tokens},
@@ -90,7 +92,8 @@ impl Provider {
         &self.settings.console_url
     }
 
-    /// Returns the name under which browsers reach the console. A proxy may pass it on to a port on loopback.
+    /// Returns the name under which browsers reach the console. A proxy may pass it on to a port on
+    /// loopback.
     pub(crate) fn console_host(&self) -> String {
         let authority = Url::parse(self.console_url())
             .map(|url| url.authority())
@@ -130,7 +133,8 @@ impl Provider {
         ))
     }
 
-    /// Returns where a browser ends its session at the provider, if the provider has such an address.
+    /// Returns where a browser ends its session at the provider, if the provider has such an
+    /// address.
     pub(super) async fn logout_url(&self, id_token: &str) -> Option<String> {
         let metadata = self.metadata().await.ok()?;
         let query = [
@@ -176,7 +180,8 @@ impl Provider {
         ))
     }
 
-    /// Fails with 403 if the provider refuses, and with another status if a later request may succeed.
+    /// Fails with 403 if the provider refuses, and with another status if a later request may
+    /// succeed.
     pub(super) async fn refresh(&self, refresh_token: &str) -> Result<Tokens> {
         self.request_tokens(&[
             ("grant_type", "refresh_token"),
@@ -283,7 +288,8 @@ impl Provider {
             )));
         }
 
-        // A browser is sent to two of them, so they must not be scripts. An issuer with TLS keeps it for the secrets.
+        // A browser is sent to two of them, so they must not be scripts. An issuer with TLS keeps
+        // it for the secrets.
         let is_usable = |url: &&String| {
             (url.starts_with("https://")
                 || url.starts_with("http://") && issuer.starts_with("http://"))

@@ -176,7 +176,8 @@ impl Session {
         grant.provider.logout_url(&id_token).await
     }
 
-    /// Remembers whom the port has found behind this session. A logout asks no broker, so that it works during an outage.
+    /// Remembers whom the port has found behind this session. A logout asks no broker, so that it
+    /// works during an outage.
     pub(crate) fn note_caller(&self, caller: &web::Caller) {
         if let Some(principal) = caller.principal() {
             self.principal.get_or_init(|| principal);

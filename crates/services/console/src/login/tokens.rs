@@ -1,7 +1,8 @@
 //! Pure: reads the responses of a token endpoint, and checks an ID token.
 //!
-//! The signature of an ID token is not checked, because the console has fetched the token from the provider itself (OpenID
-//! Connect Core 3.1.3.7). It only gives the name on the screen. The brokers check the access token, which gives all rights.
+//! The signature of an ID token is not checked, because the console has fetched the token from the
+//! provider itself (OpenID Connect Core 3.1.3.7). It only gives the name on the screen. The brokers
+//! check the access token, which gives all rights.
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD_INDIFFERENT as BASE64URL};
 use serde_json::Value;
 use transport::{

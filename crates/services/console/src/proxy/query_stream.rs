@@ -1,11 +1,13 @@
-//! Passes the rows of a query on. With single sign-on, the SQL server gets each new token, so that the query outlives the first.
+//! Passes the rows of a query on. With single sign-on, the SQL server gets each new token, so that
+//! the query outlives the first.
 use crate::login::Session;
 use futures_util::{Stream, stream};
 use serde_json::json;
 use std::{convert::Infallible, sync::Arc, time::Duration};
 use web::{Method, STREAM_ID_HEADER, StreamingResponse, Url};
 
-/// The token is sent also if it is the same, because a load balancer may have chosen another server.
+/// The token is sent also if it is the same, because a load balancer may have chosen another
+/// server.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(super) struct TokenRenewal {
@@ -16,7 +18,8 @@ pub(super) struct TokenRenewal {
 }
 
 impl TokenRenewal {
-    /// Never returns. After a failure the server keeps the old token, and ends the query when that expires.
+    /// Never returns. After a failure the server keeps the old token, and ends the query when that
+    /// expires.
     pub(super) async fn run(renewal: Option<Self>) {
         let Some(Self {
             session,
@@ -47,7 +50,8 @@ impl TokenRenewal {
     }
 }
 
-/// Returns the lines of a response. If it is cut off, the last line says so in the form of the server's errors.
+/// Returns the lines of a response. If it is cut off, the last line says so in the form of the
+/// server's errors.
 pub(super) fn lines(response: StreamingResponse) -> impl Stream<Item = Result<String, Infallible>> {
     stream::unfold(Some(response), |response| async move {
         let mut response = response?;

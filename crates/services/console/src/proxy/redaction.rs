@@ -1,4 +1,5 @@
-//! Pure: removes what can quote a record from the responses of Connect and SQL, for a console with masks.
+//! Pure: removes what can quote a record from the responses of Connect and SQL, for a console with
+//! masks.
 use bytes::Bytes;
 use serde_json::Value;
 

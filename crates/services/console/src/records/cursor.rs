@@ -1,4 +1,5 @@
-//! Pure: the offsets that a search has not read yet. The browser keeps them, so the server keeps nothing between requests.
+//! Pure: the offsets that a search has not read yet. The browser keeps them, so the server keeps
+//! nothing between requests.
 use crate::error::Error;
 use base::CollectOrdered;
 use std::{collections::BTreeMap, fmt, ops::Range, str::FromStr};
@@ -10,7 +11,8 @@ pub(super) enum Direction {
     Backward,
 }
 
-/// A range of offsets for each partition. None is empty. As text, it is `PARTITION_START_END` with dots between.
+/// A range of offsets for each partition. None is empty. As text, it is `PARTITION_START_END` with
+/// dots between.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Cursor(BTreeMap<i32, Range<i64>>);
 

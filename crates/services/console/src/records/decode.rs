@@ -6,14 +6,16 @@ use schema::{RecordDecoder, SchemaId, registry::Registry};
 use serde::Deserialize;
 use std::{collections::HashMap, sync::Arc};
 
-/// Bytes that only look like a schema id can have a new one in each record. No more ids are tried after this many failures.
+/// Bytes that only look like a schema id can have a new one in each record. No more ids are tried
+/// after this many failures.
 const MAX_FAILED_IDS: usize = 20;
 
 /// How much of a recognised format is interpreted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Form {
-    /// Dates are numbers, Connect's JSON has its envelope, and the records of coordinators are bytes.
+    /// Dates are numbers, Connect's JSON has its envelope, and the records of coordinators are
+    /// bytes.
     #[default]
     Stored,
     Readable,
@@ -24,7 +26,8 @@ pub(super) struct Decoder {
     registry: Option<(Arc<dyn Registry>, [RecordDecoder; 2])>,
     key_format: Format,
     value_format: Format,
-    /// Whether the registry has the schema with this id, or why not. An outage then costs one request, not one for each record.
+    /// Whether the registry has the schema with this id, or why not. An outage then costs one
+    /// request, not one for each record.
     ids: HashMap<SchemaId, Result<(), String>>,
     failed_ids: usize,
 }

@@ -1,4 +1,5 @@
-//! Decides whether a record matches a key, a text and a SQL condition. It decodes only what these need.
+//! Decides whether a record matches a key, a text and a SQL condition. It decodes only what these
+//! need.
 use super::{
     Search,
     decode::{Form, Format, Side},

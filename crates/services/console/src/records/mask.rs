@@ -1,7 +1,7 @@
 //! Pure: hides fields of records by rule, before they are searched or shown.
 //!
-//! Each field has a path that begins with `key`, `value` or `headers`. A rule matches if its names are on that path in
-//! their order, so envelopes and the wrappers of unions do not get around it.
+//! Each field has a path that begins with `key`, `value` or `headers`. A rule matches if its names
+//! are on that path in their order, so envelopes and the wrappers of unions do not get around it.
 //!
 //! Invariant: what may have fields, but cannot be read as fields, is hidden whole.
 use super::decode::{Field, Format};
@@ -20,7 +20,8 @@ const ERROR_HEADERS: [&str; 4] = [
     "headers.*stacktrace",
     "headers.errors.source.offset",
 ];
-/// Where SQL and Connect keep state, errors and offsets, which have parts of any record without their names.
+/// Where SQL and Connect keep state, errors and offsets, which have parts of any record without
+/// their names.
 const QUOTING_TOPICS: [&str; 8] = [
     "_confluent-ksql-*",
     "*ksql_processing_log",
@@ -47,7 +48,8 @@ pub(crate) fn rules(settings: &Properties) -> Result<TopicRules<Mask>, Refusal> 
             name.is_empty() || name == "$" || name.contains(['[', '/', '>', ';', '|', ' '])
         };
         if paths.is_empty() || paths.iter().flatten().any(is_wrong) {
-            let reason = "list names such as `email, card.number`, with `*` for any text; arrays need no index";
+            let reason = "list names such as `email, card.number`, with `*` for any text; arrays need no \
+                 index";
             return Err(section.refuse("fields", reason));
         }
         Ok(Mask(paths))

@@ -1,7 +1,8 @@
 //! Pure: chooses the records of a page from those that match in a window of each partition.
 //!
-//! A page has the records that are first by time. Within a partition it keeps the order of offsets and leaves no gap, so one
-//! range for each partition says what remains, whatever the timestamps are.
+//! A page has the records that are first by time. Within a partition it keeps the order of offsets
+//! and leaves no gap, so one range for each partition says what remains, whatever the timestamps
+//! are.
 //!
 //! Invariant: memory is bounded by the limits, however many records match.
 use super::cursor::{Cursor, Direction};
@@ -128,7 +129,8 @@ impl<T> Page<T> {
 mod tests {
     use super::*;
 
-    /// Reads partitions, which are lists of timestamps, page by page. Returns partition and offset of each record.
+    /// Reads partitions, which are lists of timestamps, page by page. Returns partition and offset
+    /// of each record.
     fn read(
         partitions: &[&[i64]],
         direction: Direction,

@@ -35,7 +35,8 @@ pub(crate) async fn produce(access: Access, Path(topic): Path<String>, bytes: By
     ))
 }
 
-/// Writes records in their order. The response has the indexes of those that were not acknowledged, and the first reason.
+/// Writes records in their order. The response has the indexes of those that were not acknowledged,
+/// and the first reason.
 pub(crate) async fn import(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {
     let records = input::encode(&access, &topic, body(&bytes)?).await?;
     let producer = producer_for(&access, &topic).await?;

@@ -1,4 +1,5 @@
-//! Protobuf without a registry: the `.proto` files that the settings name for topics. They are read at the start.
+//! Protobuf without a registry: the `.proto` files that the settings name for topics. They are read
+//! at the start.
 use super::decode::{Field, Side};
 use crate::settings::rules::{Section, TopicRules};
 use config::{Properties, policy::Refusal};

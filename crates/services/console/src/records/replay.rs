@@ -17,7 +17,8 @@ use serde_json::json;
 struct Request {
     is_dry_run: bool,
     skips_not_replayable: bool,
-    /// Whether records that an interrupted replay may have sent are sent. Without a decision, such a replay fails.
+    /// Whether records that an interrupted replay may have sent are sent. Without a decision, such
+    /// a replay fails.
     sends_in_doubt: Option<bool>,
     connector: Option<String>,
     record: Option<Letter>,

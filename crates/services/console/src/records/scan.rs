@@ -1,6 +1,8 @@
-//! Searches ranges of offsets in rounds. Each round reads a window of every partition, and sends what matches.
+//! Searches ranges of offsets in rounds. Each round reads a window of every partition, and sends
+//! what matches.
 //!
-//! The first window is just wide enough for a page without a filter. While too few records match, windows grow.
+//! The first window is just wide enough for a page without a filter. While too few records match,
+//! windows grow.
 use super::{
     Reader,
     cursor::{Cursor, Direction},
@@ -13,12 +15,14 @@ use client::consumer::End;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
-/// A response ends after the round in which this time has passed. The page continues with its cursor.
+/// A response ends after the round in which this time has passed. The page continues with its
+/// cursor.
 const TIME_BUDGET: Duration = Duration::from_secs(20);
 /// Maximum time without a batch.
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
-/// Windows stop growing when a round reads this many records. Those of a compacted log can have far more offsets.
+/// Windows stop growing when a round reads this many records. Those of a compacted log can have far
+/// more offsets.
 const ROUND_RECORDS: u64 = 250_000;
 const MAX_WIDTH: i64 = 1 << 26;
 

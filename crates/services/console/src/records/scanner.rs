@@ -1,6 +1,7 @@
 //! Runs the filter over batches, and writes the records that are kept as lines for the page.
 //!
-//! Both can wait for the schema registry and keep a core busy, so they run on a thread for blocking work.
+//! Both can wait for the schema registry and keep a core busy, so they run on a thread for blocking
+//! work.
 use super::{
     decode::Side,
     filter::{Filter, connector_of},
@@ -17,7 +18,8 @@ use inspect::dead_letters::History;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// A list shows only the beginning of a longer text. The page requests the record again when it is opened.
+/// A list shows only the beginning of a longer text. The page requests the record again when it is
+/// opened.
 const MAX_TEXT_BYTES: usize = 16 << 10;
 const MAX_HEADERS: usize = 100;
 /// Small batches are collected up to this size, so that they share one change of threads.
@@ -194,7 +196,8 @@ impl Scanner {
         })
     }
 
-    /// `done` is the share of the offsets that are behind a search. `omitted` counts matches that a live tail did not send.
+    /// `done` is the share of the offsets that are behind a search. `omitted` counts matches that a
+    /// live tail did not send.
     pub(super) fn progress(&self, done: Option<f64>, omitted: u64) -> String {
         let notes = self.filter.notes();
         line(

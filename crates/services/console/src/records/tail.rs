@@ -1,4 +1,5 @@
-//! Follows a topic. Of the records that match within a moment, the newest are sent and the others are counted.
+//! Follows a topic. Of the records that match within a moment, the newest are sent and the others
+//! are counted.
 use super::{
     Reader,
     cursor::{Cursor, Direction},
@@ -12,7 +13,8 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 
 const TICK: Duration = Duration::from_millis(250);
-/// A consumer waits for a cluster without end, so a quiet tail checks this often that the topic is still there.
+/// A consumer waits for a cluster without end, so a quiet tail checks this often that the topic is
+/// still there.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Sends at most `limit` records for each tick, the newest first. It returns only with an error.

@@ -1,6 +1,7 @@
 //! What a caller sees of the records of one topic: each part decoded, and then masked.
 //!
-//! Invariant: searches and responses get their content only from here, so neither shows what a mask hides.
+//! Invariant: searches and responses get their content only from here, so neither shows what a mask
+//! hides.
 use super::{
     Search,
     decode::{Decoder, Field, Form, Format, Side},
@@ -17,7 +18,8 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::Value;
 use sql_plan::envelope::Envelope;
 
-/// The headers in which Connect, Streams, share groups and Spring name the topic that a dead letter came from.
+/// The headers in which Connect, Streams, share groups and Spring name the topic that a dead letter
+/// came from.
 const ORIGIN_HEADERS: [&[u8]; 4] = [
     b"__connect.errors.topic",
     b"__streams.errors.topic",
@@ -81,7 +83,8 @@ impl View {
         })
     }
 
-    /// Must be called before the parts of each record. A dead letter keeps the masks and `.proto` files of its origin.
+    /// Must be called before the parts of each record. A dead letter keeps the masks and `.proto`
+    /// files of its origin.
     pub(super) fn begin_record(
         &mut self,
         headers: &mut dyn Iterator<Item = (&[u8], Option<&[u8]>)>,
@@ -192,12 +195,14 @@ impl View {
         Some(message.decode(bytes))
     }
 
-    /// Returns a part for the page. For copies and exports it has the bytes, unless they are its text.
+    /// Returns a part for the page. For copies and exports it has the bytes, unless they are its
+    /// text.
     pub(super) fn describe(&self, part: &Part<'_>, max_length: usize) -> Value {
         let mut json = part.field.to_json(max_length);
         match part.bytes {
             Some(bytes) if bytes == part.field.text.as_bytes() => {}
-            // Bytes can have more than their decoder shows, such as an earlier value of a Protobuf field.
+            // Bytes can have more than their decoder shows, such as an earlier value of a Protobuf
+            // field.
             Some(bytes) if !self.has_mask() => {
                 if bytes.len() > max_length {
                     json["isCut"] = true.into();

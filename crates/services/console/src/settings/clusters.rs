@@ -89,7 +89,8 @@ fn review(
         && other.security.login.is_none()
         && section.get(AUTHENTICATION).is_none()
     {
-        let reason = "the first cluster has a login, but this one would be open to all; give it SASL, or set `none`";
+        let reason = "the first cluster has a login, but this one would be open to all; give it SASL, or \
+             set `none`";
         return refuse(AUTHENTICATION, "", reason);
     }
     Ok(other)

@@ -1,4 +1,5 @@
-//! Pure: settings of the form `PREFIX.NAME.KEY`, which give the topics in `PREFIX.NAME.topics` a rule.
+//! Pure: settings of the form `PREFIX.NAME.KEY`, which give the topics in `PREFIX.NAME.topics` a
+//! rule.
 use config::{Properties, policy::Refusal};
 use std::collections::BTreeMap;
 
@@ -80,7 +81,11 @@ impl Section {
         let is_regex = |it: &str| it.starts_with(".*") || it.contains("-.*") || it.contains("_.*");
         let is_pattern = |it: &String| is_name(&it.replace(['.', '*'], "_")) && !is_regex(it);
         if topics.is_empty() || !topics.iter().all(is_pattern) {
-            return Err(self.refuse("topics", "list topics with commas between them; `*` stands for any text, and regular expressions do not work"));
+            return Err(self.refuse(
+                "topics",
+                "list topics with commas between them; `*` stands for any text, and regular \
+                 expressions do not work",
+            ));
         }
         Ok(topics)
     }

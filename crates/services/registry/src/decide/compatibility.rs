@@ -189,12 +189,19 @@ fn differences(
 
     let mut messages = Vec::new();
     for (_, reader, writer, direction) in directions.into_iter().filter(|direction| direction.0) {
-        messages.extend(reader.incompatibilities(writer, policy).iter().take(MAX_DIFFERENCES).map(|it| {
-            format!(
-                "{{errorType:'{}', description:'{direction}, at path '{}': {}', additionalInfo:'{}'}}",
-                it.kind, it.path, it.description, it.advice
-            )
-        }));
+        messages.extend(
+            reader
+                .incompatibilities(writer, policy)
+                .iter()
+                .take(MAX_DIFFERENCES)
+                .map(|it| {
+                    format!(
+                        "{{errorType:'{}', description:'{direction}, at path '{}': {}', \
+                 additionalInfo:'{}'}}",
+                        it.kind, it.path, it.description, it.advice
+                    )
+                }),
+        );
     }
     messages
 }

@@ -1,6 +1,7 @@
 //! Deletes versions, subjects and contexts.
 //!
-//! A softly deleted version is hidden, and its id stays readable. Only such a version can be deleted permanently.
+//! A softly deleted version is hidden, and its id stays readable. Only such a version can be
+//! deleted permanently.
 
 use super::{Decider, Decision};
 use crate::{
@@ -107,7 +108,8 @@ impl Decider<'_> {
         })
     }
 
-    /// Returns the records that delete versions permanently. The highest version goes first, because it can reference the others.
+    /// Returns the records that delete versions permanently. The highest version goes first,
+    /// because it can reference the others.
     pub(super) fn erase(&self, versions: &[&Arc<Version>]) -> Vec<Record> {
         let key = |it: &&Arc<Version>| Key::Schema {
             subject: it.subject.to_string(),

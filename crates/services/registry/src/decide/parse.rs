@@ -141,7 +141,8 @@ impl Decider<'_> {
         Some(*schema.fingerprints.get_or_init(|| found))
     }
 
-    /// Returns the text of a stored schema in the form that `?format=` names, or `None` if that is the stored one.
+    /// Returns the text of a stored schema in the form that `?format=` names, or `None` if that is
+    /// the stored one.
     pub(crate) fn formatted(&self, version: &Version, format: &str) -> Result<Option<String>> {
         let contract = &version.schema.contract;
         match (format, contract.schema_type.as_str()) {
@@ -152,7 +153,8 @@ impl Decider<'_> {
             ("ignore_extensions", "PROTOBUF") | ("logical", _) => {
                 Err(ApiError::unsupported(format!("format={format}")))
             }
-            // Deserializers ask for the form of their own type before they know the type of the schema.
+            // Deserializers ask for the form of their own type before they know the type of the
+            // schema.
             _ => Ok(None),
         }
     }
@@ -163,7 +165,8 @@ impl Decider<'_> {
         let mut names = HashSet::new();
         let mut bytes = 0;
 
-        // The path from the schema to the reference at hand. It is no recursion, because a chain can be long.
+        // The path from the schema to the reference at hand. It is no recursion, because a chain
+        // can be long.
         let mut path: Vec<(Option<(&str, &Version)>, _)> = vec![(None, references.iter())];
         while let Some((parent, remaining)) = path.last_mut() {
             let parent = *parent;

@@ -1,7 +1,7 @@
 //! Looks schemas up in a subject, and registers new ones.
 //!
-//! A lookup compares the stored text first, and then what both texts parse to. So a schema that another registry has printed
-//! differently is still found, and gets no new version.
+//! A lookup compares the stored text first, and then what both texts parse to. So a schema that
+//! another registry has printed differently is still found, and gets no new version.
 
 use super::{Decider, Decision};
 use crate::{
@@ -17,7 +17,8 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 use std::sync::Arc;
 
-/// A text may be this many times larger than a record, because its blanks and comments are not stored.
+/// A text may be this many times larger than a record, because its blanks and comments are not
+/// stored.
 const MAX_SHRINKAGE: usize = 4;
 
 /// The body of the requests that register, look up or test a schema.
@@ -33,7 +34,8 @@ pub(crate) struct SchemaRequest {
     metadata: Option<Box<Metadata>>,
     rule_set: Option<Box<RuleSet>>,
     id: Option<i32>,
-    /// 0 is the next one. [`LATEST`] is the next one too, unless the latest version has this schema.
+    /// 0 is the next one. [`LATEST`] is the next one too, unless the latest version has this
+    /// schema.
     #[serde(deserialize_with = "or_default")]
     version: i32,
     #[serde(deserialize_with = "or_default")]
@@ -104,7 +106,8 @@ impl SchemaRequest {
 }
 
 impl<'a> Decider<'a> {
-    /// Returns the newest version that has the schema, in the subject or in one of the same name in another context.
+    /// Returns the newest version that has the schema, in the subject or in one of the same name in
+    /// another context.
     pub(crate) fn look_up(
         &self,
         proposal: &Proposal,
@@ -135,8 +138,8 @@ impl<'a> Decider<'a> {
         }))
     }
 
-    /// Returns the version if the subject has the schema already. Producers ask this at every start, so it needs no leader, no
-    /// mode that allows writing, and no compatibility.
+    /// Returns the version if the subject has the schema already. Producers ask this at every
+    /// start, so it needs no leader, no mode that allows writing, and no compatibility.
     pub(crate) fn registered(&self, proposal: &Proposal) -> Result<Option<&'a Arc<Version>>> {
         let Proposal {
             subject, request, ..
@@ -209,7 +212,8 @@ impl<'a> Decider<'a> {
             Vec::from_iter((!self.state.is_declared(context)).then(|| Record::context(context)));
         records.push(record);
 
-        // As in Confluent's registry, the new version replaces a softly deleted one with the same id.
+        // As in Confluent's registry, the new version replaces a softly deleted one with the same
+        // id.
         for old in self
             .state
             .versions(subject)
@@ -308,8 +312,8 @@ impl<'a> Decider<'a> {
         }
     }
 
-    /// Finds the schema in other subjects, as Karapace has printed it. With a second id, equal keys would have other bytes, and
-    /// so other partitions, in a new topic than in the old ones.
+    /// Finds the schema in other subjects, as Karapace has printed it. With a second id, equal keys
+    /// would have other bytes, and so other partitions, in a new topic than in the old ones.
     fn stored_by_karapace(
         &self,
         context: &str,
@@ -334,8 +338,8 @@ impl<'a> Decider<'a> {
         })
     }
 
-    /// Returns the first of `versions` that has the schema. A registration must not find one that lacks the metadata or rules
-    /// which the config would add now.
+    /// Returns the first of `versions` that has the schema. A registration must not find one that
+    /// lacks the metadata or rules which the config would add now.
     fn find(
         &self,
         subject: &str,
@@ -383,7 +387,8 @@ impl<'a> Decider<'a> {
         Ok(search(&contract))
     }
 
-    /// As in Confluent's registry, the order of properties makes a difference in JSON Schema, and none in Avro.
+    /// As in Confluent's registry, the order of properties makes a difference in JSON Schema, and
+    /// none in Avro.
     fn is_same(&self, contract: &Contract, text: Fingerprints, version: &Version) -> bool {
         let stored = &version.schema.contract;
         if contract.schema_type != stored.schema_type
@@ -484,7 +489,8 @@ impl<'a> Decider<'a> {
             .map_err(ApiError::invalid_schema)
     }
 
-    /// Takes the metadata and rules of the latest version if the contract has none, and adds those of the config.
+    /// Takes the metadata and rules of the latest version if the contract has none, and adds those
+    /// of the config.
     pub(super) fn inherit(
         &self,
         subject: &str,
@@ -511,13 +517,14 @@ impl<'a> Decider<'a> {
     fn too_large(&self, size: usize) -> ApiError {
         let limit = self.rules.max_record_bytes;
         ApiError::too_large(format!(
-            "it has {size} bytes, and `kafkastore.max.request.size` allows {limit}; split it with references"
+            "it has {size} bytes, and `kafkastore.max.request.size` allows {limit}; split it \
+             with references"
         ))
     }
 }
 
-/// An imported `.proto` file stays as its former registry has printed it, because its GUID depends on each byte. A descriptor in
-/// Base64 has no semicolon.
+/// An imported `.proto` file stays as its former registry has printed it, because its GUID depends
+/// on each byte. A descriptor in Base64 has no semicolon.
 fn keeps_text(proposal: &Proposal, contract: &Contract) -> bool {
     proposal.request.id().is_some()
         && contract.schema_type == "PROTOBUF"

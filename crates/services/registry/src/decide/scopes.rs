@@ -1,6 +1,7 @@
 //! The config and the mode of subjects and contexts.
 //!
-//! Each field comes from the nearest scope that has it: the subject, its context, the context `.__GLOBAL`, the server.
+//! Each field comes from the nearest scope that has it: the subject, its context, the context
+//! `.__GLOBAL`, the server.
 
 use super::{Decider, Decision, Level, compatibility::parse_policy};
 use crate::{

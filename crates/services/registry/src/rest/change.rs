@@ -1,6 +1,7 @@
 //! Carries a change out as the leader, or forwards its request to the leader.
 //!
-//! While there is no leader, the request waits for the election. So clients see no error when a leader dies between requests.
+//! While there is no leader, the request waits for the election. So clients see no error when a
+//! leader dies between requests.
 
 use super::{Call, MEDIA_TYPE, reply};
 use crate::{
@@ -85,8 +86,8 @@ impl Call {
         }
     }
 
-    /// Returns the flags, such as `permanent=true`, and the new values of a config or a mode. Rules and metadata can have
-    /// secrets, so only their names are shown.
+    /// Returns the flags, such as `permanent=true`, and the new values of a config or a mode. Rules
+    /// and metadata can have secrets, so only their names are shown.
     fn audit_detail(&self) -> String {
         let flags = ["permanent", "force", "recursive"]
             .into_iter()
@@ -185,7 +186,8 @@ impl Call {
         }
 
         if response.status.is_success() {
-            // The client's next read here must see its change. The change is made, even if this fails.
+            // The client's next read here must see its change. The change is made, even if this
+            // fails.
             let _ = self.shared.catch_up(false).await;
         }
 

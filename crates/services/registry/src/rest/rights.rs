@@ -1,9 +1,10 @@
-//! Maps subjects to the ACLs of topics. `T-key` and `T-value` belong to the topic `T`, and any other subject to a topic of its
-//! own name. The context makes no difference.
+//! Maps subjects to the ACLs of topics. `T-key` and `T-value` belong to the topic `T`, and any
+//! other subject to a topic of its own name. The context makes no difference.
 //!
-//! Serializers make two more kinds of subjects. `T-RECORD` also belongs to the topic `T`. An imported file of Protobuf also belongs to
-//! the topics whose schemas import it, and any producer may bring a new one. A producer who sends the text of a stored one
-//! learns nothing from it, and may then import it, too.
+//! Serializers make two more kinds of subjects. `T-RECORD` also belongs to the topic `T`. An
+//! imported file of Protobuf also belongs to the topics whose schemas import it, and any producer
+//! may bring a new one. A producer who sends the text of a stored one learns nothing from it, and
+//! may then import it, too.
 
 use super::Call;
 use crate::{
@@ -118,7 +119,8 @@ impl Call {
         Err(ApiError::new(
             40301,
             format!(
-                "{caller} needs the right {right} to choose the id {id}, because `mainstem.registry.user.max.id` is {limit}"
+                "{caller} needs the right {right} to choose the id {id}, because \
+                 `mainstem.registry.user.max.id` is {limit}"
             ),
         ))
     }

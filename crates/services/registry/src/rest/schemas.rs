@@ -124,7 +124,8 @@ pub(super) async fn text_by_id(call: &Call) -> Result<Response> {
     Ok(text(call.view(&versions[0]).await?.schema.into_owned()))
 }
 
-/// Returns the versions with the id of the path that a list may show, in the order of their subjects.
+/// Returns the versions with the id of the path that a list may show, in the order of their
+/// subjects.
 async fn users(call: &Call) -> Result<Vec<&Arc<Version>>> {
     let ((versions, _), with_deleted) = (with_id(call).await?, call.flag("deleted")?);
     let mut versions: Vec<_> = versions
@@ -155,7 +156,8 @@ pub(super) async fn versions(call: &Call) -> Result<Response> {
     )
 }
 
-/// Returns the versions with the GUID of the path, for each context in which the caller may read them.
+/// Returns the versions with the GUID of the path, for each context in which the caller may read
+/// them.
 async fn with_guid(call: &Call) -> Result<Vec<&[Arc<Version>]>> {
     let given = call.segment("{guid}").unwrap_or_default();
     let found = given

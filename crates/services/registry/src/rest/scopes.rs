@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use web::Operation;
 
-/// Every user may read the config and the mode of a context, because they count for the user's own subjects.
+/// Every user may read the config and the mode of a context, because they count for the user's own
+/// subjects.
 async fn readable_scope(call: &Call) -> Result<String> {
     let scope = call.scope();
     if subject::topic_of(&scope).is_some() {
@@ -138,7 +139,8 @@ pub(super) async fn delete_context(call: &Call) -> Result<Response> {
     })
 }
 
-/// Serves the associations that Confluent's registry has stored. New serializers take the subject of a topic from them.
+/// Serves the associations that Confluent's registry has stored. New serializers take the subject
+/// of a topic from them.
 pub(super) async fn associations(call: &Call) -> Result<Response> {
     fn field<'a>(association: &'a Fields, name: &str) -> &'a str {
         association

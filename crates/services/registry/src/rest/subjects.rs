@@ -70,7 +70,8 @@ fn number(call: &Call) -> Result<Option<i32>> {
         .transpose()
 }
 
-/// Returns the version that the path names. Whoever may read a schema may read those that it references.
+/// Returns the version that the path names. Whoever may read a schema may read those that it
+/// references.
 async fn named_version(call: &Call, with_deleted: bool) -> Result<&Arc<Version>> {
     let subject = call.subject();
     let number = number(call);
@@ -190,7 +191,8 @@ pub(super) async fn look_up(call: &Call) -> Result<Response> {
     reply(&call.view(&version).await?)
 }
 
-/// Notes that a producer has sent an import that others have registered. Returns the leader's response, if that is another server.
+/// Notes that a producer has sent an import that others have registered. Returns the leader's
+/// response, if that is another server.
 async fn note_shared_import(call: &Call) -> Result<Option<Response>> {
     let proposal = proposal_for(call, call.subject()).await?;
     if !proposal.request.has_text() {

@@ -1,5 +1,5 @@
-//! Elects the one server that writes, with the messages of Confluent's registry, so that its servers and Karapace can be in
-//! the same group. The eligible member with the smallest URL leads.
+//! Elects the one server that writes, with the messages of Confluent's registry, so that its
+//! servers and Karapace can be in the same group. The eligible member with the smallest URL leads.
 
 use super::{Error, Shared, describe};
 use base::CollectOrdered;
@@ -37,8 +37,8 @@ struct Identity {
     master_eligibility: bool,
     scheme: Option<String>,
     version: u32,
-    /// Whether it has led before this round, in a sticky election. Confluent's servers from before 2021 fail on a field that
-    /// they do not know.
+    /// Whether it has led before this round, in a sticky election. Confluent's servers from before
+    /// 2021 fail on a field that they do not know.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     leader: bool,
 }
@@ -138,7 +138,8 @@ fn elect(members: &[(String, Identity)], is_sticky: bool) -> Assignment {
     }
 }
 
-/// Keeps this server in the group, and its leadership current. It ends only if the server must not run.
+/// Keeps this server in the group, and its leadership current. It ends only if the server must not
+/// run.
 pub(super) async fn run(
     shared: &Shared,
     port: u16,
@@ -158,7 +159,8 @@ pub(super) async fn run(
             } => {
                 let assignment: Assignment = serde_json::from_slice(assignment).unwrap_or_default();
                 if assignment.error == DUPLICATE_URLS {
-                    // Only the newcomer gives up, so that a wrong setting does not stop the running servers.
+                    // Only the newcomer gives up, so that a wrong setting does not stop the running
+                    // servers.
                     let error = Error::DuplicateUrl(group.clone());
                     if is_first_round {
                         return error;
@@ -223,7 +225,8 @@ async fn join(shared: &Shared, port: u16) -> Member<Election> {
         .await;
 
     if let Some(instance) = &settings.group.instance_id {
-        // The group would wait for the member of the previous run, and keep its port. Usually there is none.
+        // The group would wait for the member of the previous run, and keep its port. Usually there
+        // is none.
         let former = [MemberRef::Instance(instance.clone())];
         let _ = Admin::new(cluster)
             .remove_members(&settings.group.group_id, &former, "it was restarted")

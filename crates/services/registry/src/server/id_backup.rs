@@ -1,4 +1,5 @@
-//! Keeps the highest ids in a second topic, so that none is given again if the first is lost while no server runs.
+//! Keeps the highest ids in a second topic, so that none is given again if the first is lost while
+//! no server runs.
 //!
 //! A registry that was taken over may have no rights on that topic, and works without it.
 
@@ -86,7 +87,8 @@ impl Shared {
         Ok(producer.flush().await?)
     }
 
-    /// Returns the record that raises the highest ids of a state to the saved ones, if those are higher.
+    /// Returns the record that raises the highest ids of a state to the saved ones, if those are
+    /// higher.
     pub(super) async fn restore_ids(&self, state: &State) -> Result<Option<Record>, ApiError> {
         let mut raised = state.clone();
         let read = timeout(self.settings.timeout, Box::pin(self.read_ids(&mut raised))).await;

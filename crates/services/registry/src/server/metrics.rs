@@ -30,7 +30,8 @@ impl Default for Requests {
 }
 
 impl Requests {
-    /// Returns the recent requests in a second, and the 99th percentile of their times in milliseconds.
+    /// Returns the recent requests in a second, and the 99th percentile of their times in
+    /// milliseconds.
     fn rate_and_latency(&self) -> (f64, f64) {
         let mut all = Snapshot::default();
         let mut recent = self.recent.lock();

@@ -14,7 +14,8 @@ use tokio::{
     time::{MissedTickBehavior, interval, sleep, timeout},
 };
 
-/// How often the end of the topic is looked up. A fetch that gets no response would not show that the cluster is away.
+/// How often the end of the topic is looked up. A fetch that gets no response would not show that
+/// the cluster is away.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const BACKOFF: Duration = Duration::from_millis(200);
 /// How many skipped records the log names in a row. The metrics count all.
@@ -30,7 +31,8 @@ pub(super) struct Reader {
     shared: Arc<Shared>,
     requests: mpsc::UnboundedReceiver<CatchUp>,
     state: State,
-    /// `None` until the topic exists, and after its log has changed in another way than by appending.
+    /// `None` until the topic exists, and after its log has changed in another way than by
+    /// appending.
     open: Option<(TopicId, Replay)>,
 }
 
@@ -189,8 +191,9 @@ impl Reader {
     }
 }
 
-/// The replay looks its end up on the connection on which its fetch waits, which takes up to `fetch.max.wait.ms`. So the end
-/// is looked up here, and the replay does it only if no record reaches that end.
+/// The replay looks its end up on the connection on which its fetch waits, which takes up to
+/// `fetch.max.wait.ms`. So the end is looked up here, and the replay does it only if no record
+/// reaches that end.
 async fn read_to_end(
     cluster: &Cluster,
     (replay, mut next_offset): (&mut Replay, i64),

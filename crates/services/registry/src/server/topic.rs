@@ -22,8 +22,8 @@ pub(super) async fn find(cluster: &Cluster, name: &str) -> Result<Option<Arc<Top
     }
 }
 
-/// As in Confluent's registry, the topic gets fewer replicas if the cluster has fewer brokers. With the cluster's default, it
-/// waits for enough brokers instead.
+/// As in Confluent's registry, the topic gets fewer replicas if the cluster has fewer brokers. With
+/// the cluster's default, it waits for enough brokers instead.
 pub(super) async fn create(
     cluster: &Cluster,
     settings: &TopicSettings,
@@ -73,8 +73,8 @@ pub(super) async fn check(
     let partitions = topic.partitions.len();
     if partitions != 1 {
         return Err(Error::Topic(format!(
-            "the topic `{name}` has {partitions} partitions, but the order of schemas needs exactly one; name another \
-             topic in `kafkastore.topic`"
+            "the topic `{name}` has {partitions} partitions, but the order of schemas needs \
+             exactly one; name another topic in `kafkastore.topic`"
         )));
     }
 
@@ -116,15 +116,16 @@ pub(super) async fn check(
             if policy.trim() != "compact" && !(is_inherited && adopt(cluster, name).await) =>
         {
             Err(Error::Topic(format!(
-                "the topic `{name}` has `cleanup.policy={policy}`, so retention would delete schemas; set \
-             `cleanup.policy=compact` on it"
+                "the topic `{name}` has `cleanup.policy={policy}`, so retention would delete \
+                 schemas; set `cleanup.policy=compact` on it"
             )))
         }
         _ => Ok(()),
     }
 }
 
-/// Makes a topic compacted if it has never had a record. A broker creates it with its defaults when a consumer asks for it.
+/// Makes a topic compacted if it has never had a record. A broker creates it with its defaults when
+/// a consumer asks for it.
 async fn adopt(cluster: &Cluster, name: &str) -> bool {
     let admin = Admin::new(cluster);
     let latest = [(TopicPartition::new(name, 0), OffsetSpec::Latest)].into();

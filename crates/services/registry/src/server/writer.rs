@@ -1,7 +1,8 @@
 //! Writes the decisions of the leader, one at a time.
 //!
-//! Nothing fences a former leader, because Confluent's registry reads uncommitted records. So a leader sends only while its
-//! heartbeats are accepted, and confirms a change only if no foreign record came between its state and its own records.
+//! Nothing fences a former leader, because Confluent's registry reads uncommitted records. So a
+//! leader sends only while its heartbeats are accepted, and confirms a change only if no foreign
+//! record came between its state and its own records.
 
 use super::{Leadership, Shared, describe};
 use crate::{
@@ -36,7 +37,8 @@ pub(super) struct Writer {
 }
 
 impl Shared {
-    /// Whether this server is between two writes as the leader, so that its state has all earlier ones.
+    /// Whether this server is between two writes as the leader, so that its state has all earlier
+    /// ones.
     pub(crate) fn has_written(&self) -> bool {
         self.writer.try_lock().is_ok_and(|writer| writer.is_some())
     }
@@ -122,8 +124,9 @@ impl Shared {
         Ok(Some(Change { response, state }))
     }
 
-    /// Returns the state after the records were read back. It gives up when the group has removed this server, because the
-    /// producer then sends nothing, and the server cannot join again before the write has ended.
+    /// Returns the state after the records were read back. It gives up when the group has removed
+    /// this server, because the producer then sends nothing, and the server cannot join again
+    /// before the write has ended.
     async fn append(
         &self,
         producer: &Producer,

@@ -1,4 +1,5 @@
-//! Applies the records of the topic to a state. A record that cannot be used is skipped, and changes nothing.
+//! Applies the records of the topic to a state. A record that cannot be used is skipped, and
+//! changes nothing.
 
 use super::{Schema, State, Version, Versions};
 use crate::{
@@ -51,8 +52,9 @@ impl State {
         result
     }
 
-    /// Returns the records that keep compaction from replacing a good record by a skipped one with the same key. A record
-    /// that lost a race is deleted, because compaction could also make it the first one with its id.
+    /// Returns the records that keep compaction from replacing a good record by a skipped one with
+    /// the same key. A record that lost a race is deleted, because compaction could also make it
+    /// the first one with its id.
     pub(crate) fn repairs(&self) -> Vec<Record> {
         let mut repairs = Vec::new();
         for (key, spellings) in &self.shadowed {

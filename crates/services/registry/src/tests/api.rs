@@ -191,7 +191,8 @@ fn each_level_checks_its_directions_and_versions() {
     let fixture = Fixture::new();
     let server = fixture.start("schema.compatibility.level=none");
 
-    // Each new schema breaks one thing: reading the newest or the oldest version, or being read by one of them.
+    // Each new schema breaks one thing: reading the newest or the oldest version, or being read by
+    // one of them.
     for fields in ["ab", "Bcd"] {
         assert!(
             server

@@ -7,7 +7,8 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
     let SessionState { user, database, .. } = &*context.session;
     if name == "character_sets" {
         rows.columns(
-            "character_set_name=UTF8 character_repertoire=UCS form_of_use=UTF8 default_collate_catalog",
+            "character_set_name=UTF8 character_repertoire=UCS form_of_use=UTF8 \
+             default_collate_catalog",
         )
         .add(&[database]);
         return Ok(());
@@ -32,7 +33,8 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
                     "BASE TABLE"
                 };
                 rows.columns(
-                    "table_catalog table_schema table_name table_type is_insertable_into is_typed=NO",
+                    "table_catalog table_schema table_name table_type is_insertable_into \
+                     is_typed=NO",
                 );
                 rows.add(&[
                     database,
@@ -44,7 +46,8 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
             }
             "table_privileges" | "role_table_grants" => {
                 rows.columns(
-                    "grantor grantee table_catalog table_schema table_name privilege_type is_grantable=NO",
+                    "grantor grantee table_catalog table_schema table_name privilege_type \
+                     is_grantable=NO",
                 );
                 let privileges = [
                     relation.may_select.then_some("SELECT"),
@@ -70,7 +73,8 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
 }
 
 fn add_key(name: &str, relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
-    const NAMES: &str = "constraint_catalog constraint_schema=public constraint_name table_catalog table_schema=public table_name";
+    const NAMES: &str = "constraint_catalog constraint_schema=public constraint_name table_catalog \
+         table_schema=public table_name";
     let key = relation.key_name();
     let table = &relation.table.name;
     for (index, column) in relation.key_columns().enumerate() {
@@ -109,9 +113,11 @@ fn add_key(name: &str, relation: &Relation, database: &str, rows: &mut RowBuilde
 fn add_columns(relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
     let table = &*relation.table;
     rows.columns(
-        "table_catalog table_schema table_name column_name ordinal_position is_nullable data_type character_octet_length \
-         numeric_precision numeric_precision_radix numeric_scale datetime_precision udt_catalog udt_name dtd_identifier \
-         udt_schema=pg_catalog is_self_referencing=NO is_identity=NO identity_cycle=NO is_generated=NEVER is_updatable=NO",
+        "table_catalog table_schema table_name column_name ordinal_position is_nullable \
+         data_type character_octet_length numeric_precision numeric_precision_radix numeric_scale \
+         datetime_precision udt_catalog udt_name dtd_identifier udt_schema=pg_catalog \
+         is_self_referencing=NO is_identity=NO identity_cycle=NO is_generated=NEVER \
+         is_updatable=NO",
     );
 
     for (

@@ -10,7 +10,8 @@ use query::{Error, Result, SqlState, Type, Value, quote_identifier};
 pub(super) const ROUTINE_SUFFIXES: [(u32, &str); 4] =
     [(0, "in"), (1, "out"), (2, "recv"), (3, "send")];
 
-/// Returns the OID and the name of a type's function for input or output. Drivers choose their codecs by these names.
+/// Returns the OID and the name of a type's function for input or output. Drivers choose their
+/// codecs by these names.
 pub(super) fn routine(kind: Type, (number, suffix): (u32, &str)) -> (u32, String) {
     let (oid, prefix) = match kind {
         Type::Array(_) => (1, "array_".to_owned()),

@@ -90,8 +90,9 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
 
 fn add_types(rows: &mut RowBuilder<'_>) {
     rows.columns(
-        "oid typname typlen typbyval typtype typcategory typelem typarray typstorage typcollation typinput typoutput typreceive \
-         typsend typnamespace=11 typowner=10 typisdefined=t typdelim=, typalign=i typtypmod=-1",
+        "oid typname typlen typbyval typtype typcategory typelem typarray typstorage \
+         typcollation typinput typoutput typreceive typsend typnamespace=11 typowner=10 \
+         typisdefined=t typdelim=, typalign=i typtypmod=-1",
     );
     for kind in Type::all() {
         let class = if matches!(kind.category(), 'P' | 'X') {
@@ -253,8 +254,8 @@ fn add_attributes(
     rows: &mut RowBuilder<'_>,
 ) {
     rows.columns(
-        "attrelid attnum attname atttypid attlen atttypmod attndims attbyval attstorage attcollation attnotnull attstattarget=-1 \
-         attcacheoff=-1 attalign=i attislocal=t",
+        "attrelid attnum attname atttypid attlen atttypmod attndims attbyval attstorage \
+         attcollation attnotnull attstattarget=-1 attcacheoff=-1 attalign=i attislocal=t",
     );
     for (
         index,

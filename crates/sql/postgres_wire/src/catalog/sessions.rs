@@ -72,14 +72,18 @@ impl SessionState {
             .into()
     }
 
-    /// Adds its row of `pg_stat_activity`. The catalog of the `viewer` has no other role or database than its own.
+    /// Adds its row of `pg_stat_activity`. The catalog of the `viewer` has no other role or
+    /// database than its own.
     pub(super) fn add_activity(&self, viewer: &Self, rows: &mut RowBuilder<'_>) {
         let Activity {
             state,
             query,
             query_start_micros,
         } = self.activity.lock().clone();
-        rows.columns("datid=16384 datname pid usesysid usename application_name backend_start query_start state query backend_type");
+        rows.columns(
+            "datid=16384 datname pid usesysid usename application_name backend_start query_start \
+             state query backend_type",
+        );
         rows.add(&[
             &self.database,
             &self.process_id,

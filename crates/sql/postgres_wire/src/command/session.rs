@@ -4,7 +4,8 @@ use crate::error::unsupported;
 use query::{Result, quote_identifier};
 
 /// What follows `SHOW` in ksqlDB's dialect.
-const LISTINGS: &str = "streams tables views topics queries properties functions types variables connectors connector source sink";
+const LISTINGS: &str = "streams tables views topics queries properties functions types variables connectors \
+     connector source sink";
 
 pub(crate) struct Assignment {
     pub name: String,

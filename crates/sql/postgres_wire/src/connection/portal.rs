@@ -16,7 +16,8 @@ use sql_plan::text::without_literals;
 use std::{rc::Rc, sync::Arc, time::Duration};
 
 const MAX_PORTALS: usize = 100;
-/// A busy subscription always has a row ready. A request whose time is over takes at most so many of them.
+/// A busy subscription always has a row ready. A request whose time is over takes at most so many
+/// of them.
 const MAX_READY_ROWS: u64 = 10_000;
 /// How often a silent subscription sends its notices.
 const NOTICE_INTERVAL: Duration = Duration::from_secs(1);
@@ -235,7 +236,8 @@ impl Session {
         Ok(Source::List(rows.into_iter()))
     }
 
-    /// Returns how many rows it has sent, and whether it has found their end. After an error, the portal is unusable.
+    /// Returns how many rows it has sent, and whether it has found their end. After an error, the
+    /// portal is unusable.
     pub(super) fn send_rows(
         &mut self,
         portal: &mut Portal,

@@ -23,7 +23,8 @@ pub(super) struct Session {
     pub statements: BTreeMap<String, Rc<PreparedStatement>>,
     /// Cursors are portals, too.
     pub portals: BTreeMap<String, Portal>,
-    /// The tables that statements were prepared with. The next execution takes them, so it infers no columns again.
+    /// The tables that statements were prepared with. The next execution takes them, so it infers
+    /// no columns again.
     pub context: Option<Arc<Context>>,
     /// The settings of ksqlDB's dialect in the startup message.
     initial_properties: Vec<Assignment>,
@@ -261,7 +262,8 @@ fn is_property(assignment: &Assignment) -> bool {
     assignment.name.contains('.')
 }
 
-/// Fails if a session would keep too many statements, portals or savepoints. `sizes` are those of the old ones and the new one.
+/// Fails if a session would keep too many statements, portals or savepoints. `sizes` are those of
+/// the old ones and the new one.
 pub(super) fn check_room(
     what: &str,
     max_count: usize,

@@ -101,8 +101,8 @@ impl Aggregates {
     }
 }
 
-/// Finds the overload of an aggregate function, and reads its literal arguments. Also tells how many arguments are
-/// before those.
+/// Finds the overload of an aggregate function, and reads its literal arguments. Also tells how
+/// many arguments are before those.
 pub fn aggregation(
     call: &Call,
     columns: &[Field],
@@ -173,7 +173,8 @@ fn unfiltered(
     }
 
     let signature = &found.form.form().signature;
-    // The first argument changes from row to row, and so do others of free type. The rest must be literals.
+    // The first argument changes from row to row, and so do others of free type. The rest must be
+    // literals.
     let fixed = signature
         .parameters
         .iter()
@@ -187,7 +188,8 @@ fn unfiltered(
             Some(value) => constants.push(value),
             None => {
                 return Err(Error::new(format!(
-                    "Parameter {} passed to function {} must be a literal constant, but was expression: '{}'",
+                    "Parameter {} passed to function {} must be a literal constant, but was \
+                     expression: '{}'",
                     index + 1,
                     call.name,
                     call.arguments[index]
@@ -215,7 +217,8 @@ fn is_constant(name: &str) -> bool {
     matches!(name, "k" | "count" | "ignore_nulls")
 }
 
-/// Checks that all columns outside aggregate functions are grouped by. Returns the parts that are not.
+/// Checks that all columns outside aggregate functions are grouped by. Returns the parts that are
+/// not.
 pub(crate) fn check_grouping(
     expression: &Expression,
     group_by: &[Expression],
@@ -237,7 +240,8 @@ pub(crate) fn check_grouping(
     missing
 }
 
-/// Replaces the aliases in HAVING by what they stand for. A column that is grouped by or aggregated hides an alias.
+/// Replaces the aliases in HAVING by what they stand for. A column that is grouped by or aggregated
+/// hides an alias.
 pub(crate) fn with_aliases(
     having: &Expression,
     selected: &[SelectedColumn],

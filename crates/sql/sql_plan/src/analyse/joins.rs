@@ -74,7 +74,8 @@ pub(crate) fn sources_of(expression: &Expression) -> Vec<String> {
     sources
 }
 
-/// The equalities between the two sides of a join, of which there is at least one, and the rest of its condition.
+/// The equalities between the two sides of a join, of which there is at least one, and the rest of
+/// its condition.
 pub(crate) type JoinCondition = (Vec<Criteria>, Vec<Expression>);
 
 /// Splits the condition of joining the source `right`.
@@ -180,8 +181,8 @@ fn equality(
     let source = |side: &Expression| match sources_of(side).as_slice() {
         [only] => Ok(only.clone()),
         _ => Err(Error::new(format!(
-            "Invalid comparison expression '{side}' in join '{on}'. Each side of the join comparision must contain \
-                 references from exactly one source."
+            "Invalid comparison expression '{side}' in join '{on}'. Each side of the join \
+             comparision must contain references from exactly one source."
         ))),
     };
 
@@ -189,8 +190,8 @@ fn equality(
     let second_source = source(second)?;
     if first_source == second_source {
         return Err(Error::new(format!(
-            "Each side of the join must reference exactly one source and not the same source. Left side references \
-             `{first_source}` and right references `{second_source}`"
+            "Each side of the join must reference exactly one source and not the same source. \
+             Left side references `{first_source}` and right references `{second_source}`"
         )));
     }
 
@@ -209,8 +210,9 @@ fn equality(
         })
     } else {
         Err(Error::new(format!(
-            "A join criteria is expected to reference the source (`{right}`) in the FROM clause, instead the right source \
-             references `{second_source}` and the left source references `{first_source}`"
+            "A join criteria is expected to reference the source (`{right}`) in the FROM clause, \
+             instead the right source references `{second_source}` and the left source references \
+             `{first_source}`"
         )))
     }
 }

@@ -50,7 +50,8 @@ impl Alias {
 #[derive(Clone, Debug)]
 pub(crate) struct Names {
     pub sources: Vec<Alias>,
-    /// Whether `*` has the bounds of the window that is in the key. Results in topics have them in their own key.
+    /// Whether `*` has the bounds of the window that is in the key. Results in topics have them in
+    /// their own key.
     pub shows_windows: bool,
     /// How many queries stand around this one.
     pub depth: usize,
@@ -216,7 +217,8 @@ impl Names {
 
                 if clause == "PARTITION BY" {
                     message += &format!(
-                        " '{full}' must be a column in the source schema since PARTITION BY is applied on the input."
+                        " '{full}' must be a column in the source schema since PARTITION BY is \
+                         applied on the input."
                     );
                 }
                 Err(Error::new(message).at(at).hint(select_it.or(near)))
@@ -280,8 +282,8 @@ impl Names {
 
     /// The columns of the result, with `*` spelled out.
     ///
-    /// `key` are expressions that have become keys, with their names; `*` begins with them. `extra` are other columns
-    /// that the query makes.
+    /// `key` are expressions that have become keys, with their names; `*` begins with them. `extra`
+    /// are other columns that the query makes.
     pub(crate) fn selected(
         &self,
         query: &Query,
@@ -373,7 +375,8 @@ impl Names {
                         .filter(|alias| is_system_column(alias) && !is_own(alias))
                     {
                         let message = format!(
-                            "{} is a reserved column name. You cannot use it as an alias for a column.",
+                            "{} is a reserved column name. You cannot use it as an alias for a \
+                             column.",
                             quoted(alias)
                         );
                         return Err(Error::new(message).at(*at));
@@ -391,7 +394,8 @@ impl Names {
         Ok(selected)
     }
 
-    /// Resolves a key of ORDER BY: a position, the name of a selected column, or an expression over the sources.
+    /// Resolves a key of ORDER BY: a position, the name of a selected column, or an expression over
+    /// the sources.
     fn sort_key(
         &self,
         key: &Expression,
@@ -635,7 +639,8 @@ pub(crate) fn check_where(
         kind => {
             let kind = kind.map_or("null".to_owned(), |kind| kind.to_string());
             Err(Error::new(format!(
-                "Type error in {clause} expression: Should evaluate to boolean but is {shown} ({kind}) instead."
+                "Type error in {clause} expression: Should evaluate to boolean but is {shown} \
+                 ({kind}) instead."
             )))
         }
     }

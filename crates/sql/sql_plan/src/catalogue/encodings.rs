@@ -1,4 +1,5 @@
-//! The property ENCODINGS: the units and scales of Debezium's change events, for those that have no schema to tell them.
+//! The property ENCODINGS: the units and scales of Debezium's change events, for those that have no
+//! schema to tell them.
 use super::{ENVELOPE, Format, FormatInfo, Formats, Schema};
 use crate::{
     envelope::column_of,
@@ -40,7 +41,8 @@ impl ColumnEncoding {
 impl FormatInfo {
     /// Returns the declared encoding of each of these value columns.
     pub fn encodings(&self, columns: &[Field]) -> Result<Vec<Option<ColumnEncoding>>, Error> {
-        const HINT: &str = "Write 'created=micros, price=base64(2)'. TIME and TIMESTAMP take millis, micros or nanos. DECIMAL takes base64(scale), and all numbers take string.";
+        const HINT: &str = "Write 'created=micros, price=base64(2)'. TIME and TIMESTAMP take millis, micros or \
+             nanos. DECIMAL takes base64(scale), and all numbers take string.";
         let mut encodings = vec![None; columns.len()];
         let Some((_, list)) = self
             .properties
@@ -87,8 +89,11 @@ impl Formats {
             let name = &column.name;
             let kind = &column.kind;
             let format = self.key_format.format;
-            return Err(Error::new(format!("The key column {name} cannot be a {kind}, because a key in {format} may not tell its unit or scale."))
-                .advise("Declare it as BIGINT or STRING, or use AVRO."));
+            return Err(Error::new(format!(
+                "The key column {name} cannot be a {kind}, because a key in {format} may not \
+                 tell its unit or scale."
+            ))
+            .advise("Declare it as BIGINT or STRING, or use AVRO."));
         }
         self.value_format.encodings(&schema.fields()).map(drop)
     }

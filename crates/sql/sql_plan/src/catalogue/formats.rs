@@ -26,14 +26,16 @@ pub enum Format {
     Kafka,
 }
 
-/// The property with which Protobuf's wrapper types are their values. Sources of the first releases lack it.
+/// The property with which Protobuf's wrapper types are their values. Sources of the first releases
+/// lack it.
 pub(super) const UNWRAP_PRIMITIVES: &str = "unwrapPrimitives";
 
-/// The property with which keys or values have the bytes of data format 2. See [`Plan::keep_earlier_encoding`](crate::plan::Plan::keep_earlier_encoding).
+/// The property with which keys or values have the bytes of data format 2. See
+/// [`Plan::keep_earlier_encoding`](crate::plan::Plan::keep_earlier_encoding).
 pub const EARLIER_ENCODING: &str = "mainstemEarlierEncoding";
 
-/// The property with the id of the schema that a topic had when its stream or table was declared. Records of other versions
-/// are resolved against it.
+/// The property with the id of the schema that a topic had when its stream or table was declared.
+/// Records of other versions are resolved against it.
 pub const READER_SCHEMA_ID: &str = "mainstemReaderSchemaId";
 
 const ALL: [(&str, Format); 8] = [
@@ -176,12 +178,14 @@ pub enum Feature {
 pub struct FormatInfo {
     /// The serialization format.
     pub format: Format,
-    /// Its settings by ksqlDB's names: `delimiter`, `fullSchemaName`, `schemaId` and `nullableRepresentation`.
+    /// Its settings by ksqlDB's names: `delimiter`, `fullSchemaName`, `schemaId` and
+    /// `nullableRepresentation`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub properties: BTreeMap<String, String>,
 }
 
-/// The format property of a table whose values are Debezium's change events. It is `debezium`, and a blank and ENCODINGS may follow.
+/// The format property of a table whose values are Debezium's change events. It is `debezium`, and
+/// a blank and ENCODINGS may follow.
 pub const ENVELOPE: &str = "envelope";
 
 impl FormatInfo {
@@ -199,7 +203,8 @@ impl FormatInfo {
             .ok()
     }
 
-    /// Returns the format without [`READER_SCHEMA_ID`], which no statement gives, and which a replacement may change.
+    /// Returns the format without [`READER_SCHEMA_ID`], which no statement gives, and which a
+    /// replacement may change.
     #[must_use]
     pub fn as_declared(&self) -> Self {
         let mut format = self.clone();
@@ -224,7 +229,8 @@ impl FormatInfo {
         format
     }
 
-    /// Names the Avro schema of a source's keys, so that those of several sources can be used together.
+    /// Names the Avro schema of a source's keys, so that those of several sources can be used
+    /// together.
     pub(crate) fn with_key_name(mut self, source: &str) -> Self {
         if self.format == Format::Avro {
             let words = source.split('_').map(|word| {
@@ -282,7 +288,8 @@ impl fmt::Display for Formats {
 }
 
 impl Formats {
-    /// Keeps what a statement of an earlier release has chosen, so that the same statement can replace it.
+    /// Keeps what a statement of an earlier release has chosen, so that the same statement can
+    /// replace it.
     pub(crate) fn continuing(mut self, old: Option<&Arc<Source>>) -> Self {
         let Some(old) = old else { return self };
         if old.schema.key().next().is_none() && old.formats.key_format.format == Format::None {
@@ -354,8 +361,9 @@ impl Formats {
 
 pub(crate) fn map_key(name: &str, kind: &SqlType) -> Error {
     Error::new(format!(
-        "Map keys, including types that contain maps, are not supported as they may lead to unexpected behavior due to \
-         inconsistent serialization. Key column name: {}. Column type: {kind}.",
+        "Map keys, including types that contain maps, are not supported as they may lead to \
+         unexpected behavior due to inconsistent serialization. Key column name: {}. Column type: \
+         {kind}.",
         crate::text::quoted(name)
     ))
 }

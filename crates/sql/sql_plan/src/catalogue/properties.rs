@@ -34,7 +34,8 @@ impl WindowInfo {
         (self.size.unwrap_or_default() * 1000.0).round() as i64
     }
 
-    /// How many bytes the window takes at the end of a key: its start, and before that the end of a session.
+    /// How many bytes the window takes at the end of a key: its start, and before that the end of a
+    /// session.
     #[inline]
     pub fn key_bytes(self) -> usize {
         if self.kind == WindowKind::Session {
@@ -105,7 +106,8 @@ pub struct SourceProperties {
 }
 
 impl SourceProperties {
-    /// Parses a WITH clause, and rejects unknown properties. `has_query` is true for CREATE ... AS SELECT.
+    /// Parses a WITH clause, and rejects unknown properties. `has_query` is true for CREATE ... AS
+    /// SELECT.
     pub fn read(properties: &[Property], has_query: bool) -> Result<Self, Error> {
         let known = || {
             COMMON_PROPERTIES
@@ -161,8 +163,9 @@ impl SourceProperties {
         for name in ["KEY_FORMAT", "VALUE_FORMAT"] {
             if both.is_some() && reader.text(name).is_some() {
                 let message = format!(
-                    "Cannot supply both '{name}' and 'FORMAT' properties, as 'FORMAT' sets both key and value formats. \
-                     Either use just 'FORMAT', or use 'KEY_FORMAT' and 'VALUE_FORMAT'."
+                    "Cannot supply both '{name}' and 'FORMAT' properties, as 'FORMAT' sets both \
+                     key and value formats. Either use just 'FORMAT', or use 'KEY_FORMAT' and \
+                     'VALUE_FORMAT'."
                 );
                 return Err(Error::new(message));
             }
@@ -173,7 +176,8 @@ impl SourceProperties {
             .zip(reader.text("VALUE_SCHEMA_FULL_NAME"));
         if full_names.is_some_and(|(old, new)| old != new) {
             return Err(Error::new(
-                "VALUE_AVRO_SCHEMA_FULL_NAME and VALUE_SCHEMA_FULL_NAME differ. Keep only the second.",
+                "VALUE_AVRO_SCHEMA_FULL_NAME and VALUE_SCHEMA_FULL_NAME differ. Keep only the \
+                 second.",
             ));
         }
 
@@ -221,8 +225,8 @@ impl SourceProperties {
         )))
     }
 
-    /// Adds the format options of a WITH clause to a format that the clause does not name: a default, or that of a
-    /// query's source. `part` is `key` or `value`.
+    /// Adds the format options of a WITH clause to a format that the clause does not name: a
+    /// default, or that of a query's source. `part` is `key` or `value`.
     pub fn with_options(
         properties: &[Property],
         part: &str,
@@ -343,8 +347,8 @@ impl<'a> Reader<'a> {
         if let Some(nulls) = self.text(&format!("{part}_PROTOBUF_NULLABLE_REPRESENTATION")) {
             if !["optional", "wrapper"].contains(&nulls.to_lowercase().as_str()) {
                 return Err(Error::new(format!(
-                    "Invalid value {nulls} for property {part}_PROTOBUF_NULLABLE_REPRESENTATION: String must be one \
-                     of: OPTIONAL, WRAPPER, null"
+                    "Invalid value {nulls} for property {part}_PROTOBUF_NULLABLE_REPRESENTATION: \
+                     String must be one of: OPTIONAL, WRAPPER, null"
                 )));
             }
             info.properties
@@ -378,7 +382,8 @@ impl<'a> Reader<'a> {
             _ => {
                 let near = nearest(&name, ["SESSION", "TUMBLING", "HOPPING"]);
                 let message = format!(
-                    "Invalid value {name} for property WINDOW_TYPE: String must be one of: SESSION, HOPPING, TUMBLING, null"
+                    "Invalid value {name} for property WINDOW_TYPE: String must be one of: \
+                     SESSION, HOPPING, TUMBLING, null"
                 );
                 return Err(Error::new(message).suggest(near));
             }
@@ -389,7 +394,8 @@ impl<'a> Reader<'a> {
                 "'WINDOW_SIZE' should not be set for SESSION windows.",
             )),
             (WindowKind::Tumbling | WindowKind::Hopping, None) => Err(Error::new(format!(
-                "{} windows require 'WINDOW_SIZE' to be provided in the WITH clause. For example: 'WINDOW_SIZE'='10 SECONDS'",
+                "{} windows require 'WINDOW_SIZE' to be provided in the WITH clause. For \
+                 example: 'WINDOW_SIZE'='10 SECONDS'",
                 name.to_uppercase()
             ))),
             _ => Ok(Some(WindowInfo { kind, size })),
@@ -407,7 +413,8 @@ fn seconds(text: &str) -> Result<f64, Error> {
     });
     let invalid = || {
         Error::new(format!(
-            "Configuration WINDOW_SIZE is invalid: Invalid duration: '{text}'. Use something like '10 SECONDS'"
+            "Configuration WINDOW_SIZE is invalid: Invalid duration: '{text}'. Use something \
+             like '10 SECONDS'"
         ))
     };
     span.map(|span| span.milliseconds() as f64 / 1000.0)
@@ -416,14 +423,15 @@ fn seconds(text: &str) -> Result<f64, Error> {
 
 fn check_delimiter(name: &str, delimiter: &str) -> Result<(), Error> {
     let problem = if delimiter.trim().is_empty() {
-        "Delimiter cannot be empty, if you meant to have a tab or space for delimiter, please use the special values \
-         'TAB' or 'SPACE'"
+        "Delimiter cannot be empty, if you meant to have a tab or space for delimiter, please \
+         use the special values 'TAB' or 'SPACE'"
             .to_owned()
     } else if delimiter.chars().count() == 1 || matches!(delimiter, "TAB" | "SPACE") {
         return Ok(());
     } else {
         format!(
-            "Invalid delimiter value: '{delimiter}'. Delimiter must be a single character or TAB,SPACE"
+            "Invalid delimiter value: '{delimiter}'. Delimiter must be a single character or \
+             TAB,SPACE"
         )
     };
     Err(Error::new(format!(

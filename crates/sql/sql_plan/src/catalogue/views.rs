@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 /// Maximum number of queries around a view.
 const MAX_DEPTH: usize = 16;
-/// Maximum number of sources and subqueries of a query with its views, and the maximum length of their text.
+/// Maximum number of sources and subqueries of a query with its views, and the maximum length of
+/// their text.
 const MAX_RELATIONS: usize = 200;
 const MAX_BYTES: usize = 1 << 20;
 
@@ -40,7 +41,8 @@ impl Catalogue {
             } => {
                 if self.sources.contains_key(name) || (exists && !or_replace) {
                     return Err(Error::new(format!(
-                        "Cannot add view '{name}': A stream, table or view with the same name already exists"
+                        "Cannot add view '{name}': A stream, table or view with the same name \
+                         already exists"
                     )));
                 }
                 self.views
@@ -105,7 +107,8 @@ impl Catalogue {
             );
             if depth > MAX_DEPTH || used.0 > MAX_RELATIONS || used.1 > MAX_BYTES {
                 return Err(Error::new(format!(
-                    "A view cannot read itself. With its views, a query can be {MAX_DEPTH} deep, and have {MAX_RELATIONS} sources and subqueries and {MAX_BYTES} bytes."
+                    "A view cannot read itself. With its views, a query can be {MAX_DEPTH} deep, \
+                     and have {MAX_RELATIONS} sources and subqueries and {MAX_BYTES} bytes."
                 )));
             }
 

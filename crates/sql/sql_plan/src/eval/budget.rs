@@ -1,8 +1,8 @@
 //! The one budget for all that the expressions of a row build.
 //!
-//! A part of an expression holds the values that it keeps while it computes others, and releases them at its end. A function
-//! whose result can be many times as large as its arguments checks before it builds. Calls also
-//! check the total of all that was ever held, which bounds time.
+//! A part of an expression holds the values that it keeps while it computes others, and releases
+//! them at its end. A function whose result can be many times as large as its arguments checks
+//! before it builds. Calls also check the total of all that was ever held, which bounds time.
 use super::RowError;
 use schema::data::Value;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -19,10 +19,11 @@ const MAX_TURNOVER: u64 = 32;
 const LAMBDA_BYTES: usize = 256;
 
 /// The error of an expression that exceeds its budget.
-pub const OVER_BUDGET: &str = "the expressions of one row build more than their memory budget; use shorter strings and arrays, \
-     or raise mainstem.sql.expression.memory.bytes";
+pub const OVER_BUDGET: &str = "the expressions of one row build more than their memory budget; use shorter strings and \
+     arrays, or raise mainstem.sql.expression.memory.bytes";
 
-/// Sets how many bytes the expressions of a row may hold in this process. Call it before any of them runs.
+/// Sets how many bytes the expressions of a row may hold in this process. Call it before any of
+/// them runs.
 pub fn set_budget_bytes(bytes: usize) {
     BUDGET_BYTES.store(bytes, Relaxed);
 }
@@ -165,7 +166,8 @@ impl Budget {
         self.count_work(LAMBDA_BYTES)
     }
 
-    /// Counts bytes that a search goes through again, so that its time cannot grow with the square of its input.
+    /// Counts bytes that a search goes through again, so that its time cannot grow with the square
+    /// of its input.
     #[inline]
     pub(crate) fn count_work(&mut self, bytes: usize) -> Result<(), RowError> {
         self.turnover += bytes as u64;

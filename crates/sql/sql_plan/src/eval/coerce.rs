@@ -1,6 +1,8 @@
-//! Finds the type that a list of expressions has in common, as in `ARRAY[1, 2.5, '3']` or `X IN (1, '2')`.
+//! Finds the type that a list of expressions has in common, as in `ARRAY[1, 2.5, '3']` or
+//! `X IN (1, '2')`.
 //!
-//! Literals may change their type more freely than columns: text becomes a number, and numbers become text.
+//! Literals may change their type more freely than columns: text becomes a number, and numbers
+//! become text.
 use super::number;
 use crate::text::{Error, Expression, Field, SqlType};
 use schema::data::Decimal;

@@ -48,7 +48,8 @@ impl fmt::Debug for Program {
 }
 
 impl Program {
-    /// The value for a row: its columns in the order of the scope that the program was compiled for.
+    /// The value for a row: its columns in the order of the scope that the program was compiled
+    /// for.
     #[inline]
     pub fn run(
         &self,
@@ -104,7 +105,8 @@ impl Program {
     }
 }
 
-/// BETWEEN and CASE compile their operand more than once, so nesting them doubles the work with each level.
+/// BETWEEN and CASE compile their operand more than once, so nesting them doubles the work with
+/// each level.
 const MAX_STEPS: usize = 500_000;
 
 /// Names that an expression can use.
@@ -255,7 +257,8 @@ pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
 
 fn too_complex() -> Error {
     Error::new(format!(
-        "The expressions have more than {MAX_STEPS} parts once BETWEEN, IN and CASE are written out."
+        "The expressions have more than {MAX_STEPS} parts once BETWEEN, IN and CASE are written \
+         out."
     ))
     .advise("Compute the inner parts in a subquery.")
 }

@@ -1,4 +1,5 @@
-//! Dates and times as text: in the patterns of Java's `DateTimeFormatter`, and in the form of SQL's literals.
+//! Dates and times as text: in the patterns of Java's `DateTimeFormatter`, and in the form of SQL's
+//! literals.
 use super::RowError;
 use java::time::{DateTimeFormatter, parse_offset};
 use jiff::tz::TimeZone;
@@ -29,7 +30,8 @@ impl From<java::Error> for RowError {
     }
 }
 
-/// A pattern of Java's `DateTimeFormatter`, such as `yyyy-MM-dd'T'HH:mm:ss.SSSX`, compiled once for many rows.
+/// A pattern of Java's `DateTimeFormatter`, such as `yyyy-MM-dd'T'HH:mm:ss.SSSX`, compiled once for
+/// many rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DatePattern(DateTimeFormatter);
 
@@ -81,13 +83,15 @@ pub fn parse_date(text: &str) -> Result<i32, RowError> {
         .map_err(|_| hint("date", text, "yyyy-MM-dd"))
 }
 
-/// Reads `10:15:30.123`; parts may be missing from the end. Returns the milliseconds since midnight.
+/// Reads `10:15:30.123`; parts may be missing from the end. Returns the milliseconds since
+/// midnight.
 pub fn parse_time(text: &str) -> Result<i32, RowError> {
     TIME.parse_time(text)
         .map_err(|_| hint("time", text, "HH:mm:ss.SSS"))
 }
 
-/// Reads `2020-02-29T10:15:30.123+0100`; parts may be missing from the end. Without a zone it is in UTC.
+/// Reads `2020-02-29T10:15:30.123+0100`; parts may be missing from the end. Without a zone it is in
+/// UTC.
 pub fn parse_timestamp(text: &str) -> Result<i64, RowError> {
     let invalid = || hint("timestamp", text, "yyyy-MM-dd'T'HH:mm:ss.SSS");
     let (date, rest) = text.split_once(['T', ' ']).unwrap_or((text, ""));

@@ -19,8 +19,8 @@ pub fn fit(number: &Decimal, precision: u32, scale: u32) -> Result<Decimal, RowE
     let digits = i64::try_from(number.precision()).unwrap_or(i64::MAX) - i64::from(number.scale());
     if digits > whole && !number.is_zero() {
         return Err(RowError::from(format!(
-            "Numeric field overflow: A field with precision {precision} and scale {scale} must round to an absolute \
-             value less than 10^{whole}. Got {number}"
+            "Numeric field overflow: A field with precision {precision} and scale {scale} must \
+             round to an absolute value less than 10^{whole}. Got {number}"
         )));
     }
     rounded(
@@ -41,8 +41,8 @@ pub fn from_f64(number: f64, precision: u32) -> Result<Decimal, RowError> {
         .map_err(|_| RowError::from("not a number"))
 }
 
-/// `left operator right` for a result with this precision and scale. A quotient is rounded; other results that do not fit
-/// are an error, as in ksqlDB.
+/// `left operator right` for a result with this precision and scale. A quotient is rounded; other
+/// results that do not fit are an error, as in ksqlDB.
 pub(super) fn calculate(
     operator: Arithmetic,
     left: &Decimal,

@@ -107,7 +107,8 @@ fn calculate(operator: Arithmetic, left: i64, right: i64) -> Result<Option<i64>,
     })
 }
 
-/// The error of a number that its type cannot hold. ksqlDB drops the upper digits, and nobody notices.
+/// The error of a number that its type cannot hold. ksqlDB drops the upper digits, and nobody
+/// notices.
 pub(crate) fn too_large(number: &dyn fmt::Display, kind: &SqlType) -> RowError {
     RowError::from(format!("{number} is too large for {kind}"))
 }

@@ -5,7 +5,8 @@ use crate::{
 };
 use schema::data::Value;
 
-/// Runs an expression for one row with the columns A and B, which are BIGINTs, and S, which is a STRING.
+/// Runs an expression for one row with the columns A and B, which are BIGINTs, and S, which is a
+/// STRING.
 fn run(expression: &str, row: &[Value]) -> (Value, Vec<LogEntry>) {
     let field = |name: &str, kind| Field {
         name: name.to_owned(),

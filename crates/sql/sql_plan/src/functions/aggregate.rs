@@ -1,6 +1,7 @@
 //! Functions that make one value of many rows.
 //!
-//! The state of an aggregation is a value with a type, so that stores and changelogs can keep it like a column.
+//! The state of an aggregation is a value with a type, so that stores and changelogs can keep it
+//! like a column.
 mod collections;
 mod distinct;
 mod exact;
@@ -55,7 +56,8 @@ impl fmt::Debug for Aggregation {
 }
 
 impl Aggregation {
-    /// Returns COLLECT_LIST, or with `distinct` COLLECT_SET, for values of this type. It keeps the first `limit` values.
+    /// Returns COLLECT_LIST, or with `distinct` COLLECT_SET, for values of this type. It keeps the
+    /// first `limit` values.
     pub fn collecting(kind: &SqlType, distinct: bool, limit: usize) -> Self {
         collect(kind, distinct, limit)
     }
@@ -168,7 +170,8 @@ pub(super) fn functions() -> Vec<Function> {
         ),
         define(
             "COUNT_DISTINCT_EXACT",
-            "The exact number of distinct values, also written `COUNT(DISTINCT value)`. It keeps each value.",
+            "The exact number of distinct values, also written `COUNT(DISTINCT value)`. It keeps \
+             each value.",
             vec![form("(value T) -> BIGINT", count_distinct_exact)],
         ),
         by_offset(

@@ -178,7 +178,8 @@ fn encoded(bytes: &[u8], encoding: &str) -> std::result::Result<String, RowError
 
 fn unknown(encoding: &str) -> RowError {
     format!(
-        "Supported input and output encodings are: hex, utf8, ascii, and base64, and not {encoding}"
+        "Supported input and output encodings are: hex, utf8, ascii, and base64, and not \
+         {encoding}"
     )
     .into()
 }

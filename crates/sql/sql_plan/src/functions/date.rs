@@ -142,7 +142,8 @@ pub(super) fn functions() -> Vec<Function> {
         ),
         define(
             "STRINGTOTIMESTAMP",
-            "Parses a timestamp with a pattern, to milliseconds since 1970. Prefer PARSE_TIMESTAMP.",
+            "Parses a timestamp with a pattern, to milliseconds since 1970. Prefer \
+             PARSE_TIMESTAMP.",
             vec![
                 form("(text STRING, pattern STRING) -> BIGINT", |call| {
                     read_timestamp(call).map(Value::Int64)

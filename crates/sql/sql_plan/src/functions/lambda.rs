@@ -40,7 +40,8 @@ pub(super) fn functions() -> Vec<Function> {
         ),
         define(
             "REDUCE",
-            "Folds a collection into one value. The lambda computes the next state from the state and an element.",
+            "Folds a collection into one value. The lambda computes the next state from the \
+             state and an element.",
             vec![
                 lenient("(array ARRAY<T>, start S, next (S, T) => S) -> S", |call| {
                     let mut state = call.values[1].clone();
@@ -70,7 +71,8 @@ pub(super) fn functions() -> Vec<Function> {
         ),
         define(
             "TRANSFORM",
-            "Applies a lambda to each element. A map takes one lambda for its keys and one for its values.",
+            "Applies a lambda to each element. A map takes one lambda for its keys and one for \
+             its values.",
             vec![
                 form("(array ARRAY<T>, change (T) => R) -> ARRAY<R>", |call| {
                     let mut changed = Vec::new();

@@ -6,7 +6,8 @@ use std::cmp::Ordering;
 
 type Result = std::result::Result<Value, RowError>;
 
-/// The entries of the first argument as Java's `HashMap` lists them, so that equal maps give equal arrays.
+/// The entries of the first argument as Java's `HashMap` lists them, so that equal maps give equal
+/// arrays.
 fn in_java_order(call: &Call<'_>) -> std::result::Result<Vec<(Value, Value)>, RowError> {
     let mut entries = call.entries(0)?.to_vec();
     java::sort_in_hash_order(&mut entries, |(key, _)| key.as_str().unwrap_or_default());

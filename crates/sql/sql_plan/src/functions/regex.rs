@@ -36,7 +36,8 @@ pub(super) fn functions() -> Vec<Function> {
         ),
         define(
             "REGEXP_REPLACE",
-            "Replaces all matches of a regular expression. In the replacement, $1 is the first capturing group.",
+            "Replaces all matches of a regular expression. In the replacement, $1 is the first \
+             capturing group.",
             vec![form(
                 "(text STRING, pattern STRING, by STRING) -> STRING",
                 replace,
@@ -53,7 +54,8 @@ pub(super) fn functions() -> Vec<Function> {
     ]
 }
 
-/// Returns the index of the group that the call asks for, or `None` if the pattern has no such group.
+/// Returns the index of the group that the call asks for, or `None` if the pattern has no such
+/// group.
 fn group_index(call: &Call<'_>, pattern: &Pattern) -> std::result::Result<Option<usize>, RowError> {
     let index = if call.values.len() > 2 {
         call.integer(2)?
@@ -123,7 +125,8 @@ fn split(call: &mut Call<'_>) -> Result {
 
     let mut parts = pattern.split(text)?;
     if pattern.find("")?.is_some() {
-        // ksqlDB uses `Pattern.split` then: an empty match at the start and all at the end give no parts.
+        // ksqlDB uses `Pattern.split` then: an empty match at the start and all at the end give no
+        // parts.
         if pattern
             .find(text)?
             .is_some_and(|first| first.group(0) == Some(""))

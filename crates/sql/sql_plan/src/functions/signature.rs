@@ -1,7 +1,8 @@
 //! What a function takes and returns, and whether arguments fit.
 //!
-//! Signatures are written as `(text STRING, from INTEGER, more STRING...) -> STRING`. One capital letter stands for any
-//! type, the same one wherever the letter occurs. `(T) => R` is a lambda. `DECIMAL` is one of any precision.
+//! Signatures are written as `(text STRING, from INTEGER, more STRING...) -> STRING`. One capital
+//! letter stands for any type, the same one wherever the letter occurs. `(T) => R` is a lambda.
+//! `DECIMAL` is one of any precision.
 use crate::{eval::widened, text::SqlType};
 use std::{collections::BTreeMap, fmt};
 
@@ -268,7 +269,8 @@ impl Signature {
         .then_some(generics)
     }
 
-    /// Orders signatures that fit the same call: fixed length first, then more parameters, then fewer letters.
+    /// Orders signatures that fit the same call: fixed length first, then more parameters, then
+    /// fewer letters.
     pub(super) fn rank(&self) -> (bool, usize, std::cmp::Reverse<usize>) {
         let letters = self
             .parameters

@@ -1,4 +1,5 @@
-//! The functions of standard SQL, PostgreSQL and Flink that ksqlDB lacks, or has under another name.
+//! The functions of standard SQL, PostgreSQL and Flink that ksqlDB lacks, or has under another
+//! name.
 use super::{
     Call, Form, Function, Functions, NEEDS_COMPILING, Origin, calendar, each, form, function,
     lenient, ruled,
@@ -337,7 +338,8 @@ fn of_text() -> Vec<Function> {
         ),
         define(
             "SUBSTR",
-            "The characters from a position, also written `SUBSTRING(text FROM start FOR count)`. Positions below 1 are before the string.",
+            "The characters from a position, also written `SUBSTRING(text FROM start FOR \
+             count)`. Positions below 1 are before the string.",
             vec![
                 form("(text STRING, start BIGINT) -> STRING", substring),
                 form(
@@ -396,7 +398,8 @@ fn others() -> Vec<Function> {
         ),
         define(
             "TRY",
-            "NULL instead of an error, which is not logged. `TRY_CAST(x AS type)` is `TRY(CAST(x AS type))`.",
+            "NULL instead of an error, which is not logged. `TRY_CAST(x AS type)` is `TRY(CAST(x \
+             AS type))`.",
             vec![compiled("(value T) -> T", Origin::Try)],
         ),
     ]

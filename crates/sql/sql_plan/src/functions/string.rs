@@ -121,7 +121,8 @@ pub(super) fn functions() -> Vec<Function> {
         ),
         define(
             "INSTR",
-            "The position of a substring, from 1; 0 if it does not occur. A negative start searches backwards.",
+            "The position of a substring, from 1; 0 if it does not occur. A negative start \
+             searches backwards.",
             vec![
                 lenient("(text STRING, part STRING) -> INTEGER", instr),
                 lenient("(text STRING, part STRING, from INTEGER) -> INTEGER", instr),
@@ -268,7 +269,8 @@ pub(super) fn functions() -> Vec<Function> {
         ),
         define(
             "SUBSTRING",
-            "The substring from a position, up to a length. A negative position counts from the end.",
+            "The substring from a position, up to a length. A negative position counts from the \
+             end.",
             vec![
                 form("(text STRING, from INTEGER) -> STRING", substring),
                 form(
@@ -516,7 +518,8 @@ fn count(call: &Call<'_>) -> std::result::Result<usize, RowError> {
     }
 }
 
-/// Masks the characters that `hides` chooses by their index. A mask that is NULL leaves its characters as they are.
+/// Masks the characters that `hides` chooses by their index. A mask that is NULL leaves its
+/// characters as they are.
 fn mask(call: &Call<'_>, first_mask: usize, hides: impl Fn(usize, usize) -> bool) -> Result {
     let Some(text) = call.values[0].as_str() else {
         return Ok(Value::Null);

@@ -87,7 +87,8 @@ fn numbers() {
 #[test]
 fn dates() {
     gives(
-        "FORMAT_TIMESTAMP(PARSE_TIMESTAMP('2020-02-29 23:59', 'yyyy-MM-dd HH:mm'), 'EEE d MMM yy, h:mm a')",
+        "FORMAT_TIMESTAMP(PARSE_TIMESTAMP('2020-02-29 23:59', 'yyyy-MM-dd HH:mm'), 'EEE d MMM \
+         yy, h:mm a')",
         "\"Sat 29 Feb 20, 11:59 PM\"",
     );
     gives(

@@ -98,7 +98,8 @@ fn pattern(kind: &SqlType) -> ParameterType {
 }
 
 impl Functions {
-    /// Returns a table with the built-in functions, which is cheap to copy. A function that is added hides a built-in one.
+    /// Returns a table with the built-in functions, which is cheap to copy. A function that is
+    /// added hides a built-in one.
     pub fn over_built_in() -> Self {
         Self {
             own: BTreeMap::new(),
@@ -115,7 +116,8 @@ impl Functions {
         Ok(functions)
     }
 
-    /// Returns the table after a new statement, or `None` if IF EXISTS or IF NOT EXISTS makes it do nothing.
+    /// Returns the table after a new statement, or `None` if IF EXISTS or IF NOT EXISTS makes it do
+    /// nothing.
     ///
     /// Fails unless the function and all that call it still compile.
     pub fn changed_by(&self, statement: &FunctionStatement) -> Result<Option<Self>, Error> {

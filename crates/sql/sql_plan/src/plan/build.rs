@@ -263,8 +263,9 @@ impl Planner<'_> {
             Some(format) => SourceProperties::with_options(&create.properties, "value", format)?,
             None => {
                 return Err(Error::new(
-                    "Statement is missing the 'VALUE_FORMAT' property from the WITH clause. Either provide one or set a \
-                     default via the 'ksql.persistence.default.format.value' config.",
+                    "Statement is missing the 'VALUE_FORMAT' property from the WITH clause. \
+                     Either provide one or set a default via the \
+                     'ksql.persistence.default.format.value' config.",
                 ));
             }
         };
@@ -278,8 +279,8 @@ impl Planner<'_> {
             }
             if !format.format.infers_schema() {
                 return Err(Error::new(format!(
-                    "{name}_FORMAT should support schema inference when {name}_SCHEMA_ID is provided. Current format is \
-                     {}.",
+                    "{name}_FORMAT should support schema inference when {name}_SCHEMA_ID is \
+                     provided. Current format is {}.",
                     format.format
                 )));
             }
@@ -306,7 +307,8 @@ impl Planner<'_> {
             if value_format.format.infers_schema() && (create.kind == SourceKind::Stream || !no_key)
             {
                 return Err(Error::new(format!(
-                    "Schema for message values on topic '{topic}' does not exist in the Schema Registry."
+                    "Schema for message values on topic '{topic}' does not exist in the Schema \
+                     Registry."
                 )));
             }
             if schema.0.is_empty() && create.kind == SourceKind::Stream {
@@ -389,13 +391,15 @@ impl Planner<'_> {
                 (ColumnRole::Key, SourceKind::Table) => {
                     let at = column.at;
                     return wrong(format!(
-                        "{at}: Column {name} is a 'KEY' column: please use 'PRIMARY KEY' for tables."
+                        "{at}: Column {name} is a 'KEY' column: please use 'PRIMARY KEY' for \
+                         tables."
                     ));
                 }
                 (ColumnRole::PrimaryKey, SourceKind::Stream) => {
                     let at = column.at;
                     return wrong(format!(
-                        "{at}: Column {name} is a 'PRIMARY KEY' column: please use 'KEY' for streams."
+                        "{at}: Column {name} is a 'PRIMARY KEY' column: please use 'KEY' for \
+                         streams."
                     ));
                 }
                 _ => {}
@@ -419,7 +423,8 @@ impl Planner<'_> {
                     if kind.to_string() != "ARRAY<STRUCT<`KEY` STRING, `VALUE` BYTES>>" =>
                 {
                     return wrong(format!(
-                        "Invalid type for HEADERS column: expected ARRAY<STRUCT<`KEY` STRING, `VALUE` BYTES>>, got {kind}"
+                        "Invalid type for HEADERS column: expected ARRAY<STRUCT<`KEY` STRING, \
+                         `VALUE` BYTES>>, got {kind}"
                     ));
                 }
                 _ => {}
@@ -487,7 +492,8 @@ impl Planner<'_> {
 
         if source.read_only {
             return Err(Error::new(format!(
-                "Cannot alter {lower} '{name}': ALTER operations are not supported on source {lower}s."
+                "Cannot alter {lower} '{name}': ALTER operations are not supported on source \
+                 {lower}s."
             )));
         }
 
@@ -501,7 +507,8 @@ impl Planner<'_> {
         for (column, column_kind) in added {
             if is_system_column(column) {
                 let message = format!(
-                    "'{column}' is a reserved column name. You cannot use it as a name for a column."
+                    "'{column}' is a reserved column name. You cannot use it as a name for a \
+                     column."
                 );
                 return Err(Error::new(message));
             }
@@ -564,20 +571,22 @@ pub(super) fn timestamp(
         (SqlType::Bigint | SqlType::Timestamp, None) | (SqlType::String, Some(_)) => {}
         (SqlType::Bigint | SqlType::Timestamp, Some(_)) => {
             return Err(Error::new(format!(
-                "'TIMESTAMP_FORMAT' set in the WITH clause can only be used when the timestamp column is of type STRING. \
-                 {} has another type.",
+                "'TIMESTAMP_FORMAT' set in the WITH clause can only be used when the timestamp \
+                 column is of type STRING. {} has another type.",
                 quoted(name)
             )));
         }
         (SqlType::String, None) => {
-            let message = "A String timestamp field has been specified without also specifying the timestamp_format";
+            let message = "A String timestamp field has been specified without also specifying the \
+                 timestamp_format";
             return Err(
                 Error::new(message).advise("Add a TIMESTAMP_FORMAT such as 'yyyy-MM-dd HH:mm:ss'.")
             );
         }
         _ => {
             return Err(Error::new(format!(
-                "Timestamp column, {}, should be LONG(INT64), TIMESTAMP, or a String with a timestamp_format specified.",
+                "Timestamp column, {}, should be LONG(INT64), TIMESTAMP, or a String with a \
+                 timestamp_format specified.",
                 quoted(name)
             )));
         }

@@ -1,8 +1,8 @@
 //! Keeps the bytes of the topics that the release with data format 2 has declared.
 //!
-//! That release wrote two kinds of keys and values unlike ksqlDB, and no record tells which form it has. So its streams and
-//! tables get the format property [`EARLIER_ENCODING`] when their commands are read. Their records stay readable, and a key
-//! stays in its partition.
+//! That release wrote two kinds of keys and values unlike ksqlDB, and no record tells which form it
+//! has. So its streams and tables get the format property [`EARLIER_ENCODING`] when their commands
+//! are read. Their records stay readable, and a key stays in its partition.
 use super::{DdlCommand, Plan, Step};
 use crate::{
     catalogue::{Catalogue, EARLIER_ENCODING, Feature, Format, FormatInfo, Formats, Schema},
@@ -10,7 +10,8 @@ use crate::{
 };
 
 impl Plan {
-    /// Marks the formats whose bytes have changed since data format 2. `catalogue` has the target of INSERT INTO.
+    /// Marks the formats whose bytes have changed since data format 2. `catalogue` has the target
+    /// of INSERT INTO.
     pub fn keep_earlier_encoding(&mut self, catalogue: &Catalogue) {
         let mut created = None;
         if let Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) =

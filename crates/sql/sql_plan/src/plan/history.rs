@@ -1,8 +1,9 @@
 //! What the filters of a table must know about the plans that have written its topic before.
 //!
-//! A filter sends a tombstone when a row that it has let through no longer passes. After CREATE OR REPLACE, an earlier
-//! condition may have let that row through. So each filter of a table gets a step behind it that holds those conditions.
-//! That step is never stored: each server derives it from the commands.
+//! A filter sends a tombstone when a row that it has let through no longer passes. After CREATE OR
+//! REPLACE, an earlier condition may have let that row through. So each filter of a table gets a
+//! step behind it that holds those conditions. That step is never stored: each server derives it
+//! from the commands.
 use super::{FilterStep, Step, StepProperties};
 use crate::text::{Expression, Location};
 
@@ -23,7 +24,8 @@ pub enum EarlierRows<'a> {
 impl Step {
     /// Returns the plan that runs for this one, when it writes a table that has rows already.
     ///
-    /// `earlier` has run until now, and has left its state. Without it, the plan starts with empty state.
+    /// `earlier` has run until now, and has left its state. Without it, the plan starts with empty
+    /// state.
     #[must_use]
     pub fn continuing(&self, earlier: Option<&Self>) -> Self {
         let known = earlier
@@ -39,7 +41,8 @@ impl Step {
         plan
     }
 
-    /// If [`continuing`](Self::continuing) has added this step, returns the filter before it and what it says.
+    /// If [`continuing`](Self::continuing) has added this step, returns the filter before it and
+    /// what it says.
     pub fn earlier_rows(&self) -> Option<(&FilterStep, EarlierRows<'_>)> {
         let Self::TableFilter(step) = self else {
             return None;
@@ -60,7 +63,8 @@ fn has_unknown_rows(step: &Step) -> bool {
         || step.inputs().into_iter().any(has_unknown_rows)
 }
 
-/// Returns the step before the sink's projection, if it is the only filter behind a source table or an aggregate.
+/// Returns the step before the sink's projection, if it is the only filter behind a source table or
+/// an aggregate.
 fn final_filter(plan: &Step) -> Option<&FilterStep> {
     let Step::TableSink(sink) = plan else {
         return None;
@@ -83,7 +87,8 @@ fn final_filter(plan: &Step) -> Option<&FilterStep> {
     .then_some(last)
 }
 
-/// Returns a condition for the rows that a plan and those before it have sent, if the next plan can compute it.
+/// Returns a condition for the rows that a plan and those before it have sent, if the next plan can
+/// compute it.
 fn sent_rows(plan: &Step) -> Option<Expression> {
     let last = final_filter(plan)?;
     let condition = match &*last.source {
@@ -99,7 +104,8 @@ fn sent_rows(plan: &Step) -> Option<Expression> {
     let mut parts = 0;
     condition.walk(&mut |_| parts += 1);
 
-    // The store of a table may lack ROWTIME, and a function without arguments reads the clock or is random.
+    // The store of a table may lack ROWTIME, and a function without arguments reads the clock or is
+    // random.
     let is_unrepeatable = condition.any(&|part| match part {
         Expression::Column { name, .. } => name == "ROWTIME",
         Expression::Call(call) => call.arguments.is_empty(),

@@ -1,7 +1,8 @@
 //! The steps that ksqlDB lacks.
 //!
-//! [`Step`] cannot get a new variant. So an operator is stored as a flat map whose first function no server has, and whose
-//! argument is the [`Operator`] as JSON. Its expressions follow as further functions, and its two inputs are a union.
+//! [`Step`] cannot get a new variant. So an operator is stored as a flat map whose first function
+//! no server has, and whose argument is the [`Operator`] as JSON. Its expressions follow as further
+//! functions, and its two inputs are a union.
 use super::{FlatMapStep, JoinType, Plan, Step, StepProperties};
 use crate::text::{Call, Expression, Frame, Location};
 use serde::{Deserialize, Serialize};
@@ -17,13 +18,15 @@ pub struct Operator {
     pub kind: OperatorKind,
     /// The columns of PARTITION BY or GROUP BY, or the key of a join's left side.
     pub partition: Vec<usize>,
-    /// Those of them that choose the task. The bounds of a window do not, so that each task sees time go on.
+    /// Those of them that choose the task. The bounds of a window do not, so that each task sees
+    /// time go on.
     pub routing: Vec<usize>,
     /// Whether these are the key of the source, so that no repartition topic is needed.
     pub is_keyed: bool,
     /// The sort keys. Operators that sort by time have only those behind the time.
     pub order: Vec<SortColumn>,
-    /// For results that are sent when a window closes: the column of a bound, and its distance to the last millisecond.
+    /// For results that are sent when a window closes: the column of a bound, and its distance to
+    /// the last millisecond.
     pub window: Option<(usize, i64)>,
     /// How long it waits for rows that are out of order.
     pub grace_ms: i64,
@@ -42,10 +45,11 @@ pub struct Operator {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub enum OperatorKind {
-    /// Repeats each row for each window of its expression, with the start, the end and the last millisecond.
+    /// Repeats each row for each window of its expression, with the start, the end and the last
+    /// millisecond.
     Windows(FixedWindows),
-    /// Turns a windowed table into a stream of final results, or into a table. Its key is the key columns in `partition`, of
-    /// which the last two are the bounds.
+    /// Turns a windowed table into a stream of final results, or into a table. Its key is the key
+    /// columns in `partition`, of which the last two are the bounds.
     WindowResults,
     /// Keeps so many rows of each partition, and appends their rank.
     TopN(usize),
@@ -74,7 +78,8 @@ pub struct RankLimit {
     pub max_rank: usize,
     /// True for `DENSE_RANK`.
     pub is_dense: bool,
-    /// The key columns of a table that are not in the partition. They follow it in the key of a result.
+    /// The key columns of a table that are not in the partition. They follow it in the key of a
+    /// result.
     pub row_key: Vec<usize>,
 }
 
@@ -127,7 +132,8 @@ pub struct StreamJoin {
     pub join_type: JoinType,
     /// The key of the right side.
     pub right_key: Vec<usize>,
-    /// How much later than a left row its partner can be, and the same for a right row. `None` has no limit.
+    /// How much later than a left row its partner can be, and the same for a right row. `None` has
+    /// no limit.
     pub reach_ms: [Option<i64>; 2],
     /// How much longer rows are kept, for late partners.
     pub lateness_ms: i64,

@@ -1,7 +1,8 @@
 //! Copies the definitions of users' functions into a plan, so that its meaning never changes.
 //!
-//! The name of such a call becomes `NAME: CREATE FUNCTION ...;`, with all definitions that it needs. The plan then compiles with the
-//! built-in functions alone. An earlier release finds no function of that name, and fails.
+//! The name of such a call becomes `NAME: CREATE FUNCTION ...;`, with all definitions that it
+//! needs. The plan then compiles with the built-in functions alone. An earlier release finds no
+//! function of that name, and fails.
 use super::Step;
 use crate::{
     functions::{Functions, STANDARD},
@@ -13,7 +14,8 @@ use crate::{
 /// A plan must fit into one record of the command topic.
 const MAX_PINNED_BYTES: usize = 512 << 10;
 
-const VOLATILE: &str = "CURRENT_DATE CURRENT_TIME CURRENT_TIMESTAMP LOCALTIMESTAMP NOW RANDOM UNIX_DATE UNIX_TIMESTAMP UUID";
+const VOLATILE: &str = "CURRENT_DATE CURRENT_TIME CURRENT_TIMESTAMP LOCALTIMESTAMP NOW RANDOM UNIX_DATE \
+     UNIX_TIMESTAMP UUID";
 
 impl Expression {
     /// Returns the definitions that the calls in this expression of a plan carry.
@@ -34,7 +36,8 @@ impl Expression {
         self.with_names(&mut |name| split_pinned(name).map(|(name, _)| name.to_owned()))
     }
 
-    /// Whether it can have another value each time that it is computed. A module can read the clock, too.
+    /// Whether it can have another value each time that it is computed. A module can read the
+    /// clock, too.
     pub fn is_volatile(&self) -> bool {
         let is_listed = |call: &Call| {
             VOLATILE
@@ -115,7 +118,8 @@ impl Step {
 
         if bytes > MAX_PINNED_BYTES {
             let message = format!(
-                "The definitions for all calls of this query have more than {MAX_PINNED_BYTES} bytes."
+                "The definitions for all calls of this query have more than {MAX_PINNED_BYTES} \
+                 bytes."
             );
             return Err(Error::new(message).advise("Call a large function once, in a subquery."));
         }

@@ -88,11 +88,13 @@ struct Key {
 struct Outcome {
     stage: Stage,
     schema: Schema,
-    /// For results without a sink: which columns a deleted row still has, in the order of the schema.
+    /// For results without a sink: which columns a deleted row still has, in the order of the
+    /// schema.
     key_parts: Vec<Option<KeyPart>>,
 }
 
-/// Maximum number of steps between a source and the result. Readers of JSON limit how deep a plan can be.
+/// Maximum number of steps between a source and the result. Readers of JSON limit how deep a plan
+/// can be.
 const MAX_PLAN_HEIGHT: usize = 116;
 
 /// Plans a query up to its sink.
@@ -123,7 +125,8 @@ fn result(
     }
 
     if names.sources.iter().any(windowed_table) {
-        let hint = "Read the table in a subquery: (SELECT * FROM name). Its WINDOWSTART is a key column there.";
+        let hint = "Read the table in a subquery: (SELECT * FROM name). Its WINDOWSTART is a key column \
+             there.";
         // A join of sources with different windows has a message of its own.
         join::conditions(query, &names).map_err(|error| error.advise(hint))?;
         return Err(
@@ -159,7 +162,8 @@ fn planned(
     }
     if query.emit == Some(Emit::Final) && planner.settings.is_off("ksql.suppress.enabled") {
         return Err(Error::new(
-            "Suppression is currently disabled. You can enable it by setting ksql.suppress.enabled to true",
+            "Suppression is currently disabled. You can enable it by setting \
+             ksql.suppress.enabled to true",
         ));
     }
 
@@ -219,7 +223,8 @@ fn clauses(
         .collect();
     if !kafka.is_empty() && (names.joined() || query.group_by.is_some()) {
         return Err(Error::new(format!(
-            "Source(s) {} are using the 'KAFKA' value format. This format does not yet support {stateful}.",
+            "Source(s) {} are using the 'KAFKA' value format. This format does not yet support \
+             {stateful}.",
             kafka.join(", ")
         ))
         .advise("Copy the source first, with CREATE ... WITH (VALUE_FORMAT='JSON') AS SELECT."));
@@ -303,7 +308,8 @@ fn clauses(
     projected(stage, "Project", &selected, &key, names, sink, functions)
 }
 
-/// Takes those columns out of a `*` that only QUALIFY has needed, and those that an operator would store for nobody.
+/// Takes those columns out of a `*` that only QUALIFY has needed, and those that an operator would
+/// store for nobody.
 fn drop_unread(selected: &mut Vec<SelectedColumn>, query: &Query, key: &Key, names: &Names) {
     selected.retain(|column| column.named || !column.name.starts_with(QUALIFY_COLUMN));
     let has_operator = query.has_over() || windows::table_function(query).is_some();
@@ -334,15 +340,16 @@ fn own_bounds(query: &Query) -> Vec<&'static str> {
         .collect()
 }
 
-/// Refuses the bounds of the query's own window in an expression that is computed before there is a window.
+/// Refuses the bounds of the query's own window in an expression that is computed before there is a
+/// window.
 fn check_bounds(expression: &Expression, query: &Query) -> Result<()> {
     let is_used = |bound: &&str| expression.column_names().any(|name| name == *bound);
     let Some(name) = own_bounds(query).into_iter().find(is_used) else {
         return Ok(());
     };
     Err(Error::new(format!(
-        "Window bounds column {name} can only be used in the SELECT clause of windowed aggregations and can not be passed \
-         to aggregate functions."
+        "Window bounds column {name} can only be used in the SELECT clause of windowed \
+         aggregations and can not be passed to aggregate functions."
     )))
 }
 
@@ -515,11 +522,16 @@ fn kind_of(expression: &Expression, columns: &[Field], functions: &Functions) ->
 
 fn kind_in(scope: &Scope<'_>, expression: &Expression) -> Result<SqlType> {
     let kind = scope.kind_of(expression)?;
-    kind.ok_or_else(|| Error::new("Can't infer a type of null. Please explicitly cast it to a required type, e.g. CAST(null AS VARCHAR)."))
+    kind.ok_or_else(|| {
+        Error::new(
+            "Can't infer a type of null. Please explicitly cast it to a required type, e.g. \
+         CAST(null AS VARCHAR).",
+        )
+    })
 }
 
-/// The name that an expression has as a key, before the projection names it. Its columns have their names inside the
-/// query.
+/// The name that an expression has as a key, before the projection names it. Its columns have their
+/// names inside the query.
 pub fn key_name(expression: &Expression, generated: usize) -> String {
     match expression {
         Expression::Column { name, .. } | Expression::Field { name, .. } => name.clone(),

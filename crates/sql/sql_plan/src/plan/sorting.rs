@@ -85,7 +85,8 @@ impl Sorting {
 /// The error for ORDER BY anywhere but at the end of a pull query.
 pub(super) fn unsorted() -> Error {
     Error::new(
-        "ORDER BY is only supported at the end of a pull query: the rows of other queries have no end.",
+        "ORDER BY is only supported at the end of a pull query: the rows of other queries have \
+         no end.",
     )
     .advise("Sort with a pull query on the result, or keep the largest values with TOPK.")
 }

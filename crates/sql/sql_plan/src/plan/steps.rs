@@ -6,7 +6,8 @@ use crate::{
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
 
-/// Names the step within its query, such as `Aggregate/GroupBy`. Stores and internal topics are named after it.
+/// Names the step within its query, such as `Aggregate/GroupBy`. Stores and internal topics are
+/// named after it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StepProperties {

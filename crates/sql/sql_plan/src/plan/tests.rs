@@ -28,7 +28,8 @@ fn plan(statements: &str) -> Result<Plan, String> {
     last.ok_or_else(|| "there is no plan".to_owned())
 }
 
-const ORDERS: &str = "CREATE STREAM orders (id INT KEY, price DOUBLE, city STRING) WITH (kafka_topic='o', value_format='JSON');";
+const ORDERS: &str = "CREATE STREAM orders (id INT KEY, price DOUBLE, city STRING) WITH (kafka_topic='o', \
+     value_format='JSON');";
 
 #[test]
 fn a_plan_is_ksqldbs_json() {
@@ -117,7 +118,8 @@ fn mistakes_are_told_with_advice() {
 #[test]
 fn named_types_stand_for_what_they_are() {
     let plan = plan(
-        "CREATE TYPE place AS STRUCT<city STRING>; CREATE STREAM s (a ARRAY<place>) WITH (kafka_topic='t', value_format='JSON');",
+        "CREATE TYPE place AS STRUCT<city STRING>; CREATE STREAM s (a ARRAY<place>) WITH \
+         (kafka_topic='t', value_format='JSON');",
     );
     let json = serde_json::to_value(plan.unwrap()).unwrap();
     assert_eq!(

@@ -1,7 +1,7 @@
 //! Walks the steps of a plan, and says how UNION ALL is stored.
 //!
-//! Programs match on [`Step`], so it cannot get a new variant. A union is stored as a step that no join can be: a full
-//! outer join of a stream with a table, without a key column.
+//! Programs match on [`Step`], so it cannot get a new variant. A union is stored as a step that no
+//! join can be: a full outer join of a stream with a table, without a key column.
 use super::{JoinType, SourceStep, Step, StepProperties, TableJoinStep};
 
 /// Ends the name of the projection of a subquery that has aggregates and no GROUP BY.
@@ -15,7 +15,8 @@ impl Step {
             .collect()
     }
 
-    /// Whether this is the projection of a subquery with aggregates and without GROUP BY, which has one row.
+    /// Whether this is the projection of a subquery with aggregates and without GROUP BY, which has
+    /// one row.
     pub fn is_total(&self) -> bool {
         matches!(self, Self::TableSelect(it) if it.properties.query_context.ends_with(TOTAL))
     }

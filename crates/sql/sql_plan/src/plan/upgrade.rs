@@ -1,9 +1,10 @@
 //! CREATE OR REPLACE: whether a new plan can go on with the state and the offsets of the old one.
 //!
-//! Filters and projections can change. Sources, keys, joins, windows, aggregates and the sink must stay as they are, and so
-//! must the steps that compute stored rows.
+//! Filters and projections can change. Sources, keys, joins, windows, aggregates and the sink must
+//! stay as they are, and so must the steps that compute stored rows.
 //!
-//! Source: ksqlDB's `ExecutionStep.validateUpgrade`. It refuses all joins and windows, and compares no arguments of aggregates.
+//! Source: ksqlDB's `ExecutionStep.validateUpgrade`. It refuses all joins and windows, and compares
+//! no arguments of aggregates.
 use super::{AggregateStep, SelectStep, SourceStep, Step};
 use crate::{
     catalogue::Format,
@@ -21,14 +22,16 @@ pub fn upgraded(old: &Step, mut new: Step) -> Result<Step> {
     {
         keep_pseudocolumns(old, &mut new);
     }
-    let advice = "Create the query under a new name, or DROP the old one first. It then starts with empty state.";
+    let advice = "Create the query under a new name, or DROP the old one first. It then starts with empty \
+         state.";
     compare(old, &new)
         .and_then(|()| check_stored_rows(old, &new))
         .map_err(|error| error.advise(advice))?;
     Ok(new)
 }
 
-/// ksqlDB before 7.1 stores rows without ROWPARTITION and ROWOFFSET. A DELIMITED table must go on without them.
+/// ksqlDB before 7.1 stores rows without ROWPARTITION and ROWOFFSET. A DELIMITED table must go on
+/// without them.
 fn keep_pseudocolumns(old: &Step, new: &mut Step) {
     if let Step::TableSource(is) = new
         && is.formats.value_format.format == Format::Delimited
@@ -58,7 +61,8 @@ fn active(step: &Step) -> &Step {
     }
 }
 
-/// Refuses changes to rows that the old plan has stored or has counted. Both plans have the same active steps.
+/// Refuses changes to rows that the old plan has stored or has counted. Both plans have the same
+/// active steps.
 fn check_stored_rows(old: &Step, new: &Step) -> Result<()> {
     let old = active(old);
     let new = active(new);
@@ -85,7 +89,8 @@ fn check_stored_rows(old: &Step, new: &Step) -> Result<()> {
             .any(|step| step.properties().query_context.starts_with("Sub"));
         let reason = match old {
             _ if old.operator().is_some_and(|(it, _)| !it.keeps_key()) => Some(
-                "The rows that reach OVER, a window or such a join cannot change, because they are stored.",
+                "The rows that reach OVER, a window or such a join cannot change, because they \
+                 are stored.",
             ),
             // An old row would be subtracted as the new plan computes it.
             Step::TableAggregate(_) => {
@@ -184,7 +189,8 @@ fn compare(step: &Step, other: &Step) -> Result<()> {
     };
     let differs = |name: &str, value: &str, other: &str| {
         Error::new(format!(
-            "Query is not upgradeable. Plan step of type {} must have matching {name}. Values differ: {value} vs. {other}",
+            "Query is not upgradeable. Plan step of type {} must have matching {name}. Values \
+             differ: {value} vs. {other}",
             class(step)
         ))
     };
@@ -195,7 +201,8 @@ fn compare(step: &Step, other: &Step) -> Result<()> {
     for ((name, value), (_, other)) in wanted.iter().zip(properties(other)?) {
         if *value != other && step.operator().is_some() {
             return Err(not_upgradeable(&format!(
-                "Its {} must keep its columns, keys, functions, limits, grace period and retention.",
+                "Its {} must keep its columns, keys, functions, limits, grace period and \
+                 retention.",
                 step.label()
             )));
         }
@@ -384,7 +391,8 @@ fn functions(aggregate: &AggregateStep) -> String {
 /// Maximum number of parts of an expression that is expanded further.
 const MAX_EXPANDED_PARTS: usize = 10_000;
 
-/// Writes an expression over the rows of a step in terms of the columns that the projections up to there read.
+/// Writes an expression over the rows of a step in terms of the columns that the projections up to
+/// there read.
 fn expanded(expression: &Expression, rows: &Step) -> Expression {
     let mut parts = 0;
     expression.walk(&mut |_| parts += 1);
@@ -419,8 +427,8 @@ fn prepared(aggregate: &AggregateStep) -> Option<&SelectStep> {
     }
 }
 
-/// An aggregate stores all columns that its query names, also those of WHERE, and earlier releases list yet others. If the
-/// new plan computes the same, it takes over the old columns.
+/// An aggregate stores all columns that its query names, also those of WHERE, and earlier releases
+/// list yet others. If the new plan computes the same, it takes over the old columns.
 fn keep_aggregate(old: &Step, new: &mut Step) {
     let old = active(old);
     if is_passive(new) {

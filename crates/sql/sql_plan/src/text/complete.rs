@@ -17,8 +17,8 @@ pub struct SourceNames {
 
 /// Completes the word at the end of a text: where it begins, and what it could become.
 ///
-/// The parser tells which keywords fit. Where a name fits, it is one of a source behind words such as FROM, and otherwise one
-/// of a column or a function.
+/// The parser tells which keywords fit. Where a name fits, it is one of a source behind words such
+/// as FROM, and otherwise one of a column or a function.
 pub fn complete(text: &str, sources: &[SourceNames], functions: &[&str]) -> (usize, Vec<String>) {
     let last = last_token(text).filter(|token| {
         let is_word = matches!(token.kind, Kind::Word | Kind::DigitName);
@@ -46,7 +46,8 @@ pub fn complete(text: &str, sources: &[SourceNames], functions: &[&str]) -> (usi
                     .iter()
                     .any(|word| word.text.eq_ignore_ascii_case(&source.name))
             };
-            // The columns of all sources, as long as the statement has not said which ones it reads.
+            // The columns of all sources, as long as the statement has not said which ones it
+            // reads.
             let read: Vec<&SourceNames> = sources.iter().filter(is_read).collect();
             let read = if read.is_empty() {
                 sources.iter().collect()

@@ -1,6 +1,7 @@
 //! Reads expressions.
 //!
-//! Operators, from loose to tight: OR; AND; NOT; comparisons and predicates; `||`; `+ -`; `* / %`; signs.
+//! Operators, from loose to tight: OR; AND; NOT; comparisons and predicates; `||`; `+ -`; `* / %`;
+//! signs.
 use super::{
     Arithmetic, Branch, Call, Comparison, Error, Expression, Location, Result, SqlType, TimeUnit,
     lexer::{Kind, Token},
@@ -51,8 +52,8 @@ impl Parser<'_> {
         Ok(left)
     }
 
-    /// Reads an expression in brackets. Plans store `a + b + c` as `((a + b) + c)`, so brackets that open together are
-    /// read in a loop.
+    /// Reads an expression in brackets. Plans store `a + b + c` as `((a + b) + c)`, so brackets
+    /// that open together are read in a loop.
     fn bracketed(&mut self) -> Result<Expression> {
         let mut open = 0;
         while self.take("(") {
@@ -626,7 +627,8 @@ fn decimal_literal(sign: &str, whole: &str, fraction: &str) -> Expression {
     ))
 }
 
-/// The literal for a minus sign and a positive literal. `-(5)` is printed as `-5`, so it must be the same.
+/// The literal for a minus sign and a positive literal. `-(5)` is printed as `-5`, so it must be
+/// the same.
 fn negated(value: &Expression) -> Option<Expression> {
     match value {
         Expression::Integer(number) if *number >= 0 => Some(Expression::Integer(-number)),

@@ -1,7 +1,8 @@
 //! Shows a statement without the places where a secret can be.
 use super::lexer::{Kind, tokens};
 
-/// Returns a statement with `?` in place of each string and number, in one line and without comments.
+/// Returns a statement with `?` in place of each string and number, in one line and without
+/// comments.
 pub fn without_literals(text: &str) -> String {
     let mut masked = String::new();
     let mut end = 0;

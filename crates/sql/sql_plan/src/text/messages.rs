@@ -70,7 +70,8 @@ impl fmt::Display for Error {
 
 /// The candidate that a misspelled word was most likely meant to be.
 ///
-/// Two words are near if at most a third of the characters differ. Neighbours that changed places count once.
+/// Two words are near if at most a third of the characters differ. Neighbours that changed places
+/// count once.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     nearest_of(word, &mut candidates.into_iter())
 }

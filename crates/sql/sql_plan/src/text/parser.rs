@@ -1,7 +1,7 @@
 //! The position in the text, the tokens that could follow, and syntax errors.
 //!
-//! Each question "is the next token X?" at one place is remembered. So a token that fits none of them can be reported
-//! with all that would have fitted.
+//! Each question "is the next token X?" at one place is remembered. So a token that fits none of
+//! them can be reported with all that would have fitted.
 use super::{
     Error, ParsedStatement, Position, Result, lexer,
     lexer::{Kind, Token},
@@ -19,7 +19,8 @@ const MAX_DEPTH: usize = 100;
 pub(super) const MAX_STORED_DEPTH: usize = 250;
 /// How high an expression's tree may be. `a + b + c` is as high as it has operators.
 pub(super) const MAX_EXPRESSION_HEIGHT: usize = 500;
-/// Maximum number of tokens of a statement. Planning takes several hundred bytes of memory for each.
+/// Maximum number of tokens of a statement. Planning takes several hundred bytes of memory for
+/// each.
 const MAX_TOKENS: usize = 100_000;
 
 pub(super) struct Parser<'a> {
@@ -59,7 +60,8 @@ impl<'a> Parser<'a> {
         for token in lexer::tokens(text) {
             if tokens.len() - start == MAX_TOKENS {
                 let message = format!(
-                    "Error processing statement: Statement is too large to parse. It has more than {MAX_TOKENS} tokens."
+                    "Error processing statement: Statement is too large to parse. It has more \
+                     than {MAX_TOKENS} tokens."
                 );
 
                 return Err(Error {
@@ -76,7 +78,8 @@ impl<'a> Parser<'a> {
         Ok(Self::with_tokens(text, tokens, script))
     }
 
-    /// Returns a parser for a part of a stored plan. It has no limit: what was accepted once must be read for ever.
+    /// Returns a parser for a part of a stored plan. It has no limit: what was accepted once must
+    /// be read for ever.
     pub(super) fn for_plan(text: &'a str) -> Self {
         Self {
             max_depth: MAX_STORED_DEPTH,
@@ -297,8 +300,8 @@ impl<'a> Parser<'a> {
         }
 
         let detail = format!(
-            "\"{word}\" is a reserved keyword and it can't be used as an identifier. You can use it as an identifier by \
-             escaping it as '{word}' "
+            "\"{word}\" is a reserved keyword and it can't be used as an identifier. You can use \
+             it as an identifier by escaping it as '{word}' "
         );
         Err(self.syntax_error(&detail).advise(&format!(
             "Write `{}` in backticks.",
@@ -368,8 +371,8 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn too_large(&self) -> Error {
-        let message = "Error processing statement: Statement is too large to parse. This may be caused by having too \
-                       many nested expressions in the statement.";
+        let message = "Error processing statement: Statement is too large to parse. This may be caused by \
+             having too many nested expressions in the statement.";
         self.error(self.peek().at, message.to_owned())
     }
 
@@ -481,7 +484,8 @@ impl<'a> Parser<'a> {
             return Some(format!("Did you mean {near}?"));
         }
 
-        // `SELECT A FORM B`: the misspelled keyword was read as a name, and the error shows behind it.
+        // `SELECT A FORM B`: the misspelled keyword was read as a name, and the error shows behind
+        // it.
         let before = self
             .cursor
             .checked_sub(1)

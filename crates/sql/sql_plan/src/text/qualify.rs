@@ -1,5 +1,5 @@
-//! QUALIFY. `SELECT a FROM s QUALIFY c` is read as `SELECT * FROM (SELECT a FROM s) WHERE c`, whose subquery also selects
-//! what the condition needs.
+//! QUALIFY. `SELECT a FROM s QUALIFY c` is read as `SELECT * FROM (SELECT a FROM s) WHERE c`, whose
+//! subquery also selects what the condition needs.
 use super::{Expression, Over, Query, Relation, SelectItem, lexer::Kind, parser::Parser};
 
 /// How the names of those further columns begin. A `*` leaves them out.

@@ -40,7 +40,8 @@ pub fn split(text: &str) -> Script<'_> {
     }
 }
 
-/// Returns the line of a statement's first word, from 1. The statement is a piece that [`split`] has cut from `text`.
+/// Returns the line of a statement's first word, from 1. The statement is a piece that [`split`]
+/// has cut from `text`.
 pub fn line_of(statement: &str, text: &str) -> usize {
     let start = statement
         .as_ptr()
@@ -56,8 +57,8 @@ pub fn line_of(statement: &str, text: &str) -> usize {
 
 /// Puts values in the place of `${name}`. `$${name}` stands for the text `${name}`.
 ///
-/// A value is text in quotes, or one word, name or number. So it can never become a statement of its own. Variables that
-/// nobody has defined stay as they are.
+/// A value is text in quotes, or one word, name or number. So it can never become a statement of
+/// its own. Variables that nobody has defined stay as they are.
 pub fn substitute(text: &str, variables: &BTreeMap<String, String>) -> Result<String, Error> {
     if !text.contains("${") {
         return Ok(text.to_owned());
@@ -105,7 +106,8 @@ fn find<'a>(name: &str, variables: &'a BTreeMap<String, String>) -> Option<&'a s
     found.map(|(_, value)| value.as_str())
 }
 
-/// A value that stands outside of quotes. It loses its comments, which would hide the rest of the line.
+/// A value that stands outside of quotes. It loses its comments, which would hide the rest of the
+/// line.
 fn alone(value: &str, variable: Token<'_>) -> Result<String, Error> {
     let found: Vec<Token<'_>> = tokens(value).take(4).collect();
     match found.as_slice() {
@@ -125,8 +127,8 @@ fn alone(value: &str, variable: Token<'_>) -> Result<String, Error> {
     }
 
     let message = format!(
-        "Illegal argument at {}. Identifier names cannot start with '@' and may only contain alphanumeric values and '_'. \
-         Got: '{value}'",
+        "Illegal argument at {}. Identifier names cannot start with '@' and may only contain \
+         alphanumeric values and '_'. Got: '{value}'",
         variable.at
     );
     let advice = format!(

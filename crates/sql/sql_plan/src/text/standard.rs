@@ -7,11 +7,13 @@ use super::{
     parser::Parser,
 };
 
-/// Ends the name of an aggregate function whose first argument is the condition of its FILTER clause.
+/// Ends the name of an aggregate function whose first argument is the condition of its FILTER
+/// clause.
 pub(crate) const FILTERED: &str = " FILTER";
 
 /// Aggregate functions that skip a NULL, so that CASE does the work of FILTER.
-const SKIP_NULLS: &str = "AVG CORRELATION COUNT COUNT_DISTINCT COUNT_DISTINCT_EXACT MAX MIN STDDEV_SAMP STDDEV_SAMPLE SUM TOPK TOPKDISTINCT";
+const SKIP_NULLS: &str = "AVG CORRELATION COUNT COUNT_DISTINCT COUNT_DISTINCT_EXACT MAX MIN STDDEV_SAMP STDDEV_SAMPLE \
+     SUM TOPK TOPKDISTINCT";
 
 /// The fields of EXTRACT that are no units.
 const FIELDS: [&str; 5] = ["DOW", "DOY", "EPOCH", "ISODOW", "ISOYEAR"];
@@ -185,9 +187,12 @@ impl Parser<'_> {
         }
 
         if Interval::parse(&length).is_none() {
-            return Err(self.wrong(at, format!("{at}: '{length}' is not an interval.")).advise(
-                "Write INTERVAL '5' MINUTE or INTERVAL '1 hour 30 minutes'. Months and years need an interval of their own.",
-            ));
+            return Err(self
+                .wrong(at, format!("{at}: '{length}' is not an interval."))
+                .advise(
+                    "Write INTERVAL '5' MINUTE or INTERVAL '1 hour 30 minutes'. Months and years \
+                 need an interval of their own.",
+                ));
         }
 
         Ok(call(
@@ -249,7 +254,8 @@ impl Parser<'_> {
         })
     }
 
-    /// Reads the arguments of a call and its closing bracket. Some functions have words between them.
+    /// Reads the arguments of a call and its closing bracket. Some functions have words between
+    /// them.
     pub(super) fn arguments_of(&mut self, name: &str, at: Location) -> Result<Expression> {
         self.height = 0;
         let expression = match self.with_leading_word(name, at)? {

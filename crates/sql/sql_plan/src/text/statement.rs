@@ -259,7 +259,8 @@ impl Parser<'_> {
         let target = self.name()?;
         self.sources.push(target.clone());
         if !self.take("WHERE") {
-            let hint = "DELETE needs a WHERE clause that names keys. To delete all rows, use DROP TABLE ... DELETE TOPIC.";
+            let hint = "DELETE needs a WHERE clause that names keys. To delete all rows, use DROP TABLE \
+                 ... DELETE TOPIC.";
             return Err(Error {
                 hint: Some(hint.to_owned()),
                 ..self.unexpected()

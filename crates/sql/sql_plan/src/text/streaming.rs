@@ -91,7 +91,10 @@ impl Parser<'_> {
         };
 
         if !looks_back || (has_end && !self.take_all(&["AND", "CURRENT", "ROW"])) {
-            return Err(self.refusal("A frame must begin with PRECEDING and end with CURRENT ROW, because a stream cannot look ahead."));
+            return Err(self.refusal(
+                "A frame must begin with PRECEDING and end with CURRENT ROW, because a stream \
+                 cannot look ahead.",
+            ));
         }
         Ok(Frame {
             is_range,
@@ -206,7 +209,8 @@ impl Parser<'_> {
         Ok(query)
     }
 
-    /// Reads `TABLE(TUMBLE(TABLE source, DESCRIPTOR(time), size))`, HOP or CUMULATE. The outer `TABLE(...)` is optional.
+    /// Reads `TABLE(TUMBLE(TABLE source, DESCRIPTOR(time), size))`, HOP or CUMULATE. The outer
+    /// `TABLE(...)` is optional.
     pub(super) fn window_table_function(&mut self) -> Result<Option<Relation>> {
         let is_wrapped = self.peek().is("TABLE");
         if self.peek().kind != Kind::Word
@@ -222,7 +226,10 @@ impl Parser<'_> {
             .into_iter()
             .find(|name| self.take(name))
         else {
-            return Err(self.refusal("The window table functions are TUMBLE, HOP and CUMULATE. For sessions, write WINDOW SESSION (10 SECONDS) behind FROM."));
+            return Err(self.refusal(
+                "The window table functions are TUMBLE, HOP and CUMULATE. For sessions, write \
+                 WINDOW SESSION (10 SECONDS) behind FROM.",
+            ));
         };
 
         self.need("(")?;

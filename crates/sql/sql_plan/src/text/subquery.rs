@@ -1,7 +1,9 @@
-//! Reads what stands around a SELECT: WITH, UNION ALL, subqueries, and the clauses that belong to a whole query.
+//! Reads what stands around a SELECT: WITH, UNION ALL, subqueries, and the clauses that belong to a
+//! whole query.
 use super::{Emit, Location, Query, Relation, Result, SortKey, lexer::Kind, parser::Parser};
 
-/// Maximum number of sources and subqueries of a statement. A name from WITH counts with all that its query reads.
+/// Maximum number of sources and subqueries of a statement. A name from WITH counts with all that
+/// its query reads.
 const MAX_RELATIONS: usize = 200;
 /// Maximum length of all the text that replaces names from WITH.
 const MAX_REPLACED_BYTES: usize = 1 << 20;
@@ -40,7 +42,8 @@ impl Parser<'_> {
 
     /// Reads a WITH clause and the queries that UNION ALL combines.
     ///
-    /// ORDER BY, EMIT and LIMIT at the end belong to all of them. The result is then one query with these clauses.
+    /// ORDER BY, EMIT and LIMIT at the end belong to all of them. The result is then one query with
+    /// these clauses.
     pub(super) fn branches(&mut self) -> Result<Vec<Query>> {
         let outer = self.named_queries.len();
         if self.peek().is("WITH") {
@@ -191,7 +194,8 @@ impl Parser<'_> {
 
         if self.replaced_bytes > MAX_REPLACED_BYTES {
             let message = format!(
-                "{at}: The queries of WITH add more than {MAX_REPLACED_BYTES} bytes to the statement."
+                "{at}: The queries of WITH add more than {MAX_REPLACED_BYTES} bytes to the \
+                 statement."
             );
             return Err(self.wrong(at.0, message));
         }
@@ -209,7 +213,8 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// Whether a clause begins here with a word that can also be a name. Who completes a statement means the clause.
+    /// Whether a clause begins here with a word that can also be a name. Who completes a statement
+    /// means the clause.
     fn at_clause(&self) -> bool {
         let word = self.peek();
         let next = self.peek_at(1);

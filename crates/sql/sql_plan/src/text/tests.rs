@@ -43,15 +43,16 @@ fn queries_are_printed_as_ksqldb_prints_them() {
         "CREATE STREAM B AS SELECT *\nFROM A A\nEMIT CHANGES;",
     );
     prints(
-        "CREATE TABLE t WITH (value_format='JSON', partitions=2) AS SELECT id, count(*) AS `n` FROM s x \
-         WINDOW TUMBLING (SIZE 1 MINUTE, GRACE PERIOD 0 SECONDS) WHERE a>1 and not b GROUP BY id HAVING count(*) > 2 \
-         EMIT FINAL;",
+        "CREATE TABLE t WITH (value_format='JSON', partitions=2) AS SELECT id, count(*) AS `n` \
+         FROM s x WINDOW TUMBLING (SIZE 1 MINUTE, GRACE PERIOD 0 SECONDS) WHERE a>1 and not b \
+         GROUP BY id HAVING count(*) > 2 EMIT FINAL;",
         "CREATE TABLE T WITH (PARTITIONS=2, VALUE_FORMAT='JSON') AS SELECT\n  ID,\n  COUNT(*) `n`\nFROM S X\n\
          WINDOW TUMBLING ( SIZE 1 MINUTES , GRACE PERIOD 0 SECONDS ) \nWHERE ((A > 1) AND (NOT B))\nGROUP BY ID\n\
          HAVING (COUNT(*) > 2)\nEMIT FINAL;",
     );
     prints(
-        "SELECT a.x, b->*, c.* FROM a LEFT JOIN c WITHIN (1 HOUR, 2 DAYS) GRACE PERIOD 1 DAY ON a.id = c.id LIMIT 3;",
+        "SELECT a.x, b->*, c.* FROM a LEFT JOIN c WITHIN (1 HOUR, 2 DAYS) GRACE PERIOD 1 DAY ON \
+         a.id = c.id LIMIT 3;",
         "SELECT\n  A.X,\n  B->*,\n  C.*\nFROM A A\nLEFT OUTER JOIN C C WITHIN (1 HOURS, 2 DAYS) GRACE PERIOD 1 DAYS ON \
          ((A.ID = C.ID))\nLIMIT 3;",
     );
@@ -64,8 +65,10 @@ fn queries_are_printed_as_ksqldb_prints_them() {
 #[test]
 fn other_statements_are_printed_and_read_again() {
     for text in [
-        "CREATE OR REPLACE STREAM S (ID INTEGER KEY, A STRUCT<`b` ARRAY<DECIMAL(4, 2)>>) WITH (KAFKA_TOPIC='t');",
-        "CREATE SOURCE TABLE IF NOT EXISTS T (ID STRING PRIMARY KEY, H ARRAY<STRUCT<KEY STRING, VALUE BYTES>> HEADERS);",
+        "CREATE OR REPLACE STREAM S (ID INTEGER KEY, A STRUCT<`b` ARRAY<DECIMAL(4, 2)>>) WITH \
+         (KAFKA_TOPIC='t');",
+        "CREATE SOURCE TABLE IF NOT EXISTS T (ID STRING PRIMARY KEY, H ARRAY<STRUCT<KEY STRING, \
+         VALUE BYTES>> HEADERS);",
         "CREATE STREAM S (H BYTES HEADER('it''s'));",
         "CREATE SINK CONNECTOR C WITH ('connector.class'='X', 'tasks.max'='1');",
         "INSERT INTO S (A, `b`) VALUES (1, 'x');",
@@ -286,7 +289,8 @@ fn new_syntax_is_printed_and_read_again() {
         "INSERT INTO t (a) VALUES (1), (2);",
         "DELETE FROM t WHERE k IN (1, 2);",
         "SELECT a, COUNT(DISTINCT b) FROM t ORDER BY a DESC, 2 NULLS FIRST LIMIT 3;",
-        "WITH w AS (SELECT a FROM s UNION ALL SELECT a FROM t) SELECT w.a FROM w JOIN w v ON w.a = v.a EMIT CHANGES;",
+        "WITH w AS (SELECT a FROM s UNION ALL SELECT a FROM t) SELECT w.a FROM w JOIN w v ON w.a \
+         = v.a EMIT CHANGES;",
         "(SELECT a FROM s LIMIT 1) UNION ALL SELECT a FROM t ORDER BY a;",
         "INSERT INTO s WITH (query_id='a') WITH w AS (SELECT * FROM t) SELECT * FROM w;",
     ] {

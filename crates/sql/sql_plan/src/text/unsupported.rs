@@ -12,7 +12,8 @@ enum Place {
     Before,
 }
 
-const GROUP: &str = "Use GROUP BY with these columns and COUNT(*), which gives a table with one row for each value.";
+const GROUP: &str = "Use GROUP BY with these columns and COUNT(*), which gives a table with one row for each \
+     value.";
 const JOIN: &str = "Put the subquery into FROM or WITH, and join with it.";
 const ON: &str = "Write JOIN ... ON with one or more equalities.";
 const ONE_BY_ONE: &str = "Write one query for each set of columns.";
@@ -29,7 +30,8 @@ const SUBTRACT: &str =
 const PAGE: &str =
     "Use ORDER BY and LIMIT, with a WHERE that begins after the last row of the previous page.";
 
-/// The words, their place, the name of the feature, and the way around it. The first entry that fits is used.
+/// The words, their place, the name of the feature, and the way around it. The first entry that
+/// fits is used.
 const FEATURES: &[(&str, Place, &str, &str)] = &[
     ("UPDATE", Place::Start, "UPDATE", UPSERT),
     ("MERGE", Place::Start, "MERGE", UPSERT),
@@ -59,7 +61,8 @@ const FEATURES: &[(&str, Place, &str, &str)] = &[
         "WATERMARK FOR",
         Place::Before,
         "WATERMARK FOR",
-        "Name the column in WITH (TIMESTAMP='column'), and SET 'mainstem.sql.grace.period.ms' for a query.",
+        "Name the column in WITH (TIMESTAMP='column'), and SET 'mainstem.sql.grace.period.ms' \
+         for a query.",
     ),
     (
         "MATERIALIZED VIEW",
@@ -133,7 +136,8 @@ const FEATURES: &[(&str, Place, &str, &str)] = &[
     ("NATURAL JOIN", Place::Before, "NATURAL JOIN", ON),
 ];
 
-/// Returns the advice for a syntax error at the token with the index `error`. `tokens` begin with the statement.
+/// Returns the advice for a syntax error at the token with the index `error`. `tokens` begin with
+/// the statement.
 pub(super) fn advice(tokens: &[Token<'_>], error: usize) -> Option<String> {
     let fits = |(words, place, ..): &&(&str, Place, &str, &str)| {
         let stands_at = |start: usize| {

@@ -1,6 +1,7 @@
 //! Reads Debezium's change events as the rows of a table.
 //!
-//! Units and scales come from the event's schema, or else from the table's ENCODINGS. They are never guessed.
+//! Units and scales come from the event's schema, or else from the table's ENCODINGS. They are
+//! never guessed.
 use super::{
     Codec, Topic, exact, first_json, from_json, json::Json, registered::position, time_of_day,
 };
@@ -85,8 +86,15 @@ impl Events {
                 }
                 Ok(Some(row.into()))
             }
-            (_, Some("t")) => Err("the source table was truncated, which deletes no rows here; to drop them, capture it into a new topic".into()),
-            (_, Some(op)) => Err(format!("the change event with op '{op}' has no row in its field `after`").into()),
+            (_, Some("t")) => Err(
+                "the source table was truncated, which deletes no rows here; to drop them, \
+                 capture it into a new topic"
+                    .into(),
+            ),
+            (_, Some(op)) => Err(format!(
+                "the change event with op '{op}' has no row in its field `after`"
+            )
+            .into()),
             (_, None) => Err("this is no change event of Debezium: it has no field `op`".into()),
         }
     }
@@ -159,7 +167,8 @@ impl Events {
 
 fn unknown_unit(name: &str) -> RowError {
     format!(
-        "the event does not tell the unit of this time; declare ENCODINGS='{name}=micros', or millis or nanos"
+        "the event does not tell the unit of this time; declare ENCODINGS='{name}=micros', or \
+         millis or nanos"
     )
     .into()
 }
@@ -290,7 +299,8 @@ pub(super) fn decimal(bytes: &[u8], scale: i32) -> Option<Decimal> {
 /// Refuses an infinite time, and the placeholder for a value in PostgreSQL's TOAST storage.
 fn check(value: &Value) -> Result<(), RowError> {
     const NO_TIME: &str = "is no time before the year 10000; check its unit, or declare a BIGINT";
-    const NO_VALUE: &str = "the event lacks a long value that has not changed; set REPLICA IDENTITY FULL on the source table";
+    const NO_VALUE: &str = "the event lacks a long value that has not changed; set REPLICA IDENTITY FULL on the \
+         source table";
     match value {
         Value::Timestamp(time) if time.unsigned_abs() >= YEAR_10000_MS => {
             Err(format!("{time} {NO_TIME}").into())

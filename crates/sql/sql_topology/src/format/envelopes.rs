@@ -1,8 +1,10 @@
-//! Decides whether the columns of the format JSON mean the payload of Connect's envelope, or the envelope itself.
+//! Decides whether the columns of the format JSON mean the payload of Connect's envelope, or the
+//! envelope itself.
 use crate::text::{Field, SqlType};
 use sql_plan::{envelope::Envelope, json::Json};
 
-/// Whether a key or a value of this type can mean a payload. Otherwise it reads an envelope as it is.
+/// Whether a key or a value of this type can mean a payload. Otherwise it reads an envelope as it
+/// is.
 pub fn may_mean_payload(kind: &SqlType) -> bool {
     match kind {
         SqlType::Struct(fields) => !fields.iter().all(is_of_envelope),

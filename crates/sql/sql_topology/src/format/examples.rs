@@ -13,7 +13,8 @@ use serde_json::{Map, Value as Json};
 type Result<T> = std::result::Result<T, String>;
 
 impl Codec {
-    /// Writes a key or a value with the newest schema of its topic. `None` for formats without schemas.
+    /// Writes a key or a value with the newest schema of its topic. `None` for formats without
+    /// schemas.
     pub fn encode_example(&self, json: &Json) -> Option<Result<Vec<u8>>> {
         let registered = self.registered.as_ref()?;
         Some(encode(registered, self.format, json))

@@ -1,4 +1,5 @@
-//! The fast way from Avro and Protobuf records to rows. What it gives up on is read as a struct, which also explains the errors.
+//! The fast way from Avro and Protobuf records to rows. What it gives up on is read as a struct,
+//! which also explains the errors.
 use super::registered::{RegistryCodec, column, position};
 use crate::text::{Field, SqlType};
 use schema::{
@@ -27,7 +28,8 @@ struct Plan {
     reader: FieldReader,
     /// The resolved schema. It may have more fields than the records.
     schema: Arc<Schema>,
-    /// The column of each field. `None` if the schema is no struct, or if two columns have one field.
+    /// The column of each field. `None` if the schema is no struct, or if two columns have one
+    /// field.
     columns: Option<Box<[Option<usize>]>>,
     /// The fields whose values are not yet those of their columns.
     converted: Vec<usize>,
@@ -41,7 +43,8 @@ impl Fields {
         }
     }
 
-    /// Fills a row of NULLs. Returns `false` if it gives up, as it does for the first record of a schema.
+    /// Fills a row of NULLs. Returns `false` if it gives up, as it does for the first record of a
+    /// schema.
     pub(super) fn read(
         &self,
         codec: &RegistryCodec,

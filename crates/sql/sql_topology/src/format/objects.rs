@@ -1,4 +1,5 @@
-//! The fast way between JSON objects and rows. What it gives up on is read as a tree, which also explains the errors.
+//! The fast way between JSON objects and rows. What it gives up on is read as a tree, which also
+//! explains the errors.
 use super::{
     from_json,
     json::{self, Dates, Json},

@@ -111,7 +111,8 @@ pub fn for_shared_topic(info: &FormatInfo) -> FormatInfo {
     info
 }
 
-/// Whether a column stands for a branch of a `oneOf`, or contains one. Only the record's schema tells which branch JSON is.
+/// Whether a column stands for a branch of a `oneOf`, or contains one. Only the record's schema
+/// tells which branch JSON is.
 fn has_branch(column: &Field) -> bool {
     let mut kind = &column.kind;
     while let SqlType::Array(inner) | SqlType::Map(_, inner) = kind {
@@ -339,7 +340,8 @@ pub(super) fn position(schema: &Schema, name: &str) -> Option<usize> {
         .map(|field| field.index)
 }
 
-/// Returns a column of a struct. The values of a resolved schema end before the fields that have only a default.
+/// Returns a column of a struct. The values of a resolved schema end before the fields that have
+/// only a default.
 fn member(schema: &Schema, values: &[Value], wanted: &Field) -> Result<Value, RowError> {
     let Some((fields, index)) = schema.fields().zip(position(schema, &wanted.name)) else {
         return Ok(Value::Null);
@@ -556,7 +558,8 @@ fn connect(kind: &SqlType, names: Option<&str>) -> Result<Schema, Error> {
     Ok(schema.optional())
 }
 
-/// JSON behind the id of its schema. Its types are those of the columns, so the schema is not needed.
+/// JSON behind the id of its schema. Its types are those of the columns, so the schema is not
+/// needed.
 pub(super) fn without_id(bytes: &[u8]) -> Result<&[u8], RowError> {
     let json = SchemaId::split(bytes).map(|(_, json)| json);
     json.ok_or_else(|| "the record does not begin with the id of a schema".into())

@@ -1,7 +1,8 @@
-//! Fits the schema that has written a record to the columns of a stream, as a consumer with the stream's schema would.
+//! Fits the schema that has written a record to the columns of a stream, as a consumer with the
+//! stream's schema would.
 //!
-//! A column takes the field with its Protobuf number, or else with its name, or else with an alias of Avro. Without such a
-//! field, it has its default in the stream's schema.
+//! A column takes the field with its Protobuf number, or else with its name, or else with an alias
+//! of Avro. Without such a field, it has its default in the stream's schema.
 use super::registered::position;
 use crate::text::{Field, SqlType};
 use schema::{
@@ -12,7 +13,8 @@ use std::sync::Arc;
 
 const PROTOBUF_NUMBER: &str = "io.confluent.connect.protobuf.Tag";
 
-/// Returns the writer's schema with the names of the columns. Fields that have only a default follow those of the record.
+/// Returns the writer's schema with the names of the columns. Fields that have only a default
+/// follow those of the record.
 pub(super) fn resolved(
     writer: &Arc<Schema>,
     reader: Option<&Schema>,
@@ -150,7 +152,8 @@ fn has_same_number(one: &Schema, other: &Schema) -> bool {
     }
 }
 
-/// Returns how many of a time's units make a millisecond, by Avro's logical type or Debezium's name.
+/// Returns how many of a time's units make a millisecond, by Avro's logical type or Debezium's
+/// name.
 pub(super) fn units_per_millisecond(schema: &Schema) -> i64 {
     let logical = schema
         .parameter(LOGICAL_TYPE)

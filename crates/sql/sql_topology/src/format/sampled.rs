@@ -1,6 +1,7 @@
 //! Checks JSON against columns that were inferred from other records.
 //!
-//! A declared BIGINT drops a fraction, as in ksqlDB. An inferred one must not, because nobody has chosen it.
+//! A declared BIGINT drops a fraction, as in ksqlDB. An inferred one must not, because nobody has
+//! chosen it.
 use super::{from_json, json::Json};
 use crate::{
     eval::RowError,

@@ -18,7 +18,8 @@ fn round_trip(format: Format, columns: &str, text: &str, expected: &str) {
 fn json_keeps_the_digits_of_decimals_and_finds_fields_in_any_case() {
     round_trip(
         Format::Json,
-        "A DECIMAL(30, 12), `b` ARRAY<BIGINT>, C STRING, D MAP<STRING, DOUBLE>, E STRUCT<F INTEGER>, G DATE",
+        "A DECIMAL(30, 12), `b` ARRAY<BIGINT>, C STRING, D MAP<STRING, DOUBLE>, E STRUCT<F \
+         INTEGER>, G DATE",
         r#"{"a": 123456789012345678.123456789012, "b": [1, null], "C": {"x": 1.10}, "D": {"k": 2}, "E": {"f": 3}}"#,
         r#"{"A":123456789012345678.123456789012,"b":[1,null],"C":"{\"x\":1.10}","D":{"k":2.0},"E":{"F":3},"G":null}"#,
     );

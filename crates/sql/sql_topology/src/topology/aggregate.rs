@@ -36,14 +36,16 @@ const DEFAULT_GRACE: Span = Span {
     unit: TimeUnit::Days,
 };
 
-/// A list is measured whenever it gets a value that costs more than this. [`is_full`] covers the smaller ones.
+/// A list is measured whenever it gets a value that costs more than this. [`is_full`] covers the
+/// smaller ones.
 const LARGE_VALUE_BYTES: usize = 8 << 10;
 
 pub(super) fn duration(span: Span) -> Duration {
     Duration::from_millis(span.milliseconds().unsigned_abs())
 }
 
-/// The aggregate functions of a step. Their states make one row, behind some columns of the group's last row.
+/// The aggregate functions of a step. Their states make one row, behind some columns of the group's
+/// last row.
 struct Aggregators {
     /// Where those columns are in the input. ksqlDB's plans compute their results from them.
     carried: Vec<usize>,
@@ -54,7 +56,8 @@ struct Aggregators {
     plain: Option<Vec<PlainCall>>,
     /// Grows with each row, also from one run of the query to the next.
     sequence: AtomicI64,
-    /// Whether the sequence keeps up with the clock, because states that different servers have numbered are merged.
+    /// Whether the sequence keeps up with the clock, because states that different servers have
+    /// numbered are merged.
     follows_clock: bool,
     evaluator: Evaluator,
 }
@@ -204,7 +207,8 @@ impl Aggregators {
         })
     }
 
-    /// The columns of the result: the key, other columns of the group, what the functions give, and the bounds of the window.
+    /// The columns of the result: the key, other columns of the group, what the functions give, and
+    /// the bounds of the window.
     fn finish(&self, key: &Key, state: &Row, window: Option<Window>) -> Row {
         self.evaluator.run(|scratch| {
             let mut columns =
@@ -224,8 +228,9 @@ impl Aggregators {
     }
 }
 
-/// Whether the lists of a group exceed the budget. Measuring is slow, so it happens only at lengths between which small
-/// values add a quarter of the budget at most. Full lists stay at such a length.
+/// Whether the lists of a group exceed the budget. Measuring is slow, so it happens only at lengths
+/// between which small values add a quarter of the budget at most. Full lists stay at such a
+/// length.
 #[inline]
 fn is_full(states: &[Value], budget: usize) -> bool {
     // It is odd, because lists also stay at their limits, which are round numbers.

@@ -1,6 +1,8 @@
-//! Moves the values of COUNT(DISTINCT) from the state of a large group into a set with one store entry for each value.
+//! Moves the values of COUNT(DISTINCT) from the state of a large group into a set with one store
+//! entry for each value.
 //!
-//! A long list that an earlier release has stored moves in the same way, with the next row of its group.
+//! A long list that an earlier release has stored moves in the same way, with the next row of its
+//! group.
 use super::rows::value_size;
 use crate::functions::DistinctEntry;
 use base::ColdSort;
@@ -48,7 +50,8 @@ pub(super) fn spill(sets: &mut Multisets<'_>, column: u32, state: &mut Value) ->
     Ok(())
 }
 
-/// Returns the same bytes for equal values of a type, and only for those. They are stored, and must never change.
+/// Returns the same bytes for equal values of a type, and only for those. They are stored, and must
+/// never change.
 pub(super) fn encoded(value: &Value) -> Vec<u8> {
     match value {
         Value::Boolean(value) => vec![u8::from(*value)],

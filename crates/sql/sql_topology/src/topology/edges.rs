@@ -211,7 +211,8 @@ impl Serde<Key> for EdgeKeys {
     }
 }
 
-/// The value of a record as a row with room for what [`Reader::row`] adds. `None` if the bytes say NULL.
+/// The value of a record as a row with room for what [`Reader::row`] adds. `None` if the bytes say
+/// NULL.
 ///
 /// An error is raised only in the next step, so that the record gets a time that moves no clock.
 pub(super) type DecodedValue = Result<Option<Row>, RowError>;
@@ -323,7 +324,8 @@ impl Reader {
         self.codec.width() + self.extra
     }
 
-    /// Fills a row of NULLs as [`row`](Self::row) would, and returns its time. It gives up on all but the usual records.
+    /// Fills a row of NULLs as [`row`](Self::row) would, and returns its time. It gives up on all
+    /// but the usual records.
     #[inline]
     pub(super) fn read_quickly(
         &self,
@@ -467,7 +469,8 @@ impl Writer {
         })
     }
 
-    /// As [`encode`](Self::encode), for a row whose input record is no longer known. An error has the row, as these codecs write it.
+    /// As [`encode`](Self::encode), for a row whose input record is no longer known. An error has
+    /// the row, as these codecs write it.
     pub(super) fn encode_result(
         &self,
         record: StreamRecord<Key, Row>,
@@ -512,7 +515,8 @@ impl Writer {
     }
 }
 
-/// Takes the rows of a query that no topic gets. The text of their keys is the same for all rows of a key.
+/// Takes the rows of a query that no topic gets. The text of their keys is the same for all rows of
+/// a key.
 pub type RowCallback = Arc<dyn Fn(&dyn std::fmt::Debug, ResultRow) + Send + Sync>;
 
 pub(super) struct RowSink {

@@ -30,7 +30,8 @@ fn count_bytes(bytes: usize) {
     COPIED_BYTES.set(COPIED_BYTES.get().wrapping_add(bytes as u64));
 }
 
-/// Fails the record if the log has a fatal error. The operators of `streams` take closures that cannot fail, and catch what unwinds.
+/// Fails the record if the log has a fatal error. The operators of `streams` take closures that
+/// cannot fail, and catch what unwinds.
 #[cold]
 pub(super) fn stop_if_fatal(scratch: &mut Scratch) {
     if let Some(error) = scratch.log.iter().find_map(LogEntry::fatal_error) {
@@ -39,7 +40,8 @@ pub(super) fn stop_if_fatal(scratch: &mut Scratch) {
     }
 }
 
-/// Returns a seed for `UUID()` and `RANDOM()`. The time is none: threads and servers begin in the same millisecond.
+/// Returns a seed for `UUID()` and `RANDOM()`. The time is none: threads and servers begin in the
+/// same millisecond.
 pub fn random_seed() -> u64 {
     RandomState::new().hash_one(())
 }

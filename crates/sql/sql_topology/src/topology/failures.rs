@@ -1,4 +1,5 @@
-//! Why a query could not take a record in, or hand a row on. The kind decides whether the query may go on.
+//! Why a query could not take a record in, or hand a row on. The kind decides whether the query may
+//! go on.
 use crate::eval::RowError;
 use parking_lot::Mutex;
 use std::{

@@ -38,7 +38,8 @@ impl Host {
         }
     }
 
-    /// The clock of this machine. Entries of the processing log also go to the program's own, at a bounded rate.
+    /// The clock of this machine. Entries of the processing log also go to the program's own, at a
+    /// bounded rate.
     pub fn of_this_machine() -> Self {
         let now = || {
             let since = SystemTime::now()

@@ -1,8 +1,9 @@
 //! Pure: keys and rows in stores and repartition topics, in ksqlDB's formats.
 //!
-//! ksqlDB writes them in the formats of the query's source. These lose values: Protobuf has no NULL, DELIMITED has no empty
-//! string, and a sum outgrows its INTEGER. Such a row is written as JSON below the field `MAINSTEM` instead, and the
-//! reader tells the two apart by their first bytes.
+//! ksqlDB writes them in the formats of the query's source. These lose values: Protobuf has no
+//! NULL, DELIMITED has no empty string, and a sum outgrows its INTEGER. Such a row is written as
+//! JSON below the field `MAINSTEM` instead, and the reader tells the two apart by their first
+//! bytes.
 use super::{
     edges::KeyCodec,
     rows::{Row, row_size},
@@ -56,12 +57,14 @@ pub(super) struct InternalCodec {
     /// Set when the registry has refused the schema of the rows.
     is_refused: AtomicBool,
     fields: Vec<Field>,
-    /// Where the value columns end, if the rows are those of one source. Rows from before ALTER lack the last ones.
+    /// Where the value columns end, if the rows are those of one source. Rows from before ALTER
+    /// lack the last ones.
     pub values_end: Option<usize>,
 }
 
 impl InternalCodec {
-    /// Returns a codec for the rows of a topic. `fields` has the types that the query uses for the columns.
+    /// Returns a codec for the rows of a topic. `fields` has the types that the query uses for the
+    /// columns.
     pub(super) fn new(
         (info, features): (&FormatInfo, &[Feature]),
         fields: &[Field],
@@ -330,8 +333,8 @@ impl KeyCodec for InternalKeys {
 
 type MakeSerde<T> = Box<dyn Fn(&str) -> DynSerde<T> + Send + Sync>;
 
-/// Registers a schema under each internal topic that gets its records, as ksqlDB does. The bytes always have the id from
-/// the first subject, so that a key has the same partition in all topics.
+/// Registers a schema under each internal topic that gets its records, as ksqlDB does. The bytes
+/// always have the id from the first subject, so that a key has the same partition in all topics.
 pub(super) struct InEachSubject<T> {
     application_id: String,
     first: DynSerde<T>,
@@ -393,8 +396,8 @@ impl<T: 'static> Serde<T> for InEachSubject<T> {
     }
 }
 
-/// Returns where the value columns end in the rows of one source. Its header columns and its pseudocolumns follow them. A
-/// join puts an alias before each name.
+/// Returns where the value columns end in the rows of one source. Its header columns and its
+/// pseudocolumns follow them. A join puts an alias before each name.
 pub(super) fn values_end(fields: &[Field], headers: &[String]) -> Option<usize> {
     let mut starts = fields.windows(2).enumerate().filter_map(|(index, pair)| {
         let alias = pair[0].name.strip_suffix("ROWTIME")?;
@@ -435,7 +438,8 @@ fn has_other_keys(kind: &SqlType) -> bool {
 mod tests {
     use super::*;
 
-    /// Writes a row of a string and a sum of INTEGER, expects how its bytes begin, and reads it back.
+    /// Writes a row of a string and a sum of INTEGER, expects how its bytes begin, and reads it
+    /// back.
     #[track_caller]
     fn check(format: Format, row: &[Value; 2], start: &[u8]) {
         let field = |name: &str, kind| Field {

@@ -18,7 +18,8 @@ use streams::{JoinWindows, Joined, KTable, Materialized, StreamJoined};
 
 /// How the column for the key of a join begins if its criteria match no column.
 const SYNTHETIC: &str = "ROWKEY";
-/// How long streams keep rows for late ones unless the statement says it. Then rows without a partner do not wait.
+/// How long streams keep rows for late ones unless the statement says it. Then rows without a
+/// partner do not wait.
 const DEFAULT_GRACE: Seconds = Seconds {
     milliseconds: 86_400_000,
 };
@@ -226,7 +227,8 @@ impl TopologyBuilder<'_> {
         })
     }
 
-    /// Returns the changelogs of a join's own stream and of the other one, as Kafka Streams names them.
+    /// Returns the changelogs of a join's own stream and of the other one, as Kafka Streams names
+    /// them.
     fn join_stores(&self, kind: JoinType, name: &str, number: u32) -> (String, String) {
         let this_is_outer = kind == JoinType::Outer;
         let other_is_outer = kind != JoinType::Inner;
@@ -371,7 +373,8 @@ impl TopologyBuilder<'_> {
         })
     }
 
-    /// Gives a side of a join a store, so that its rows can be written. Its keys are those of the key group of `member`.
+    /// Gives a side of a join a store, so that its rows can be written. Its keys are those of the
+    /// key group of `member`.
     fn stored(
         &mut self,
         relation: Relation,

@@ -1,6 +1,7 @@
 //! Pure: the names and formats of a query's stores and repartition topics.
 //!
-//! They are ksqlDB's, so that a query continues from what ksqlDB has left. A query of an earlier release keeps its own.
+//! They are ksqlDB's, so that a query continues from what ksqlDB has left. A query of an earlier
+//! release keeps its own.
 use super::{
     RowCounts, StoredTable, TopologyBuilder,
     edges::{Key, KeySerde, RowSerde},
@@ -43,9 +44,11 @@ pub struct Layout {
     pub partitions: BTreeMap<String, i32>,
     /// The sources that need a repartition topic, by [`PartitionCheck::name`].
     pub misplaced: BTreeSet<String>,
-    /// The partition counts of the existing state, by [`Inventory::group_partitions`]. Sources may have grown since.
+    /// The partition counts of the existing state, by [`Inventory::group_partitions`]. Sources may
+    /// have grown since.
     pub group_partitions: BTreeMap<usize, i32>,
-    /// Whether the state lies where another partitioner than Java's has put its keys. Then the sources must stay as they are.
+    /// Whether the state lies where another partitioner than Java's has put its keys. Then the
+    /// sources must stay as they are.
     pub has_foreign_partitioning: bool,
     /// The ids that the keys in the state have for their schemas, by the ids that we would write.
     pub key_schema_ids: BTreeMap<SchemaId, SchemaId>,
@@ -82,7 +85,8 @@ impl Layout {
         format!("{}-{name}-{kind}", self.application_id)
     }
 
-    /// Returns the numbers in the names of the existing stores for joins of streams. They differ between ksqlDB's versions.
+    /// Returns the numbers in the names of the existing stores for joins of streams. They differ
+    /// between ksqlDB's versions.
     fn join_numbers(&self) -> Vec<u32> {
         let number = |topic: &String| {
             let name = topic
@@ -170,7 +174,8 @@ impl TopologyBuilder<'_> {
         }
     }
 
-    /// Returns the serde for the keys of a step's key group. `topic` gives the subject for their schema.
+    /// Returns the serde for the keys of a step's key group. `topic` gives the subject for their
+    /// schema.
     pub(super) fn keys(
         &mut self,
         step: &Step,

@@ -1,6 +1,7 @@
 //! The operators that ksqlDB lacks: OVER, Top-N, deduplication, and further joins and aggregates.
 //!
-//! Each has one store and, for each input, one repartition topic. Both have a binary format of their own.
+//! Each has one store and, for each input, one repartition topic. Both have a binary format of
+//! their own.
 mod aggregate;
 mod encoding;
 mod first_row;
@@ -76,7 +77,8 @@ fn closed_until(context: &mut Context<'_, '_>, plan: &Operator) -> i64 {
     context.watermark() - 1 - plan.grace_ms
 }
 
-/// Returns the time by which partitions are forgotten. A row from the future must not make all others too old.
+/// Returns the time by which partitions are forgotten. A row from the future must not make all
+/// others too old.
 fn retention_clock(due: i64, host: &super::Host) -> i64 {
     due.min((host.now)())
 }
@@ -296,7 +298,8 @@ impl TopologyBuilder<'_> {
         })
     }
 
-    /// Returns the rows or the changes of an input. A row that moves to another task is two changes.
+    /// Returns the rows or the changes of an input. A row that moves to another task is two
+    /// changes.
     fn inputs(
         &self,
         flow: Flow,
@@ -308,8 +311,8 @@ impl TopologyBuilder<'_> {
         let host = Arc::clone(&self.host);
         let is_keyed = plan.is_keyed;
 
-        // The key of a table cannot be NULL, and GROUP BY on a table leaves out each row with a NULL in its key. Records without
-        // a key are in any partition.
+        // The key of a table cannot be NULL, and GROUP BY on a table leaves out each row with a
+        // NULL in its key. Records without a key are in any partition.
         let is_grouped = plan.reads_table && matches!(plan.kind, OperatorKind::Aggregate);
         let required = if is_grouped
             || is_keyed
@@ -324,7 +327,8 @@ impl TopologyBuilder<'_> {
             let has_key = required.iter().all(|column| !row[*column].is_null());
             if !has_key && is_new {
                 let message =
-                    "A key of GROUP BY or PARTITION BY is NULL. The source row is excluded from the table."
+                    "A key of GROUP BY or PARTITION BY is NULL. The source row is excluded from \
+                     the table."
                         .to_owned();
                 (host.log)(LogEntry {
                     message,

@@ -1,13 +1,16 @@
-//! Pure: makes sure that each key of a source is in the partition in which its joins and stores look for it.
+//! Pure: makes sure that each key of a source is in the partition in which its joins and stores
+//! look for it.
 //!
-//! Java's producer hashes keys with murmur2, librdkafka with CRC-32, and other clients in other ways. So each record of a
-//! [key group](super::survey) is checked. The first misplaced one stops the query before it is processed, and the query starts
-//! again with a repartition topic for that source. Its state stays valid, because only well-placed keys have gone into it.
+//! Java's producer hashes keys with murmur2, librdkafka with CRC-32, and other clients in other
+//! ways. So each record of a [key group](super::survey) is checked. The first misplaced one stops
+//! the query before it is processed, and the query starts again with a repartition topic for that
+//! source. Its state stays valid, because only well-placed keys have gone into it.
 //!
-//! That is not true of state from ksqlDB or from an earlier release. If it was built from misplaced keys, the sources stay as
-//! they are, and only proof that a join misses rows stops the query.
+//! That is not true of state from ksqlDB or from an earlier release. If it was built from misplaced
+//! keys, the sources stay as they are, and only proof that a join misses rows stops the query.
 //!
-//! A source that has got more partitions than the state has is repartitioned to the count of the state.
+//! A source that has got more partitions than the state has is repartitioned to the count of the
+//! state.
 use super::{
     Flow, Relation, Result, TopologyBuilder,
     edges::{Key, KeySerde},
@@ -53,7 +56,8 @@ pub struct PartitionCheck {
     pub topic: String,
     /// Its number of partitions.
     pub partitions: i32,
-    /// Whether a stream looks rows up in the topic, so that one misplaced key can make any task wrong.
+    /// Whether a stream looks rows up in the topic, so that one misplaced key can make any task
+    /// wrong.
     pub is_looked_up: bool,
     group: usize,
     source_keys: KeySerde,
@@ -71,7 +75,8 @@ enum Rule {
     Agree(Arc<SeenKeys>),
 }
 
-/// The partitions of recent keys, in all topics of a join. Each slot has 48 bits of a hash, and a partition.
+/// The partitions of recent keys, in all topics of a join. Each slot has 48 bits of a hash, and a
+/// partition.
 struct SeenKeys(Box<[AtomicU64]>);
 
 impl SeenKeys {
@@ -105,7 +110,8 @@ impl PartitionCheck {
         self.has_misplaced_key.load(Relaxed)
     }
 
-    /// Checks the key of a record in the topic. One that cannot be read is skipped by the query, so it passes.
+    /// Checks the key of a record in the topic. One that cannot be read is skipped by the query, so
+    /// it passes.
     pub fn check_bytes(&self, key: &Bytes, partition: i32) -> std::result::Result<(), String> {
         self.source_keys
             .deserialize(&self.topic, key)
@@ -162,15 +168,17 @@ impl PartitionCheck {
         }
 
         Err(format!(
-            "{found}, but the join also has it in partition {expected}, so it misses rows. The producers use different \
-             partitioners or key formats: librdkafka's default is not Java's. The query's state was built that way by ksqlDB \
-             or an earlier version. Drop the query and create it again, and it repartitions its input"
+            "{found}, but the join also has it in partition {expected}, so it misses rows. The \
+             producers use different partitioners or key formats: librdkafka's default is not \
+             Java's. The query's state was built that way by ksqlDB or an earlier version. Drop \
+             the query and create it again, and it repartitions its input"
         ))
     }
 }
 
 impl TopologyBuilder<'_> {
-    /// Whether a source goes through the repartition topic that ksqlDB uses for keys of another format.
+    /// Whether a source goes through the repartition topic that ksqlDB uses for keys of another
+    /// format.
     pub(super) fn converts_keys(&self, step: &Step, source: &SourceStep) -> bool {
         !self.is_released() && self.state.survey.has_other_key_format(step, source)
     }
@@ -188,7 +196,8 @@ impl TopologyBuilder<'_> {
         self.placed(step, source, relation)
     }
 
-    /// Adds a check of the keys behind a source, or a repartition topic if that is known to be needed.
+    /// Adds a check of the keys behind a source, or a repartition topic if that is known to be
+    /// needed.
     pub(super) fn placed(
         &mut self,
         step: &Step,
@@ -224,9 +233,10 @@ impl TopologyBuilder<'_> {
             && !layout.partitions.contains_key(&topic)
         {
             return Err(Error::new(format!(
-                "topic `{}` has {partitions} partitions now, and the state of the query has {wanted}. ksqlDB or an earlier \
-                 version has built that state with another partitioner than Java's, so the topic cannot be repartitioned to \
-                 fit it. Drop the query and create it again",
+                "topic `{}` has {partitions} partitions now, and the state of the query has \
+                 {wanted}. ksqlDB or an earlier version has built that state with another \
+                 partitioner than Java's, so the topic cannot be repartitioned to fit it. Drop \
+                 the query and create it again",
                 source.topic_name
             )));
         }

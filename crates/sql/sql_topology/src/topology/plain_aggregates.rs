@@ -1,4 +1,5 @@
-//! Pure: COUNT, SUM, AVG, MIN and MAX of a column. They evaluate no expression, keep no list, and need no sequence number.
+//! Pure: COUNT, SUM, AVG, MIN and MAX of a column. They evaluate no expression, keep no list, and
+//! need no sequence number.
 use super::rows::column_index;
 use crate::{
     eval::{RowError, Scope},
@@ -11,7 +12,8 @@ use schema::data::Value;
 pub(super) struct PlainCall {
     column: usize,
     is_count: bool,
-    /// Whether merging the states of two runs of rows gives exactly the state of all. Sums that round or overflow do not.
+    /// Whether merging the states of two runs of rows gives exactly the state of all. Sums that
+    /// round or overflow do not.
     pub is_associative: bool,
 }
 

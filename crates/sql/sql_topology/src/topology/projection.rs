@@ -1,4 +1,5 @@
-//! Filters and projects records without a topology. Setting one up would be most of the work of a lookup by key.
+//! Filters and projects records without a topology. Setting one up would be most of the work of a
+//! lookup by key.
 use super::{
     Host, Result, ResultRow, SourceReader,
     evaluator::Evaluator,

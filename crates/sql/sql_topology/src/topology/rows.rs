@@ -16,7 +16,8 @@ type Result<T> = std::result::Result<T, Error>;
 /// The values of a row, in the order of its columns.
 pub(super) type Row = Arc<[Value]>;
 
-/// Clones a value into its place. The most frequent types are written there directly, which is several times faster.
+/// Clones a value into its place. The most frequent types are written there directly, which is
+/// several times faster.
 #[inline(always)]
 pub(super) fn assign(slot: &mut Value, value: &Value) {
     match value {
@@ -56,7 +57,8 @@ pub(super) fn row_size(row: &Row) -> usize {
 }
 
 pub(super) fn value_size(value: &Value) -> usize {
-    /// The size of a longer array is estimated from so many elements, because it is measured after each row.
+    /// The size of a longer array is estimated from so many elements, because it is measured after
+    /// each row.
     const SAMPLES: usize = 64;
 
     /// What a value on the heap takes besides its content.
@@ -204,7 +206,8 @@ impl Select {
             .is_some_and(|picks| (0..picks.len()).all(|at| !picks[..at].contains(&picks[at])))
     }
 
-    /// As [`pick`](Self::pick), but moves the values out of the input. It needs [`can_take`](Self::can_take).
+    /// As [`pick`](Self::pick), but moves the values out of the input. It needs
+    /// [`can_take`](Self::can_take).
     #[inline]
     pub(super) fn take(&self, input: &mut [Value]) -> Option<Row> {
         let picks = self.picks.as_ref()?;

@@ -5,7 +5,8 @@ use schema::data::Value;
 use std::{fmt, sync::Arc};
 use streams::InputRecord;
 
-/// Reads the records of a stream or table. Which of them it refuses does not depend on the wanted columns. Clones are cheap.
+/// Reads the records of a stream or table. Which of them it refuses does not depend on the wanted
+/// columns. Clones are cheap.
 #[derive(Clone)]
 pub struct RowScanner {
     decoder: Decoder,
@@ -81,7 +82,8 @@ impl RowScanner {
         })
     }
 
-    /// Returns the value columns of the source's processing schema, or `None` for a record without a value.
+    /// Returns the value columns of the source's processing schema, or `None` for a record without
+    /// a value.
     pub fn read(
         &mut self,
         partition: i32,

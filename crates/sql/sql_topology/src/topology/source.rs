@@ -1,7 +1,9 @@
-//! The source of a query, with the steps that are fused into it: the check of the key's partition, a filter and a projection.
+//! The source of a query, with the steps that are fused into it: the check of the key's partition,
+//! a filter and a projection.
 //!
-//! Most records take a shortcut. They are decoded into a buffer, and only the columns of the result are moved into a row. Whatever
-//! is unusual, errors included, takes the general way through [`Reader::row`], which has the rules.
+//! Most records take a shortcut. They are decoded into a buffer, and only the columns of the result
+//! are moved into a row. Whatever is unusual, errors included, takes the general way through
+//! [`Reader::row`], which has the rules.
 use super::{
     Flow, Relation, Result, TopologyBuilder,
     edges::{DecodedValue, EdgeKeys, EdgeValues, Key, KeySerde, Reader, source_key_codec},
@@ -204,7 +206,8 @@ impl TopologyBuilder<'_> {
         let reader = Arc::new(Reader::new(step, &key, self.host.topic(topic, false))?);
         let timestamps = Arc::clone(&reader);
 
-        // A record without a time fails in `Reader::row`, which says why. It must not move the stream time.
+        // A record without a time fails in `Reader::row`, which says why. It must not move the
+        // stream time.
         let consumed = Consumed::with(
             EdgeKeys(KeySerde::new(keys.clone(), &key, window)),
             EdgeValues(Arc::clone(&reader)),
@@ -256,7 +259,8 @@ impl TopologyBuilder<'_> {
             .cloned()
     }
 
-    /// Notes that the results of a step come straight from a source, so that the next step may be fused into it.
+    /// Notes that the results of a step come straight from a source, so that the next step may be
+    /// fused into it.
     pub(super) fn keep_open(&mut self, step: &Step, source: Option<Arc<RowSource>>) {
         self.open_source = source.map(|source| OpenSource {
             step: std::ptr::from_ref(step).addr(),

@@ -1,6 +1,7 @@
 //! Pure: converts the columns of a stored row between ksqlDB's types and ours.
 //!
-//! Most aggregate functions have the same state in both. Ours are wider where ksqlDB's overflow, and a few have another shape.
+//! Most aggregate functions have the same state in both. Ours are wider where ksqlDB's overflow,
+//! and a few have another shape.
 use crate::{
     eval::fit,
     functions::Aggregation,

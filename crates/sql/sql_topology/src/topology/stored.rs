@@ -19,8 +19,8 @@ thread_local! {
     static IS_READING_STATE: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Whether this thread computes a row of a persistent query again, for a pull query. Its errors were logged the first time,
-/// and its client does not wait for the schema registry.
+/// Whether this thread computes a row of a persistent query again, for a pull query. Its errors
+/// were logged the first time, and its client does not wait for the schema registry.
 pub fn is_reading_state() -> bool {
     IS_READING_STATE.get()
 }
@@ -109,7 +109,8 @@ impl StoredTable {
         })
     }
 
-    /// Returns the record that the query has written for an entry of the store. `None` if it has written none.
+    /// Returns the record that the query has written for an entry of the store. `None` if it has
+    /// written none.
     pub fn record(
         &self,
         key: &Bytes,
@@ -161,9 +162,11 @@ pub struct SourceReader {
 /// A record of a table that a query would take.
 #[derive(Debug)]
 pub struct TableChange {
-    /// The same bytes for all records of a key, whatever its format and schema version are. It has no window.
+    /// The same bytes for all records of a key, whatever its format and schema version are. It has
+    /// no window.
     pub key: Bytes,
-    /// The bytes of the record's key that its partition is chosen by. Its window stands behind them.
+    /// The bytes of the record's key that its partition is chosen by. Its window stands behind
+    /// them.
     pub partition_key: Bytes,
     /// Whether the record is a tombstone.
     pub is_deletion: bool,

@@ -1,7 +1,8 @@
 //! Pure: what must be known about a whole plan before its first step is built.
 //!
-//! Steps that meet the same key in one task form a *key group*: joins, a GROUP BY on the key, and the sources that reach
-//! them without a new key. All members write a key with the same bytes, so that it has one partition.
+//! Steps that meet the same key in one task form a *key group*: joins, a GROUP BY on the key, and
+//! the sources that reach them without a new key. All members write a key with the same bytes, so
+//! that it has one partition.
 use crate::{
     catalogue::FormatInfo,
     plan::{SourceStep, Step},
@@ -10,7 +11,8 @@ use crate::{
 use base::ColdSort;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Identifies a step while its plan is borrowed. Names do not: the sources of a join of many share them.
+/// Identifies a step while its plan is borrowed. Names do not: the sources of a join of many share
+/// them.
 type StepId = usize;
 
 fn id(step: &Step) -> StepId {
@@ -26,7 +28,8 @@ pub(super) struct KeyGroup {
     pub is_join: bool,
     /// Whether a stream looks rows up in a table. A row that it misses is missed for good.
     pub has_lookup: bool,
-    /// Whether a member comes from a repartition topic, and so lies where Java's partitioner puts it.
+    /// Whether a member comes from a repartition topic, and so lies where Java's partitioner puts
+    /// it.
     pub has_repartition: bool,
 }
 
@@ -36,7 +39,8 @@ pub(super) struct Survey {
     members: BTreeMap<StepId, usize>,
     /// How ksqlDB names the side of a join that a source is on, such as `L_Right`.
     sides: BTreeMap<StepId, String>,
-    /// The number in the names that Kafka Streams generates for the stores of each join of streams, in the order of building.
+    /// The number in the names that Kafka Streams generates for the stores of each join of streams,
+    /// in the order of building.
     pub join_numbers: Vec<u32>,
     /// The same for the subscription topic of each join by foreign key.
     foreign_join_numbers: BTreeMap<StepId, u32>,
@@ -75,7 +79,8 @@ impl Survey {
         self.lookup_tables.contains(&id(table))
     }
 
-    /// Whether the keys of a source have other bytes than those of its join. With a registry, the id of a schema is a part of them.
+    /// Whether the keys of a source have other bytes than those of its join. With a registry, the
+    /// id of a schema is a part of them.
     pub(super) fn has_other_key_format(&self, step: &Step, source: &SourceStep) -> bool {
         let format = source.formats.key_format.format;
         self.group_of(step)
@@ -202,7 +207,8 @@ impl Survey {
         }
     }
 
-    /// Counts the names that ksqlDB's operators take from Kafka Streams. Returns whether the step's records have new keys.
+    /// Counts the names that ksqlDB's operators take from Kafka Streams. Returns whether the step's
+    /// records have new keys.
     fn number(&mut self, step: &Step, next: &mut u32) -> bool {
         const REPARTITION: u32 = 3;
         const TABLE_KEY: u32 = 6;
@@ -259,7 +265,8 @@ fn side_name(join: &Step, side: &str) -> String {
     format!("{}{side}", name.strip_suffix("Join").unwrap_or_default())
 }
 
-/// Returns the columns of a step that are copies of a table's ROWTIME, or `None` if something is computed from it.
+/// Returns the columns of a step that are copies of a table's ROWTIME, or `None` if something is
+/// computed from it.
 fn row_time_columns(step: &Step, table: &Step) -> Option<Vec<String>> {
     if std::ptr::eq(step, table) {
         return Some(vec!["ROWTIME".to_owned()]);

@@ -1,7 +1,7 @@
 //! The row of an aggregate without GROUP BY that has no input, in a subquery of a pull query.
 //!
-//! Such a query gets one record of [`START_TOPIC`] before all others. It becomes the row with counts of 0, which the first
-//! real row replaces.
+//! Such a query gets one record of [`START_TOPIC`] before all others. It becomes the row with
+//! counts of 0, which the first real row replaces.
 use super::{
     Flow, Relation, TopologyBuilder,
     edges::{Key, KeySerde, RowSerde},

@@ -51,7 +51,8 @@ impl TopologyBuilder<'_> {
         Ok((Relation { flow, ..left }, is_table))
     }
 
-    /// Returns the changes of a table under keys that are computed from the old ones. The union has the only store.
+    /// Returns the changes of a table under keys that are computed from the old ones. The union has
+    /// the only store.
     fn changes_with_key(&mut self, step: &SelectKeyStep) -> Result<Relation> {
         let relation = self.build(&step.source)?;
         let new = NewKey::new(

@@ -12,7 +12,8 @@ type Names<'a> = Option<BTreeSet<&'a str>>;
 /// Whether the rows of a source get another key, although no step of the plan says so.
 type ConvertsKeys<'a> = &'a dyn Fn(&Step, &SourceStep) -> bool;
 
-/// Returns the names of the used columns by topic. A topic is left out if its rows may be stored or sent on whole.
+/// Returns the names of the used columns by topic. A topic is left out if its rows may be stored or
+/// sent on whole.
 pub(super) fn used_columns<'a>(
     plan: &'a Step,
     converts_keys: ConvertsKeys<'_>,
@@ -84,8 +85,8 @@ fn visit<'a>(
     }
 }
 
-/// Returns the columns that a projection needs of the stream-table join before it, in the order of their first use. There may
-/// be a filter between them.
+/// Returns the columns that a projection needs of the stream-table join before it, in the order of
+/// their first use. There may be a filter between them.
 pub(super) fn joined_columns(select: &SelectStep) -> Option<Vec<String>> {
     let (join, condition) = match &*select.source {
         Step::StreamFilter(it) => (&*it.source, Some(&it.filter_expression)),
@@ -107,7 +108,8 @@ pub(super) fn joined_columns(select: &SelectStep) -> Option<Vec<String>> {
     Some(names.map(str::to_owned).collect())
 }
 
-/// Whether a step only renames the columns of a table's source, and none of the `used` ones is a part of its key.
+/// Whether a step only renames the columns of a table's source, and none of the `used` ones is a
+/// part of its key.
 pub(super) fn ignores_key(table: &Step, used: &[String]) -> bool {
     let Step::TableSelect(select) = table else {
         return false;
@@ -128,7 +130,8 @@ pub(super) fn ignores_key(table: &Step, used: &[String]) -> bool {
         })
 }
 
-/// Whether a stream has the key of its source, so that a join does not write it to a repartition topic.
+/// Whether a stream has the key of its source, so that a join does not write it to a repartition
+/// topic.
 fn keeps_key(step: &Step, converts_keys: ConvertsKeys<'_>) -> bool {
     match step {
         Step::StreamSelect(it) => keeps_key(&it.source, converts_keys),
@@ -178,7 +181,8 @@ mod tests {
             let sources = "CREATE STREAM s (k INT KEY, a INT) WITH (kafka_topic='s', value_format='JSON');
                 CREATE TABLE t (k INT PRIMARY KEY, a INT) WITH (kafka_topic='t', value_format='JSON');";
             let query = format!(
-                "{sources} SELECT {columns} FROM s LEFT JOIN t ON s.k = t.k {condition} EMIT CHANGES;"
+                "{sources} SELECT {columns} FROM s LEFT JOIN t ON s.k = t.k {condition} EMIT \
+                 CHANGES;"
             );
             let plan = plan_of(&query).physical_plan;
             let Step::StreamSelect(select) = &plan else {

@@ -39,8 +39,9 @@ impl StreamsBuilder {
 
     /// Allows stores and repartition topics without a name of their own.
     ///
-    /// They are then numbered by their place, as Java does it. The topics of a Java application are found by that, but one
-    /// more operator before them gives them other names, and leaves their state behind.
+    /// They are then numbered by their place, as Java does it. The topics of a Java application are
+    /// found by that, but one more operator before them gives them other names, and leaves their
+    /// state behind.
     #[must_use]
     pub fn generated_names(mut self) -> Self {
         self.generated_names = true;
@@ -65,10 +66,11 @@ impl StreamsBuilder {
         self.read_stream(topics, None, consumed)
     }
 
-    /// Reads all topics whose whole names match a regular expression in Java's syntax, as one stream.
+    /// Reads all topics whose whole names match a regular expression in Java's syntax, as one
+    /// stream.
     ///
-    /// An application also finds topics that are created while it runs. The pattern never matches the application's own
-    /// topics, or those whose names begin with `__`.
+    /// An application also finds topics that are created while it runs. The pattern never matches
+    /// the application's own topics, or those whose names begin with `__`.
     ///
     /// ```
     /// use mainstem_streams::{prelude::*, serde::Str, TestDriver};
@@ -93,9 +95,11 @@ impl StreamsBuilder {
         )
     }
 
-    /// Reads a topic as a stream, and runs some steps in its source. No other stream can read the topic.
+    /// Reads a topic as a stream, and runs some steps in its source. No other stream can read the
+    /// topic.
     ///
-    /// It is for programs that generate topologies, and can filter and project records faster while they deserialize them.
+    /// It is for programs that generate topologies, and can filter and project records faster while
+    /// they deserialize them.
     pub fn stream_with_steps<K: Datum, V: Datum, R: Datum>(
         &self,
         topic: &str,
@@ -202,7 +206,8 @@ impl StreamsBuilder {
         )
     }
 
-    /// Reads a topic as a table of which every instance has all partitions. Streams can look values up in it by any key.
+    /// Reads a topic as a table of which every instance has all partitions. Streams can look values
+    /// up in it by any key.
     pub fn global_table<K: Datum, V: Datum>(
         &self,
         topic: &str,
@@ -258,7 +263,8 @@ impl StreamsBuilder {
                 .map(|value| decode(&values, topic, value))
                 .transpose()?;
 
-            // A key that names its schema by GUID would not be found by a lookup, which names it by id.
+            // A key that names its schema by GUID would not be found by a lookup, which names it by
+            // id.
             if let Some(key) = key.filter(|_| names_guid) {
                 record.key = Some(encode(&keys, topic, &key)?);
             }

@@ -12,14 +12,17 @@ use crate::{
 use std::{hash::Hash, sync::Arc};
 
 impl<K: Datum + Hash, V: Datum> KStream<K, V> {
-    /// Gives every record another key and value, which an async function finds. A null value gives a null key.
+    /// Gives every record another key and value, which an async function finds. A null value gives
+    /// a null key.
     ///
-    /// - Many calls run at once, within the limits of `concurrency`. Those with the same key run one after the other.
-    /// - Results go on in the order of the records, and with their timestamps. Windows, joins and timers behind this
-    ///   operator see what they would see behind [`map`](Self::map).
-    /// - An error or a panic goes to the [`ErrorPolicy`](crate::ErrorPolicy), unless it is marked as
-    ///   [`Unavailable`](crate::serde::Unavailable).
-    /// - A commit waits for all calls. After a crash the calls since the last commit are made again, under both guarantees.
+    /// - Many calls run at once, within the limits of `concurrency`. Those with the same key run
+    ///   one after the other.
+    /// - Results go on in the order of the records, and with their timestamps. Windows, joins and
+    ///   timers behind this operator see what they would see behind [`map`](Self::map).
+    /// - An error or a panic goes to the [`ErrorPolicy`](crate::ErrorPolicy), unless it is marked
+    ///   as [`Unavailable`](crate::serde::Unavailable).
+    /// - A commit waits for all calls. After a crash the calls since the last commit are made
+    ///   again, under both guarantees.
     ///
     /// ```
     /// use mainstem_streams::{prelude::*, serde::Str, BoxError, Concurrency, TestDriver};
@@ -68,7 +71,8 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
         mapped.with_other_keys()
     }
 
-    /// Gives every record another value, by the rules of [`map_async`](Self::map_async). A null value stays null.
+    /// Gives every record another value, by the rules of [`map_async`](Self::map_async). A null
+    /// value stays null.
     pub fn map_values_async<V2: Datum, E: Into<BoxError>, R>(
         &self,
         concurrency: Concurrency,
@@ -88,7 +92,8 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
         mapped.with_keys_of(self)
     }
 
-    /// Makes any number of records of each, with the same key, by the rules of [`map_async`](Self::map_async).
+    /// Makes any number of records of each, with the same key, by the rules of
+    /// [`map_async`](Self::map_async).
     pub fn flat_map_values_async<V2: Datum, I: IntoIterator<Item = V2>, E: Into<BoxError>, R>(
         &self,
         concurrency: Concurrency,
@@ -116,7 +121,8 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
         mapped.with_keys_of(self)
     }
 
-    /// Keeps the records for which the function is true, by the rules of [`map_async`](Self::map_async).
+    /// Keeps the records for which the function is true, by the rules of
+    /// [`map_async`](Self::map_async).
     pub fn filter_async<E: Into<BoxError>, R>(
         &self,
         concurrency: Concurrency,
@@ -144,8 +150,9 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
         filtered
     }
 
-    /// Awaits a function for every record that has a value, by the rules of [`map_async`](Self::map_async), and ends the
-    /// stream. No record is committed before its call has ended.
+    /// Awaits a function for every record that has a value, by the rules of
+    /// [`map_async`](Self::map_async), and ends the stream. No record is committed before its call
+    /// has ended.
     pub fn for_each_async<E: Into<BoxError>, R>(
         &self,
         concurrency: Concurrency,
@@ -159,8 +166,8 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
         });
     }
 
-    /// Hands records to an async processor, by the rules of [`map_async`](Self::map_async). A task makes its own one with
-    /// the function.
+    /// Hands records to an async processor, by the rules of [`map_async`](Self::map_async). A task
+    /// makes its own one with the function.
     pub fn process_async<P: AsyncProcessor<K, V>>(
         &self,
         concurrency: Concurrency,
@@ -170,8 +177,8 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
             .with_other_keys()
     }
 
-    /// As [`process_async`](Self::process_async), for a processor that leaves the key as it is. A join or an aggregate behind
-    /// it then needs no repartition topic.
+    /// As [`process_async`](Self::process_async), for a processor that leaves the key as it is. A
+    /// join or an aggregate behind it then needs no repartition topic.
     pub fn process_values_async<P: AsyncProcessor<K, V, Key = K>>(
         &self,
         concurrency: Concurrency,

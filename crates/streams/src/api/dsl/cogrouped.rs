@@ -162,7 +162,8 @@ impl<K: Datum, A: Datum> CogroupedStream<K, A> {
         (named, materialized)
     }
 
-    /// Adds an operator for each stream, and the one that merges their changes, whose keys are `Key`.
+    /// Adds an operator for each stream, and the one that merges their changes, whose keys are
+    /// `Key`.
     fn write<Key: Datum>(
         &self,
         start: impl Fn() -> A + Send + Sync + 'static,
@@ -294,8 +295,8 @@ pub struct CogroupedSessions<K, A> {
 }
 
 impl<K: Datum, A: Datum> CogroupedSessions<K, A> {
-    /// The aggregate of all streams for each session, which begins with `start`. `merge` makes one aggregate of two
-    /// sessions that a record has connected.
+    /// The aggregate of all streams for each session, which begins with `start`. `merge` makes one
+    /// aggregate of two sessions that a record has connected.
     pub fn aggregate(
         self,
         start: impl Fn() -> A + Send + Sync + 'static,

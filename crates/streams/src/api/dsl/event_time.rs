@@ -24,8 +24,9 @@ use crate::{
 use std::{sync::Arc, time::Duration};
 
 impl<K: Datum, V: Datum> KStream<K, V> {
-    /// As [`repartition`](Self::repartition), but the rows that one step of a task has for a partition share a record. It leaves out
-    /// null values. The serde chooses the partitions, so the result can be joined only with another such stream.
+    /// As [`repartition`](Self::repartition), but the rows that one step of a task has for a
+    /// partition share a record. It leaves out null values. The serde chooses the partitions, so
+    /// the result can be joined only with another such stream.
     #[must_use]
     pub fn repartition_packed(&self, name: &str, serde: Arc<dyn PackedSerde<K, V>>) -> Self {
         let graph = &self.graph;
@@ -40,8 +41,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         Self::new(graph, source, node, None, None)
     }
 
-    /// Adds an [`EventTimeOperator`](crate::EventTimeOperator) and its store, which both get this name. It has a clock only if
-    /// it has a grace period. Records are not repartitioned for it.
+    /// Adds an [`EventTimeOperator`](crate::EventTimeOperator) and its store, which both get this
+    /// name. It has a clock only if it has a grace period. Records are not repartitioned for it.
     pub fn operate<R: Datum>(
         &self,
         name: &str,
@@ -69,8 +70,9 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         results
     }
 
-    /// As [`to_table`](Self::to_table), for a stream that has all records of a key in one partition, whichever that is. So the
-    /// table must not be joined. It gets its store only if a later operator needs old values.
+    /// As [`to_table`](Self::to_table), for a stream that has all records of a key in one
+    /// partition, whichever that is. So the table must not be joined. It gets its store only if a
+    /// later operator needs old values.
     pub fn to_local_table(&self, materialized: Materialized<K, V>) -> KTable<K, V> {
         let graph = &self.graph;
         let name = graph.generate("KSTREAM-TOTABLE-");
@@ -119,9 +121,11 @@ impl<K: Datum, V: Datum> KTable<K, V> {
 }
 
 impl<K: Datum, V: Datum> KTable<Windowed<K>, V> {
-    /// Returns the final results of windows without their keys. Each has the last millisecond of its window as its timestamp.
+    /// Returns the final results of windows without their keys. Each has the last millisecond of
+    /// its window as its timestamp.
     ///
-    /// Behind a repartition topic, the windows then also close in partitions that get no later record.
+    /// Behind a repartition topic, the windows then also close in partitions that get no later
+    /// record.
     pub fn to_final_results(&self) -> KStream<K, V> {
         let make = stateless(
             |context: &mut Context<'_, StreamRecord<K, V>>,
@@ -129,7 +133,8 @@ impl<K: Datum, V: Datum> KTable<Windowed<K>, V> {
                 let (Some(key), Some(_)) = (&record.key, &record.value) else {
                     return Ok(());
                 };
-                // A session includes its end. Watermarks stay true, because no timestamp gets smaller.
+                // A session includes its end. Watermarks stay true, because no timestamp gets
+                // smaller.
                 let timestamp = record.timestamp.max(key.window.end - 1);
                 context.forward(record.with_key(None).at(timestamp))
             },

@@ -22,8 +22,8 @@ use crate::{
 use std::sync::Arc;
 
 impl<K: Datum, V: Datum> KTable<K, V> {
-    /// Joins each row with the row of another table whose key it names. Rows that name none, or one that does not exist, are
-    /// not in the result.
+    /// Joins each row with the row of another table whose key it names. Rows that name none, or one
+    /// that does not exist, are not in the result.
     ///
     /// ```
     /// use mainstem_streams::{prelude::*, serde::Str, TestDriver};
@@ -83,8 +83,9 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         )
     }
 
-    /// Gives the topics and the store of the next join by foreign key the names that Kafka Streams generates. `first` is
-    /// the number in the name of the subscription topic. Use it together with [`named`](Self::named).
+    /// Gives the topics and the store of the next join by foreign key the names that Kafka Streams
+    /// generates. `first` is the number in the name of the subscription topic. Use it together with
+    /// [`named`](Self::named).
     #[must_use]
     pub fn numbered_foreign_join(&self, first: u32) -> Self {
         Self {

@@ -100,7 +100,8 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
         node
     }
 
-    /// Returns the name of an aggregate's operator, the node before it, and its store with a name and keys.
+    /// Returns the name of an aggregate's operator, the node before it, and its store with a name
+    /// and keys.
     pub(super) fn begin_aggregate<A: Datum>(
         &self,
         prefix: &str,
@@ -166,8 +167,10 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
 
     /// As [`aggregate`](Self::aggregate), with a function that changes the aggregate.
     ///
-    /// An aggregate that stays decoded ([`Serde::size_in_memory`](crate::serde::Serde::size_in_memory)) is then not cloned
-    /// for each record. In return, if `add` panics and the record is skipped, it may keep what `add` has changed by then.
+    /// An aggregate that stays decoded
+    /// ([`Serde::size_in_memory`](crate::serde::Serde::size_in_memory)) is then not cloned for each
+    /// record. In return, if `add` panics and the record is skipped, it may keep what `add` has
+    /// changed by then.
     pub fn aggregate_in_place<A: Datum>(
         &self,
         start: impl Fn() -> A + Send + Sync + 'static,
@@ -237,7 +240,8 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
         )
     }
 
-    /// Combines the values of each key into one of the same type. `subtract` takes out the value that a row had before.
+    /// Combines the values of each key into one of the same type. `subtract` takes out the value
+    /// that a row had before.
     pub fn reduce(
         &self,
         add: impl Fn(V, &V) -> V + Send + Sync + 'static,
@@ -256,7 +260,8 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
         )
     }
 
-    /// Combines the values of each key into an aggregate. `subtract` takes out the value that a row had before.
+    /// Combines the values of each key into an aggregate. `subtract` takes out the value that a row
+    /// had before.
     pub fn aggregate<A: Datum>(
         &self,
         start: impl Fn() -> A + Send + Sync + 'static,

@@ -50,7 +50,8 @@ impl<K: Datum, A: Datum, B: Datum> StreamJoined<K, A, B> {
     }
 
     /// Gives the stores the names that Java generates for a join without a store name, such as
-    /// `KSTREAM-JOINTHIS-0000000008-store` for 8. The join then continues from the changelogs of that application.
+    /// `KSTREAM-JOINTHIS-0000000008-store` for 8. The join then continues from the changelogs of
+    /// that application.
     #[must_use]
     pub fn numbered_stores(self, number: u32) -> Self {
         Self {
@@ -123,8 +124,8 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         )
     }
 
-    /// As [`join_stream`](Self::join_stream), and every record of this stream is in the result. One without a partner comes
-    /// when none can come any more.
+    /// As [`join_stream`](Self::join_stream), and every record of this stream is in the result. One
+    /// without a partner comes when none can come any more.
     pub fn left_join_stream<B: Datum, R: Datum>(
         &self,
         other: &KStream<K, B>,

@@ -1,4 +1,5 @@
-//! What a method of the DSL may be told besides its functions: names, serdes, and how state is kept.
+//! What a method of the DSL may be told besides its functions: names, serdes, and how state is
+//! kept.
 
 use crate::{
     model::{
@@ -68,8 +69,8 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
         }
     }
 
-    /// Takes the time of a record from its content. The second argument is the largest time of the partition so far.
-    /// A record with a negative time is skipped.
+    /// Takes the time of a record from its content. The second argument is the largest time of the
+    /// partition so far. A record with a negative time is skipped.
     ///
     /// Records that cannot be read keep the time that they came with.
     #[must_use]
@@ -80,8 +81,8 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
         self.extracting(extract, |_| None)
     }
 
-    /// As [`timestamps`](Self::timestamps), but each record is deserialized once instead of twice. In return, up to 256
-    /// waiting records of each partition take memory in both forms.
+    /// As [`timestamps`](Self::timestamps), but each record is deserialized once instead of twice.
+    /// In return, up to 256 waiting records of each partition take memory in both forms.
     #[must_use]
     pub fn decoded_timestamps(
         self,
@@ -169,8 +170,9 @@ impl<K: Datum, V: Datum> Produced<K, V> {
         }
     }
 
-    /// Chooses the partition of each record. The second argument is the number of the topic's partitions; a result that is
-    /// not below it fails the record. [`KStream::to_chosen`](crate::KStream::to_chosen) cannot have a partitioner.
+    /// Chooses the partition of each record. The second argument is the number of the topic's
+    /// partitions; a result that is not below it fails the record.
+    /// [`KStream::to_chosen`](crate::KStream::to_chosen) cannot have a partitioner.
     ///
     /// ```
     /// # use mainstem_streams::{prelude::*, serde::{I64, Str}};
@@ -240,8 +242,8 @@ impl<K: Datum, V: Datum> Repartitioned<K, V> {
         }
     }
 
-    /// How many partitions the topic has, and with it how many tasks can share what is behind it. Without this call as many
-    /// as the topics that the stream comes from.
+    /// How many partitions the topic has, and with it how many tasks can share what is behind it.
+    /// Without this call as many as the topics that the stream comes from.
     #[must_use]
     pub fn partitions(self, partitions: u32) -> Self {
         Self {
@@ -252,7 +254,8 @@ impl<K: Datum, V: Datum> Repartitioned<K, V> {
 
     /// Chooses the partition of each record, as [`Produced::partitioner`] does.
     ///
-    /// Joins and aggregates behind it are only right if all records of a key get the same partition, in all joined topics.
+    /// Joins and aggregates behind it are only right if all records of a key get the same
+    /// partition, in all joined topics.
     #[must_use]
     pub fn partitioner(
         self,
@@ -298,8 +301,8 @@ impl<K: Datum, V: Datum> Joined<K, V> {
         }
     }
 
-    /// Lets records wait this long, by stream time, so that values of the table that belong to their time can still come.
-    /// The table must be [versioned](Materialized::versioned).
+    /// Lets records wait this long, by stream time, so that values of the table that belong to
+    /// their time can still come. The table must be [versioned](Materialized::versioned).
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
         Self {
@@ -321,7 +324,8 @@ named!(
 
 /// How the values of a table are kept.
 ///
-/// A store needs a name, because its state and its changelog are found by it. Only tables that nobody reads need none.
+/// A store needs a name, because its state and its changelog are found by it. Only tables that
+/// nobody reads need none.
 pub struct Materialized<K, V> {
     pub(super) name: Option<String>,
     pub(super) keys: Option<DynSerde<K>>,
@@ -385,8 +389,8 @@ impl<K: Datum, V: Datum> Materialized<K, V> {
         self
     }
 
-    /// Keeps the values that a key had, as far back as this. A stream that is joined with the table then finds the value of
-    /// its record's own time.
+    /// Keeps the values that a key had, as far back as this. A stream that is joined with the table
+    /// then finds the value of its record's own time.
     ///
     /// ```
     /// use mainstem_streams::{prelude::*, serde::{I64, Str}, TestDriver};
@@ -412,17 +416,20 @@ impl<K: Datum, V: Datum> Materialized<K, V> {
         self
     }
 
-    /// How long windows are kept, counted from their start. At least as long as they can still change.
+    /// How long windows are kept, counted from their start. At least as long as they can still
+    /// change.
     #[must_use]
     pub fn retention(mut self, retention: Duration) -> Self {
         self.options.retention = Some(retention);
         self
     }
 
-    /// Gives each aggregate sets of any size, in a second store whose name ends with `-Values`. `spill` is called after
-    /// each change of an aggregate, and can move values from it into its sets.
+    /// Gives each aggregate sets of any size, in a second store whose name ends with `-Values`.
+    /// `spill` is called after each change of an aggregate, and can move values from it into its
+    /// sets.
     ///
-    /// It is for the aggregates of one grouped stream or table. With sliding windows or cogroups, `spill` is never called.
+    /// It is for the aggregates of one grouped stream or table. With sliding windows or cogroups,
+    /// `spill` is never called.
     #[must_use]
     pub fn with_multisets(
         self,
@@ -484,7 +491,8 @@ impl<K: Datum, V: Datum> Materialized<K, V> {
         self.options.spec(graph, self.store_name(), kind)
     }
 
-    /// Returns the table with this store. If it is not `stored`, it keeps values only when a later operator needs them.
+    /// Returns the table with this store. If it is not `stored`, it keeps values only when a later
+    /// operator needs them.
     pub(super) fn table(&self, graph: &Graph, stored: bool) -> Arc<StoredTable<K, V>> {
         StoredTable::new(
             self.format(graph),
@@ -538,7 +546,8 @@ impl StoreOptions {
         let retention = self.retention.map_or(needed, millis);
         if retention < needed {
             tracing::warn!(
-                "the retention of store {name} has no effect: its windows are needed for {needed} ms"
+                "the retention of store {name} has no effect: its windows are needed for \
+                 {needed} ms"
             );
         }
         retention.max(needed)

@@ -11,17 +11,19 @@ use client::TopicPartition;
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct RecordContext<'a> {
-    /// The partition and offset of the input record that has caused this one. `None` if a timer has.
+    /// The partition and offset of the input record that has caused this one. `None` if a timer
+    /// has.
     pub origin: Option<(&'a TopicPartition, i64)>,
     /// The wall clock, in milliseconds since 1970.
     pub wall_time: i64,
 }
 
 impl<K: Datum, V: Datum> KStream<K, V> {
-    /// Makes another record of each, or fails it. The function sees nulls, the time and the headers. It must not give the
-    /// record another key, because no repartition follows.
+    /// Makes another record of each, or fails it. The function sees nulls, the time and the
+    /// headers. It must not give the record another key, because no repartition follows.
     ///
-    /// A [`Processor`](crate::Processor) can do the same, but makes its task take one record at a time.
+    /// A [`Processor`](crate::Processor) can do the same, but makes its task take one record at a
+    /// time.
     ///
     /// ```
     /// # use mainstem_streams::{prelude::*, serde::{I64, Str}, TestDriver};

@@ -33,11 +33,12 @@ use std::{
 
 /// A stream of records with keys of type `K` and values of type `V`.
 ///
-/// Keys and values may be null. A function gets the key as an `Option`. It is never called for a null value: its result is
-/// then taken to be null, so that `filter` drops such records and `map_values` keeps them. To see them use
-/// [`flat_map_records`](Self::flat_map_records).
+/// Keys and values may be null. A function gets the key as an `Option`. It is never called for a
+/// null value: its result is then taken to be null, so that `filter` drops such records and
+/// `map_values` keeps them. To see them use [`flat_map_records`](Self::flat_map_records).
 ///
-/// A function that panics fails the current record, about which the [`ErrorPolicy`](crate::ErrorPolicy) decides.
+/// A function that panics fails the current record, about which the
+/// [`ErrorPolicy`](crate::ErrorPolicy) decides.
 pub struct KStream<K, V> {
     pub(super) graph: Graph,
     pub(super) name: String,
@@ -243,7 +244,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         &self,
         map: impl Fn(Option<&K>, &V) -> I + Send + Sync + 'static,
     ) -> KStream<K, V2> {
-        /// The values of one record go on in batches of this size, so that they need not fit into memory together.
+        /// The values of one record go on in batches of this size, so that they need not fit into
+        /// memory together.
         const BATCH: usize = 16;
         self.then_values("KSTREAM-FLATMAPVALUES-", move |context, record| {
             let Some(value) = &record.value else {
@@ -345,7 +347,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         }
     }
 
-    /// Gives every record another key of the same type. It drops those that get none, and those with a null value.
+    /// Gives every record another key of the same type. It drops those that get none, and those
+    /// with a null value.
     #[must_use]
     pub fn filter_map_key(
         &self,
@@ -391,8 +394,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         drop(end);
     }
 
-    /// One stream with the records of both, each in its own order. A stream that is merged with itself has each record
-    /// once.
+    /// One stream with the records of both, each in its own order. A stream that is merged with
+    /// itself has each record once.
     pub fn merge(&self, other: &Self) -> Self {
         let name = self.graph.name(self.next_name.as_deref(), "KSTREAM-MERGE-");
         let make = pass_through::<StreamRecord<K, V>>();
@@ -452,7 +455,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         Branches { stream, conditions }
     }
 
-    /// Writes the stream to a topic of its own and reads it back, so that records lie in the partitions of their keys.
+    /// Writes the stream to a topic of its own and reads it back, so that records lie in the
+    /// partitions of their keys.
     pub fn repartition(&self, repartitioned: Repartitioned<K, V>) -> Self {
         let unnamed = repartitioned
             .name
@@ -479,7 +483,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         Self::new(&self.graph, name, node, Some(keys), Some(values))
     }
 
-    /// The stream with its records in the partitions of their keys. `unnamed` is the call that would have given a name.
+    /// The stream with its records in the partitions of their keys. `unnamed` is the call that
+    /// would have given a name.
     pub(super) fn partitioned_by_key(
         &self,
         prefix: &str,
@@ -611,8 +616,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         GroupedStream::new(named.select_key(select), grouped)
     }
 
-    /// Hands records to a processor that the program has written itself, with the stores that it may use. A task makes its own
-    /// one with the function.
+    /// Hands records to a processor that the program has written itself, with the stores that it
+    /// may use. A task makes its own one with the function.
     pub fn process<P: Processor<K, V>>(
         &self,
         stores: &[&str],
@@ -628,8 +633,9 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         }
     }
 
-    /// As [`process`](Self::process), for a processor that leaves the key as it is. The records stay where they are then, so
-    /// that a join or an aggregate behind it needs no repartition topic.
+    /// As [`process`](Self::process), for a processor that leaves the key as it is. The records
+    /// stay where they are then, so that a join or an aggregate behind it needs no repartition
+    /// topic.
     pub fn process_values<P: Processor<K, V, Key = K>>(
         &self,
         stores: &[&str],
@@ -687,7 +693,8 @@ fn branching<K: Datum, V: Datum>(conditions: Vec<Condition<K, V>>) -> NodeFactor
     )
 }
 
-/// The branches of a stream, in the order in which their conditions are tried. Made by [`KStream::split`].
+/// The branches of a stream, in the order in which their conditions are tried. Made by
+/// [`KStream::split`].
 pub struct Branches<K, V> {
     stream: KStream<K, V>,
     conditions: Arc<Mutex<Vec<Condition<K, V>>>>,
@@ -700,7 +707,8 @@ impl<K, V> fmt::Debug for Branches<K, V> {
 }
 
 impl<K: Datum, V: Datum> Branches<K, V> {
-    /// The records for which the condition is true, and none before it. Records with a null value fit no condition.
+    /// The records for which the condition is true, and none before it. Records with a null value
+    /// fit no condition.
     pub fn branch(
         &mut self,
         condition: impl Fn(Option<&K>, &V) -> bool + Send + Sync + 'static,

@@ -20,8 +20,8 @@ pub struct Suppressed {
 }
 
 impl Suppressed {
-    /// Sends the last change of a key when this time has passed since the first one, by stream time. The name is that of the
-    /// operator, and of its store.
+    /// Sends the last change of a key when this time has passed since the first one, by stream
+    /// time. The name is that of the operator, and of its store.
     pub fn until_time(name: impl Into<String>, wait: Duration) -> Self {
         Self {
             name: name.into(),
@@ -125,10 +125,12 @@ impl<K: Datum, V: Datum> KTable<K, V> {
 }
 
 impl<K: Datum, V: Datum> KTable<Windowed<K>, V> {
-    /// Sends one result for each window, when it takes no more records in. The name is that of the operator, and of its store.
+    /// Sends one result for each window, when it takes no more records in. The name is that of the
+    /// operator, and of its store.
     ///
-    /// As in Kafka Streams, a session or a sliding window is sent one millisecond early. A record that still comes in that
-    /// millisecond gives a second result. [`emit_on_close`](crate::SessionStream::emit_on_close) sends only one.
+    /// As in Kafka Streams, a session or a sliding window is sent one millisecond early. A record
+    /// that still comes in that millisecond gives a second result.
+    /// [`emit_on_close`](crate::SessionStream::emit_on_close) sends only one.
     pub fn suppress_until_close(&self, name: &str) -> Self {
         let grace = self.graph.grace(self.node).unwrap_or_else(|| {
             self.graph.problem(format!(

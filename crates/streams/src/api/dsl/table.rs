@@ -32,7 +32,8 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-/// A table with keys of type `K` and values of type `V`. Neither is ever null: a null value deletes its key.
+/// A table with keys of type `K` and values of type `V`. Neither is ever null: a null value deletes
+/// its key.
 pub struct KTable<K, V> {
     pub(super) graph: Graph,
     pub(super) name: String,
@@ -108,8 +109,9 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         }
     }
 
-    /// Returns how queries read this table from a key-value store: its own, or that of the table which it is filtered
-    /// and mapped from. `None` for a table with windows, and for the result of a join by key that has no store.
+    /// Returns how queries read this table from a key-value store: its own, or that of the table
+    /// which it is filtered and mapped from. `None` for a table with windows, and for the result of
+    /// a join by key that has no store.
     pub fn reader(&self) -> Option<TableReader<K, V>> {
         self.view.reader()
     }
@@ -151,10 +153,11 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         self.filter_with(keep, None, None)
     }
 
-    /// [`filter`](Self::filter) for an application that has sent rows under another condition before.
+    /// [`filter`](Self::filter) for an application that has sent rows under another condition
+    /// before.
     ///
-    /// `filter` sends a tombstone only if the old value of a key meets `keep`. This also sends one if `was_sent` is true for
-    /// the old value, which is `None` for a new key.
+    /// `filter` sends a tombstone only if the old value of a key meets `keep`. This also sends one
+    /// if `was_sent` is true for the old value, which is `None` for a new key.
     pub fn filter_replacing(
         &self,
         keep: impl Fn(&K, &V) -> bool + Send + Sync + 'static,
@@ -251,7 +254,8 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         KTable::new(graph, name, node, self.keys.clone(), values, view)
     }
 
-    /// Groups rows by another key, which a function finds together with the value that counts there.
+    /// Groups rows by another key, which a function finds together with the value that counts
+    /// there.
     pub fn group_by<K2: Datum + PartialEq, V2: Datum>(
         &self,
         select: impl Fn(&K, &V) -> (K2, V2) + Send + Sync + 'static,
@@ -356,7 +360,8 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         self.join_with(other, left(join), LEFT, Some(materialized))
     }
 
-    /// Joins rows with the same key. Every row of both tables is in the result. At least one value is there.
+    /// Joins rows with the same key. Every row of both tables is in the result. At least one value
+    /// is there.
     pub fn outer_join<V2: Datum, R: Datum>(
         &self,
         other: &KTable<K, V2>,
@@ -431,7 +436,8 @@ impl<K: Datum, V: Datum> KTable<K, V> {
     }
 }
 
-/// Writes out the operator that makes a table of a stream. Only now is it known whether anybody needs its store.
+/// Writes out the operator that makes a table of a stream. Only now is it known whether anybody
+/// needs its store.
 pub(super) fn write_table_source<K: Datum, V: Datum>(
     builder: &mut Builder,
     name: &str,

@@ -108,7 +108,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         KStream::new(graph, name, node, stream.keys, None)
     }
 
-    /// Joins each record with the value of a global table, whose key a function finds. Records without one are dropped.
+    /// Joins each record with the value of a global table, whose key a function finds. Records
+    /// without one are dropped.
     pub fn join_global<K2: Datum, T: Datum, R: Datum>(
         &self,
         table: &GlobalTable<K2, T>,

@@ -271,11 +271,12 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
         )
     }
 
-    /// As [`aggregate_in_place`](Self::aggregate_in_place), but faster for hopping windows whose aggregates
-    /// [stay decoded](crate::serde::Serde::size_in_memory). Consecutive records with the same key and windows are aggregated only once.
+    /// As [`aggregate_in_place`](Self::aggregate_in_place), but faster for hopping windows whose
+    /// aggregates [stay decoded](crate::serde::Serde::size_in_memory). Consecutive records with the
+    /// same key and windows are aggregated only once.
     ///
-    /// `combine` adds the aggregate of such records to that of a window. It must give what adding them one by one gives. If it
-    /// panics, the task stops.
+    /// `combine` adds the aggregate of such records to that of a window. It must give what adding
+    /// them one by one gives. If it panics, the task stops.
     pub fn aggregate_in_slices<A: Datum>(
         &self,
         start: impl Fn() -> A + Send + Sync + 'static,
@@ -368,8 +369,8 @@ impl<K: Datum, V: Datum> SessionStream<K, V> {
         )
     }
 
-    /// Combines the values of each session into an aggregate that begins with `start`. `merge` makes one aggregate of two
-    /// sessions that a record has connected.
+    /// Combines the values of each session into an aggregate that begins with `start`. `merge`
+    /// makes one aggregate of two sessions that a record has connected.
     pub fn aggregate<A: Datum>(
         &self,
         start: impl Fn() -> A + Send + Sync + 'static,
@@ -385,9 +386,11 @@ impl<K: Datum, V: Datum> SessionStream<K, V> {
         )
     }
 
-    /// As [`aggregate`](Self::aggregate), with a function that changes the aggregate. See [`GroupedStream::aggregate_in_place`].
+    /// As [`aggregate`](Self::aggregate), with a function that changes the aggregate. See
+    /// [`GroupedStream::aggregate_in_place`].
     ///
-    /// Merging `start` with an aggregate must give that aggregate, because `merge` may be left out for a session that only grows.
+    /// Merging `start` with an aggregate must give that aggregate, because `merge` may be left out
+    /// for a session that only grows.
     pub fn aggregate_in_place<A: Datum>(
         &self,
         start: impl Fn() -> A + Send + Sync + 'static,

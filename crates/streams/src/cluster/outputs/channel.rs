@@ -112,8 +112,8 @@ impl Channel {
         self.send(to_send(record, &headers, partition)).await
     }
 
-    /// Sends a record, and waits for the response. The inner error is the record's own. Without transactions, it costs no
-    /// other record its delivery.
+    /// Sends a record, and waits for the response. The inner error is the record's own. Without
+    /// transactions, it costs no other record its delivery.
     pub(super) async fn send_alone(
         &mut self,
         record: &OutputRecord,
@@ -124,8 +124,8 @@ impl Channel {
         Ok(flushed.and(delivery.wait().await).map(|_| delivery))
     }
 
-    /// The outer error says that the session has lapsed, so that the producer holds the records back. In a transaction,
-    /// a failure is left to the next send or commit.
+    /// The outer error says that the session has lapsed, so that the producer holds the records
+    /// back. In a transaction, a failure is left to the next send or commit.
     pub(super) async fn flush(&self) -> Result<Result<(), client::Error>, client::Error> {
         match &self.writer {
             Writer::Plain(producer) => self.during_session(producer.flush()).await,
@@ -184,8 +184,8 @@ impl Channel {
 
     /// Waits until everything is delivered, and commits the offsets with it.
     ///
-    /// Without transactions, a commit can be repeated if the group rebalances or the session has lapsed. That is returned
-    /// as `Ok(Some(reason))`.
+    /// Without transactions, a commit can be repeated if the group rebalances or the session has
+    /// lapsed. That is returned as `Ok(Some(reason))`.
     pub(super) async fn commit(
         &mut self,
         member: &GroupMetadata,

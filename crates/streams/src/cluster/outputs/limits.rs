@@ -1,7 +1,7 @@
 //! Pure: foresees which records a topic refuses.
 //!
-//! A broker refuses a whole batch for one record, and that also ends a transaction. So a record that it certainly refuses
-//! is not sent, and one that it may refuse is sent alone.
+//! A broker refuses a whole batch for one record, and that also ends a transaction. So a record
+//! that it certainly refuses is not sent, and one that it may refuse is sent alone.
 
 use crate::model::record::OutputRecord;
 use client::ErrorCode;
@@ -9,7 +9,8 @@ use client::ErrorCode;
 /// What a record takes at most in a request, apart from its bytes.
 pub(super) const OVERHEAD: usize = 128;
 
-/// The settings of a topic that decide which records it takes. The default stands for settings that cannot be read.
+/// The settings of a topic that decide which records it takes. The default stands for settings that
+/// cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Limits {
     /// Whether the topic is compacted.
@@ -66,7 +67,8 @@ impl Limits {
         }
     }
 
-    /// Judges a record with `size` bytes. The broker has its own clock, so no timestamp is certainly refused.
+    /// Judges a record with `size` bytes. The broker has its own clock, so no timestamp is
+    /// certainly refused.
     pub(super) fn judge(
         &self,
         record: &OutputRecord,
@@ -95,7 +97,8 @@ impl Limits {
     }
 }
 
-/// Whether a broker has refused records for what they contain, so that sending them again cannot help.
+/// Whether a broker has refused records for what they contain, so that sending them again cannot
+/// help.
 pub(super) fn is_refusal(error: &client::Error) -> bool {
     let codes = [
         ErrorCode::INVALID_RECORD,

@@ -1,4 +1,5 @@
-//! The settings of an application's clients: its defaults, and over them those that were given as text.
+//! The settings of an application's clients: its defaults, and over them those that were given as
+//! text.
 
 use super::refusal;
 use crate::instance::config::{Config, Guarantee};
@@ -94,7 +95,8 @@ impl Clients {
             ..consumer.clone()
         };
 
-        // A task that opens must not wait for a fetch of the standbys, which may have nothing to read.
+        // A task that opens must not wait for a fetch of the standbys, which may have nothing to
+        // read.
         let restore = consumer::Config {
             max_wait: Duration::from_millis(100),
             prefetch: 2 * MIN_CLIENT_MEMORY,
@@ -223,8 +225,8 @@ impl Resolver<'_> {
         })
     }
 
-    /// Applies the settings without a prefix, and over them those with each of `prefixes`. Returns the settings of
-    /// connections, and whether a prefixed setting is among them.
+    /// Applies the settings without a prefix, and over them those with each of `prefixes`. Returns
+    /// the settings of connections, and whether a prefixed setting is among them.
     fn apply<C>(
         &mut self,
         prefixes: &[&str],

@@ -9,7 +9,8 @@ use transport::settings::table::keys;
 const JAVA_CLASS: &str = "Java classes cannot be loaded; remove it";
 
 pub(super) static POLICY: LazyLock<Policy> = LazyLock::new(|| {
-    // Without a prefix, a setting counts for each client that has it. Of two rules for a key, the later one wins.
+    // Without a prefix, a setting counts for each client that has it. Of two rules for a key, the
+    // later one wins.
     let unprefixed = producer_policy().clone().obey(consumer_policy().obeyed());
     let mut policy = unprefixed
         .include("", &consumer_overrides())
@@ -88,7 +89,14 @@ fn producer_overrides() -> Policy {
 /// The settings of Kafka Streams itself that are not obeyed.
 fn application() -> Policy {
     Policy::new()
-        .refuse(["processor.wrapper.class", "default.client.supplier", "task.assignor.class"], JAVA_CLASS)
+        .refuse(
+            [
+                "processor.wrapper.class",
+                "default.client.supplier",
+                "task.assignor.class",
+            ],
+            JAVA_CLASS,
+        )
         .refuse_unless(
             "default.timestamp.extractor",
             &["org.apache.kafka.streams.processor.FailOnInvalidTimestamp"],
@@ -97,7 +105,8 @@ fn application() -> Policy {
         .refuse_unless(
             "ensure.explicit.internal.resource.naming",
             &["false"],
-            "names are required unless the topology calls `StreamsBuilder::generated_names`; remove it",
+            "names are required unless the topology calls `StreamsBuilder::generated_names`; \
+             remove it",
         )
         .refuse_unless(
             "windowstore.changelog.additional.retention.ms",
@@ -115,14 +124,30 @@ fn application() -> Policy {
             "the topology names all its serdes",
         )
         .without_effect(
-            ["default.dsl.store", "dsl.store.suppliers.class", "rocksdb.config.setter"],
+            [
+                "default.dsl.store",
+                "dsl.store.suppliers.class",
+                "rocksdb.config.setter",
+            ],
             "state stores are in memory, or in `state.dir`, and do not use RocksDB",
         )
-        .without_effect(["state.cleanup.delay.ms"], "the state of tasks that have moved is kept")
-        .without_effect(["topology.optimization"], "the topology runs as it is written")
-        .without_effect(["upgrade.from"], "instances agree on the version of their protocol by themselves")
+        .without_effect(
+            ["state.cleanup.delay.ms"],
+            "the state of tasks that have moved is kept",
+        )
+        .without_effect(
+            ["topology.optimization"],
+            "the topology runs as it is written",
+        )
+        .without_effect(
+            ["upgrade.from"],
+            "instances agree on the version of their protocol by themselves",
+        )
         .without_effect(["poll.ms"], "a thread wakes up when records arrive")
-        .without_effect(["client.tag.*", "rack.aware.assignment.*"], "tasks are not assigned by rack")
+        .without_effect(
+            ["client.tag.*", "rack.aware.assignment.*"],
+            "tasks are not assigned by rack",
+        )
         .without_effect(
             ["built.in.metrics.version", "log.summary.interval.ms"],
             "`Application::metrics` returns the metrics",

@@ -29,16 +29,19 @@ fn opened(text: &str) -> (Config, Tuning, Clients) {
 #[test]
 fn every_obeyed_setting_changes_something() {
     let examples = "application.id=other application.server=a:1 num.stream.threads=2 \
-        processing.guarantee=exactly_once_v2 group.protocol=streams commit.interval.ms=7 cache.max.bytes.buffering=0 \
-        statestore.cache.max.bytes=7 state.dir=state replication.factor=3 buffered.records.per.partition=7 \
-        task.timeout.ms=7 max.task.idle.ms=-1 repartition.purge.interval.ms=7 session.timeout.ms=7 \
-        heartbeat.interval.ms=7 max.poll.interval.ms=7 group.instance.id=a num.standby.replicas=1 \
-        max.warmup.replicas=7 acceptable.recovery.lag=7 probing.rebalance.interval.ms=70000 \
-        deserialization.exception.handler=org.apache.kafka.streams.errors.LogAndFailExceptionHandler \
-        processing.exception.handler=org.apache.kafka.streams.errors.LogAndFailProcessingExceptionHandler \
-        production.exception.handler=org.apache.kafka.streams.errors.DefaultProductionExceptionHandler \
-        mainstem.watermark.mode=off mainstem.watermark.idle.timeout.ms=7 mainstem.watermark.stall.timeout.ms=7 \
-        mainstem.timestamp.after.max.ms=topics errors.dead.letter.queue.topic.name=failed";
+         processing.guarantee=exactly_once_v2 group.protocol=streams commit.interval.ms=7 \
+         cache.max.bytes.buffering=0 statestore.cache.max.bytes=7 state.dir=state \
+         replication.factor=3 buffered.records.per.partition=7 task.timeout.ms=7 \
+         max.task.idle.ms=-1 repartition.purge.interval.ms=7 session.timeout.ms=7 \
+         heartbeat.interval.ms=7 max.poll.interval.ms=7 group.instance.id=a \
+         num.standby.replicas=1 max.warmup.replicas=7 acceptable.recovery.lag=7 \
+         probing.rebalance.interval.ms=70000 \
+         deserialization.exception.handler=org.apache.kafka.streams.errors.LogAndFailExceptionHandler \
+         processing.exception.handler=org.apache.kafka.streams.errors.LogAndFailProcessingExceptionHandler \
+         production.exception.handler=org.apache.kafka.streams.errors.DefaultProductionExceptionHandler \
+         mainstem.watermark.mode=off mainstem.watermark.idle.timeout.ms=7 \
+         mainstem.watermark.stall.timeout.ms=7 mainstem.timestamp.after.max.ms=topics \
+         errors.dead.letter.queue.topic.name=failed";
 
     let shown = |settings: &Settings| format!("{settings:?}");
     for row in SETTINGS {
@@ -81,9 +84,9 @@ fn every_obeyed_key_reaches_a_table_or_a_client() {
 #[test]
 fn the_longest_prefix_wins() {
     let (config, _, clients) = opened(
-        "fetch.min.bytes=1000 consumer.fetch.min.bytes=2 restore.consumer.fetch.min.bytes=3 max.request.size=4000000 \
-         request.timeout.ms=5000 producer.client.id=writer auto.offset.reset=latest topic.segment.ms=6 \
-         main.consumer.session.timeout.ms=7",
+        "fetch.min.bytes=1000 consumer.fetch.min.bytes=2 restore.consumer.fetch.min.bytes=3 \
+         max.request.size=4000000 request.timeout.ms=5000 producer.client.id=writer \
+         auto.offset.reset=latest topic.segment.ms=6 main.consumer.session.timeout.ms=7",
     );
     assert_eq!(
         [&clients.main, &clients.restore, &clients.global].map(|it| it.config.min_bytes),

@@ -1,7 +1,8 @@
-//! Avro, Protobuf and JSON Schema in Confluent's wire format, for types that implement `serde`'s traits.
+//! Avro, Protobuf and JSON Schema in Confluent's wire format, for types that implement `serde`'s
+//! traits.
 //!
-//! Only an error in a record's own bytes reaches the error policy. A registry that is down is retried, and then gives
-//! [`Unavailable`], as does one that refuses a request.
+//! Only an error in a record's own bytes reaches the error policy. A registry that is down is
+//! retried, and then gives [`Unavailable`], as does one that refuses a request.
 
 use super::{
     Serde, SerdeError, Unavailable,
@@ -55,17 +56,20 @@ pub struct SchemaRegistry {
 }
 
 impl SchemaRegistry {
-    /// Uses the registry at one or more comma-separated URLs. No request is sent before the first record.
+    /// Uses the registry at one or more comma-separated URLs. No request is sent before the first
+    /// record.
     pub fn new(urls: &str) -> Result<Self, SchemaError> {
         Self::with_settings([("schema.registry.url", urls)])
     }
 
-    /// Uses the registry that `$MAINSTEM_REGISTRY_URL` names, or else that of `mainstem dev`, at `http://localhost:8081`.
+    /// Uses the registry that `$MAINSTEM_REGISTRY_URL` names, or else that of `mainstem dev`, at
+    /// `http://localhost:8081`.
     pub fn from_env() -> Result<Self, SchemaError> {
         Self::with_settings([])
     }
 
-    /// Takes the settings of Confluent's client, such as `schema.registry.url` and `basic.auth.user.info`.
+    /// Takes the settings of Confluent's client, such as `schema.registry.url` and
+    /// `basic.auth.user.info`.
     ///
     /// Without a URL, the registry is that of [`SchemaRegistry::from_env`].
     /// A setting that has no effect is logged. One that cannot be obeyed is an error.
@@ -91,7 +95,8 @@ impl SchemaRegistry {
                 "key.subject.name.strategy",
                 "value.subject.name.strategy",
             ],
-            "it is a property of each serde; see `SchemaRegistry::latest` and the methods of `SchemaSerde`",
+            "it is a property of each serde; see `SchemaRegistry::latest` and the methods of \
+             `SchemaSerde`",
         );
 
         let notices = policy.review(settings.iter().copied());
@@ -119,14 +124,15 @@ impl SchemaRegistry {
         }
     }
 
-    /// Sets how long a registry that is down is retried before the task begins again from its last commit. Default: 2 minutes.
+    /// Sets how long a registry that is down is retried before the task begins again from its last
+    /// commit. Default: 2 minutes.
     #[must_use]
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
     }
 
-    /// Makes serdes for which a whole Avro key or value of bytes or a decimal has its length in front, as the release with
-    /// data format 2 wrote it. Confluent's serializers write none.
+    /// Makes serdes for which a whole Avro key or value of bytes or a decimal has its length in
+    /// front, as the release with data format 2 wrote it. Confluent's serializers write none.
     #[must_use]
     pub fn bytes_with_length(self) -> Self {
         Self {
@@ -135,7 +141,8 @@ impl SchemaRegistry {
         }
     }
 
-    /// Makes serdes that know that such a key or value has no length. Others fail at a record that fits both forms.
+    /// Makes serdes that know that such a key or value has no length. Others fail at a record that
+    /// fits both forms.
     #[must_use]
     pub fn bytes_without_length(self) -> Self {
         Self {
@@ -144,7 +151,8 @@ impl SchemaRegistry {
         }
     }
 
-    /// Returns a serde that writes with this Avro schema. Records of other versions are resolved against it.
+    /// Returns a serde that writes with this Avro schema. Records of other versions are resolved
+    /// against it.
     pub fn avro<T>(&self, schema: &str) -> Result<SchemaSerde<T>, SchemaError> {
         let reader = Avro::parse(schema, [], Style::default())?;
         let mut serde = self.serde(Format::Avro, Some(schema));
@@ -161,15 +169,16 @@ impl SchemaRegistry {
         Ok(self.serde(Format::Protobuf, Some(file)))
     }
 
-    /// Returns a serde that writes JSON under the id of this JSON Schema. Values are not validated against it.
+    /// Returns a serde that writes JSON under the id of this JSON Schema. Values are not validated
+    /// against it.
     pub fn json_schema<T>(&self, schema: &str) -> Result<SchemaSerde<T>, SchemaError> {
         let parsed = serde_json::from_str::<serde_json::Value>(schema);
         parsed.map_err(|error| Error::Schema(format!("it is not JSON: {error}")))?;
         Ok(self.serde(Format::Json, Some(schema)))
     }
 
-    /// Returns a serde without a schema of its own. It writes with the version that is the latest of the subject when
-    /// it first writes (`use.latest.version`).
+    /// Returns a serde without a schema of its own. It writes with the version that is the latest
+    /// of the subject when it first writes (`use.latest.version`).
     pub fn latest<T>(&self, format: Format) -> SchemaSerde<T> {
         self.serde(format, None)
     }
@@ -293,7 +302,8 @@ impl<T> SchemaSerde<T> {
         }
     }
 
-    /// Makes sinks name the schema by its GUID in a header, as Confluent's `HeaderSchemaIdSerializer` does.
+    /// Makes sinks name the schema by its GUID in a header, as Confluent's
+    /// `HeaderSchemaIdSerializer` does.
     #[must_use]
     pub fn id_in_header(self) -> Self {
         Self {

@@ -1,6 +1,7 @@
 //! Tells the instance that a serde on one of its threads waits for a service.
 //!
-//! Serdes are synchronous and know nothing of the instance, so the link is a property of the thread.
+//! Serdes are synchronous and know nothing of the instance, so the link is a property of the
+//! thread.
 #![cfg_attr(
     not(feature = "registry"),
     allow(dead_code, reason = "only the serdes of a registry wait")
@@ -37,7 +38,8 @@ pub(crate) fn set_owner(owner: Box<dyn Owner>) {
     OWNER.set(Some(owner));
 }
 
-/// Makes a call in which serdes report an outage at once. For callers that have a timeout of their own.
+/// Makes a call in which serdes report an outage at once. For callers that have a timeout of their
+/// own.
 pub(crate) fn without_waiting<T>(call: impl FnOnce() -> T) -> T {
     struct Restore(bool);
 
@@ -83,7 +85,8 @@ impl Drop for Waiting {
     }
 }
 
-/// Blocks the thread for a time, but not the other tasks of its runtime. Returns `false` as soon as its instance stops.
+/// Blocks the thread for a time, but not the other tasks of its runtime. Returns `false` as soon as
+/// its instance stops.
 pub(super) fn pause(time: Duration) -> bool {
     match Handle::try_current() {
         Ok(handle) if handle.runtime_flavor() == RuntimeFlavor::MultiThread => {

@@ -82,7 +82,8 @@ fn take_hash(bytes: &Bytes, version: u8, at: usize) -> Result<(Option<Hash>, Byt
 /// Java's `SubscriptionWrapperSerde`, version 1.
 pub(crate) struct SubscriptionSerde<K> {
     pub(crate) keys: DynSerde<K>,
-    /// The topic that their serde is told. The real one has the foreign keys, whose schema may be another.
+    /// The topic that their serde is told. The real one has the foreign keys, whose schema may be
+    /// another.
     pub(crate) topic: Arc<str>,
 }
 

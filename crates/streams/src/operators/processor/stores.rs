@@ -151,10 +151,12 @@ macro_rules! store {
     };
 }
 
-/// A key-value store for processors. Add it with [`StreamsBuilder::add_store`](crate::StreamsBuilder::add_store) and give
-/// its name to those that use it. Clones are the same store.
+/// A key-value store for processors. Add it with
+/// [`StreamsBuilder::add_store`](crate::StreamsBuilder::add_store) and give its name to those that
+/// use it. Clones are the same store.
 ///
-/// With the name of a table's store it reads that table, and is not added. Of a global table it can only [`get`](Self::get).
+/// With the name of a table's store it reads that table, and is not added. Of a global table it can
+/// only [`get`](Self::get).
 pub struct Store<K, V>(Declaration<K, V>);
 store!(Store);
 
@@ -232,7 +234,8 @@ impl<K: Datum, V: Datum> Store<K, V> {
         self.put(context, key, None)
     }
 
-    /// Loads all entries, in the order of their keys' bytes. For a large store use [`entries`](Self::entries).
+    /// Loads all entries, in the order of their keys' bytes. For a large store use
+    /// [`entries`](Self::entries).
     pub fn all<K2: Datum, V2: Datum>(
         &self,
         context: &ProcessorContext<'_, '_, K2, V2>,
@@ -263,15 +266,16 @@ impl<K: Datum, V: Datum> Store<K, V> {
     }
 }
 
-/// A store for processors with a value for each key and time, which forgets old times by itself. Add it with
-/// [`StreamsBuilder::add_window_store`](crate::StreamsBuilder::add_window_store).
+/// A store for processors with a value for each key and time, which forgets old times by itself.
+/// Add it with [`StreamsBuilder::add_window_store`](crate::StreamsBuilder::add_window_store).
 ///
 /// With the name of a windowed aggregate's store it reads that, by the starts of the windows.
 pub struct WindowStore<K, V>(Declaration<K, V>);
 store!(WindowStore);
 
 impl<K: Datum, V: Datum> WindowStore<K, V> {
-    /// Declares a store that keeps a window while its start is less than `retention` before the latest start in it.
+    /// Declares a store that keeps a window while its start is less than `retention` before the
+    /// latest start in it.
     pub fn new(
         name: &str,
         keys: impl Serde<K>,
@@ -336,7 +340,8 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
         })
     }
 
-    /// Iterates over the starts and values of a key's windows that start in a range, by their start.
+    /// Iterates over the starts and values of a key's windows that start in a range, by their
+    /// start.
     pub fn windows_of(&self, key: &K, starts: impl RangeBounds<i64>) -> Entries<(i64, V)> {
         let keys = self.0.format.key(key).map(KeyRange::key);
         self.0.entries(keys, inclusive(&starts), |_, entry, value| {
@@ -344,7 +349,8 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
         })
     }
 
-    /// Iterates over the keys, starts and values of all windows that start in a range. Those of one key come by their start.
+    /// Iterates over the keys, starts and values of all windows that start in a range. Those of one
+    /// key come by their start.
     pub fn windows(&self, starts: impl RangeBounds<i64>) -> Entries<(K, i64, V)> {
         let item = |key, entry: &StoredEntry, value| (key, entry.start.unwrap_or_default(), value);
         self.0
@@ -360,7 +366,8 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
     }
 }
 
-/// A store for processors with a value for each key and session, which forgets old sessions by itself. Add it with
+/// A store for processors with a value for each key and session, which forgets old sessions by
+/// itself. Add it with
 /// [`StreamsBuilder::add_session_store`](crate::StreamsBuilder::add_session_store).
 ///
 /// With the name of the store of an aggregate over sessions it reads that.
@@ -368,7 +375,8 @@ pub struct SessionStore<K, V>(Declaration<K, V>);
 store!(SessionStore);
 
 impl<K: Datum, V: Datum> SessionStore<K, V> {
-    /// Declares a store that keeps a session while its end is less than `retention` before the latest end in it.
+    /// Declares a store that keeps a session while its end is less than `retention` before the
+    /// latest end in it.
     pub fn new(
         name: &str,
         keys: impl Serde<K>,
@@ -395,8 +403,8 @@ impl<K: Datum, V: Datum> SessionStore<K, V> {
         context.read(|engine| self.open(engine)?.get(&engine.stores, key, session))
     }
 
-    /// Sets the value of a session, or deletes it. Sessions are not merged. A value for a session that has expired counts as a
-    /// [late](crate::DropReason::Late) record.
+    /// Sets the value of a session, or deletes it. Sessions are not merged. A value for a session
+    /// that has expired counts as a [late](crate::DropReason::Late) record.
     pub fn put<K2: Datum, V2: Datum>(
         &self,
         context: &mut ProcessorContext<'_, '_, K2, V2>,
@@ -430,7 +438,8 @@ impl<K: Datum, V: Datum> SessionStore<K, V> {
         })
     }
 
-    /// Iterates over all sessions that overlap a range of times. Those of one key come by their end.
+    /// Iterates over all sessions that overlap a range of times. Those of one key come by their
+    /// end.
     pub fn sessions(&self, times: impl RangeBounds<i64>) -> Entries<(Windowed<K>, V)> {
         let item = |key, entry: &StoredEntry, value| {
             (
@@ -464,14 +473,15 @@ fn check(Window { start, end }: Window) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::process(format!(
-        "a window from {start} to {end} cannot be stored: its times must be in order, and between 0 and {LONGEST}"
+        "a window from {start} to {end} cannot be stored: its times must be in order, and \
+         between 0 and {LONGEST}"
     )))
 }
 
 /// Reads entries of a store, a small page at a time.
 ///
-/// It does not borrow the context, so a processor can write and forward between two entries. It sees all that was written
-/// before its first entry, and may or may not see later changes.
+/// It does not borrow the context, so a processor can write and forward between two entries. It
+/// sees all that was written before its first entry, and may or may not see later changes.
 #[must_use = "entries are only read by `next`"]
 pub struct Entries<T> {
     name: Arc<str>,

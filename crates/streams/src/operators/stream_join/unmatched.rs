@@ -77,7 +77,8 @@ impl UnmatchedRecords {
         )
     }
 
-    /// Removes all values under a key of the store. Only the first call for a key reaches the changelog.
+    /// Removes all values under a key of the store. Only the first call for a key reaches the
+    /// changelog.
     pub(super) fn remove(&self, engine: &mut Engine, place: &Bytes) -> Result<(), Failure> {
         if engine.stores.get(self.store, place)?.is_some() {
             engine.put(self.store, place, None)?;
@@ -85,7 +86,8 @@ impl UnmatchedRecords {
         Ok(())
     }
 
-    /// Returns the records of both sides that cannot find a partner any more, unless the search is deferred.
+    /// Returns the records of both sides that cannot find a partner any more, unless the search is
+    /// deferred.
     pub(super) fn expired(&self, engine: &mut Engine) -> Result<Vec<UnmatchedRecord>, Error> {
         let JoinWindows {
             before,
@@ -115,7 +117,8 @@ impl UnmatchedRecords {
             let (time, is_left) = split(&key)?;
             let reach = if is_left { after } else { before };
             let is_open = time + reach + grace >= stream_time;
-            // Kafka goes through the values of a list one by one, and notes the time before it stops.
+            // Kafka goes through the values of a list one by one, and notes the time before it
+            // stops.
             for value in list(&values).ok_or_else(broken)? {
                 first_waiting = time;
                 if open == [true, true] {
@@ -132,7 +135,8 @@ impl UnmatchedRecords {
         Ok(due)
     }
 
-    /// The same before a commit. Kafka's search can overlook records until later ones have expired, and this one does not.
+    /// The same before a commit. Kafka's search can overlook records until later ones have expired,
+    /// and this one does not.
     pub(super) fn all_expired(&self, engine: &mut Engine) -> Result<Vec<UnmatchedRecord>, Error> {
         let JoinWindows {
             before,
@@ -196,7 +200,8 @@ pub(super) fn waiting_key(time: i64, is_left: bool, key: &[u8]) -> Bytes {
     bytes.freeze()
 }
 
-/// Adds a value to a list in the format of Java's `ListSerializer`, where each entry has its length.
+/// Adds a value to a list in the format of Java's `ListSerializer`, where each entry has its
+/// length.
 fn add_to_list(list: Option<&Bytes>, is_left: bool, value: &[u8]) -> Bytes {
     let count = list
         .and_then(|list| list.get(1..5)?.try_into().ok())

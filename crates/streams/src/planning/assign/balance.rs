@@ -21,14 +21,16 @@ pub(crate) struct Candidate {
     pub(crate) report: Option<Report>,
 }
 
-/// Gives each task to one of the members. Returns the tasks of each. No member gets two more than another.
+/// Gives each task to one of the members. Returns the tasks of each. No member gets two more than
+/// another.
 pub(crate) fn balance(tasks: &BTreeSet<TaskId>, members: &[Candidate]) -> Vec<BTreeSet<TaskId>> {
     let mut shares = Shares::new(tasks.len(), members.len());
     if members.is_empty() {
         return shares.tasks;
     }
 
-    // All tasks of a partition follow each other, so that a member does not keep those of one sub-topology only.
+    // All tasks of a partition follow each other, so that a member does not keep those of one
+    // sub-topology only.
     let mut left: Vec<TaskId> = tasks.iter().copied().collect();
     left.cold_sort_by_key(|task| (task.partition, task.subtopology));
     left.retain(|task| {

@@ -1,8 +1,9 @@
-//! What the members of an application tell each other in a classic group, in the bytes of Java's library.
+//! What the members of an application tell each other in a classic group, in the bytes of Java's
+//! library.
 //!
-//! They lie in the user data of the consumer protocol: a member's in its subscription, the leader's in the assignment.
-//! Both begin with a version. Kafka Streams 3.0 and later write version 11, which is also what this module writes.
-//! It reads versions 7 (Kafka 2.6) and later.
+//! They lie in the user data of the consumer protocol: a member's in its subscription, the leader's
+//! in the assignment. Both begin with a version. Kafka Streams 3.0 and later write version 11,
+//! which is also what this module writes. It reads versions 7 (Kafka 2.6) and later.
 
 use super::Tasks;
 use crate::model::ids::{Host, TaskId};
@@ -43,8 +44,8 @@ pub(crate) struct MemberInfo {
     pub(crate) process: Uuid,
     /// Where others reach the program (`application.server`).
     pub(crate) host: Option<Host>,
-    /// The tasks whose state the program has, each with the sum of the offsets up to which it has the changelogs, or
-    /// [`RUNNING`].
+    /// The tasks whose state the program has, each with the sum of the offsets up to which it has
+    /// the changelogs, or [`RUNNING`].
     pub(crate) state: BTreeMap<TaskId, i64>,
     /// Changes with each join, because brokers otherwise see no reason for a rebalance.
     pub(crate) rebalance: u8,
@@ -54,10 +55,12 @@ pub(crate) struct MemberInfo {
     pub(crate) report: Option<Report>,
 }
 
-/// What a member says beyond Java's fields. It travels as client tags, which other leaders pass over.
+/// What a member says beyond Java's fields. It travels as client tags, which other leaders pass
+/// over.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Report {
-    /// The sum of the end offsets of the changelogs of each task that runs here. So the leader needs no request.
+    /// The sum of the end offsets of the changelogs of each task that runs here. So the leader
+    /// needs no request.
     pub(crate) ends: BTreeMap<TaskId, i64>,
     /// Standbys whose lag is acceptable.
     pub(crate) caught_up: BTreeSet<TaskId>,
@@ -228,7 +231,8 @@ pub(crate) struct LeaderInfo {
     pub(crate) hosts: Hosts,
     /// 0, or why there is no assignment.
     pub(crate) error: i32,
-    /// When the member asks for another rebalance, in milliseconds since 1970. 0 is at once, and `i64::MAX` never.
+    /// When the member asks for another rebalance, in milliseconds since 1970. 0 is at once, and
+    /// `i64::MAX` never.
     pub(crate) next_rebalance: i64,
 }
 
@@ -372,7 +376,8 @@ fn read_hosts(
     Ok(hosts.into_iter().collect_map())
 }
 
-/// Text as Java's `DataOutput.writeUTF` writes it. Names of topics and hosts have only characters that are the same there.
+/// Text as Java's `DataOutput.writeUTF` writes it. Names of topics and hosts have only characters
+/// that are the same there.
 fn read_text(bytes: &mut Reader) -> Result<Arc<str>, DecodeError> {
     let length = bytes.read_u16()?;
     let text = bytes.take(usize::from(length))?;

@@ -2,12 +2,13 @@
 //!
 //! `balance` gives the goal. Two things keep a task away from it for a while:
 //!
-//! - A task with state runs where its state is up to date. The member that should have it gets a *warm-up* copy, and asks
-//!   for a rebalance when that has caught up (KIP-441).
-//! - The tasks of a sub-topology whose results must be in the order of time begin on one member. It asks for a rebalance
-//!   when it has read the backlog that it found.
+//! - A task with state runs where its state is up to date. The member that should have it gets a
+//!   *warm-up* copy, and asks for a rebalance when that has caught up (KIP-441).
+//! - The tasks of a sub-topology whose results must be in the order of time begin on one member. It
+//!   asks for a rebalance when it has read the backlog that it found.
 //!
-//! State belongs to a process, so all members of a process have the same lag, and copies go to other processes.
+//! State belongs to a process, so all members of a process have the same lag, and copies go to
+//! other processes.
 
 use super::{
     balance::{Candidate, balance},
@@ -28,7 +29,8 @@ pub(crate) struct Rules {
     pub(crate) acceptable_lag: i64,
     /// The sub-topologies that have changelogs.
     pub(crate) logged: BTreeSet<i32>,
-    /// Sets of sub-topologies whose tasks read a backlog on one member. Members name a set by its first.
+    /// Sets of sub-topologies whose tasks read a backlog on one member. Members name a set by its
+    /// first.
     pub(crate) ordered: Vec<BTreeSet<i32>>,
 }
 
@@ -161,8 +163,8 @@ impl Placement<'_> {
         self.shares[member].active.len() + self.shares[member].standbys.len()
     }
 
-    /// The member that is to have all tasks of some sub-topologies: the one that reads their backlog, or any that has their
-    /// state if nobody runs them.
+    /// The member that is to have all tasks of some sub-topologies: the one that reads their
+    /// backlog, or any that has their state if nobody runs them.
     fn backlog_reader(&self, component: &BTreeSet<i32>, tasks: &[TaskId]) -> Option<usize> {
         if tasks.len() < 2 || self.members.len() < 2 {
             return None;
@@ -190,8 +192,8 @@ impl Placement<'_> {
             .min_by_key(|member| self.load(*member))
     }
 
-    /// Holds one task back if all would move at once. Nobody would run them in the next rebalance, so they would begin on one
-    /// member again, and the group would never settle.
+    /// Holds one task back if all would move at once. Nobody would run them in the next rebalance,
+    /// so they would begin on one member again, and the group would never settle.
     fn keep_one_running(&mut self, tasks: &[TaskId]) {
         let owner = |task: &TaskId| {
             self.members

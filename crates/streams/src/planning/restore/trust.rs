@@ -7,7 +7,8 @@ use crate::{
 use std::fmt;
 use uuid::Uuid;
 
-/// A checkpoint that was written later than this after now had another clock, which says nothing about its age.
+/// A checkpoint that was written later than this after now had another clock, which says nothing
+/// about its age.
 const MAX_CLOCK_DIFFERENCE_MS: i64 = 60_000;
 
 /// What the brokers say about a partition of a changelog, or of a global table's topic.
@@ -63,7 +64,8 @@ impl fmt::Display for Reason {
             }
             Self::MissedDeletions { age_ms, kept_ms } => write!(
                 f,
-                "it was last up to date {age_ms} ms ago and may have missed deletions, as `delete.retention.ms` is {kept_ms}"
+                "it was last up to date {age_ms} ms ago and may have missed deletions, as \
+                 `delete.retention.ms` is {kept_ms}"
             ),
         }
     }

@@ -38,7 +38,8 @@ impl Reader {
         }
     }
 
-    /// Returns the times of all sources and of the active ones, after the same sample for some seconds.
+    /// Returns the times of all sources and of the active ones, after the same sample for some
+    /// seconds.
     fn after(&mut self, seconds: usize, flows: &[&[Input]]) -> Option<(i64, i64)> {
         let mut last = None;
         for _ in 0..seconds {

@@ -1,5 +1,6 @@
-//! Slices of hopping windows. Consecutive records of a key that belong to the same windows are aggregated once, and the result is
-//! combined with each of these windows. That happens before any other record of the key, so the order of records is kept.
+//! Slices of hopping windows. Consecutive records of a key that belong to the same windows are
+//! aggregated once, and the result is combined with each of these windows. That happens before any
+//! other record of the key, so the order of records is kept.
 
 use super::{Changed, ChangedAggregates, KeyIndex};
 use crate::{
@@ -25,7 +26,8 @@ pub(super) struct Slice<A> {
 }
 
 impl<A: Datum> ChangedAggregates<A> {
-    /// Opens a slice of windows that the current record has all changed. It must be closed before any other call for this key.
+    /// Opens a slice of windows that the current record has all changed. It must be closed before
+    /// any other call for this key.
     pub(crate) fn open_slice(&mut self, key: KeyIndex, starts: (i64, i64)) {
         if let [Ok(first), Ok(last)] =
             [starts.0, starts.1].map(|start| self.find(key, Suffix::window(start, 0)))
@@ -38,7 +40,8 @@ impl<A: Datum> ChangedAggregates<A> {
         }
     }
 
-    /// Adds the current record to the open slice of a key. Returns `false` if there is none with these windows.
+    /// Adds the current record to the open slice of a key. Returns `false` if there is none with
+    /// these windows.
     #[inline]
     pub(crate) fn add_to_slice(
         &mut self,

@@ -1,4 +1,5 @@
-//! The calls of one async operator: each is a task of tokio, which waits for the call before it with the same key.
+//! The calls of one async operator: each is a task of tokio, which waits for the call before it
+//! with the same key.
 
 use super::{Batch, TaskHost};
 use crate::model::{
@@ -21,13 +22,15 @@ use tokio::{
     task::AbortHandle,
 };
 
-/// A commit waits for all calls, so the calls that wait behind one key should not take longer than this together.
+/// A commit waits for all calls, so the calls that wait behind one key should not take longer than
+/// this together.
 const MAX_KEY_BACKLOG_MICROS: u64 = 500_000;
 
 /// The records that a call has made, each as a batch.
 pub(super) type Results = Vec<Box<dyn Batch>>;
 
-/// How much an async operator may have in progress. The limits hold for each task, that is for each partition.
+/// How much an async operator may have in progress. The limits hold for each task, that is for each
+/// partition.
 ///
 /// ```
 /// # use mainstem_streams::Concurrency;
@@ -56,8 +59,8 @@ impl Concurrency {
         }
     }
 
-    /// The task reads no input while this many records wait for their own call or for an earlier one.
-    /// The default is 16 for each call.
+    /// The task reads no input while this many records wait for their own call or for an earlier
+    /// one. The default is 16 for each call.
     #[must_use]
     pub fn max_records(self, max_records: usize) -> Self {
         Self {
@@ -72,14 +75,15 @@ impl Concurrency {
         Self { max_bytes, ..self }
     }
 
-    /// A call that takes longer is cancelled. That is an [outage](crate::Error::is_outage), and no failure of its record.
-    /// The default is a minute.
+    /// A call that takes longer is cancelled. That is an [outage](crate::Error::is_outage), and no
+    /// failure of its record. The default is a minute.
     #[must_use]
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
     }
 
-    /// Lets calls with the same key run at once. Their results still go on in the order of the records.
+    /// Lets calls with the same key run at once. Their results still go on in the order of the
+    /// records.
     #[must_use]
     pub fn overlapping_keys(self) -> Self {
         Self {
@@ -308,7 +312,8 @@ impl Call {
             Ok(outcome) => Some(outcome),
             Err(oneshot::error::TryRecvError::Empty) => None,
             Err(oneshot::error::TryRecvError::Closed) => {
-                let error = "an async call was cancelled: its tokio runtime has shut down, or has no timers";
+                let error = "an async call was cancelled: its tokio runtime has shut down, or has no \
+                     timers";
                 Some(Outcome {
                     result: Err(crate::Error::Thread(error.into()).into()),
                     next: None,

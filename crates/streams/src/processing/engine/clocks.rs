@@ -14,7 +14,8 @@ pub(crate) struct Clocks {
     pub(crate) punctuations: Punctuations,
     pub(crate) operators: Vec<OperatorClock>,
     pub(crate) join_stores: Vec<JoinStore>,
-    /// Whether an operator has given a record another timestamp, so that the time of the inputs says nothing about results.
+    /// Whether an operator has given a record another timestamp, so that the time of the inputs
+    /// says nothing about results.
     pub(crate) has_retimed: bool,
     /// Records of the current input are from the future after this time.
     pub(crate) latest_allowed: i64,
@@ -36,8 +37,9 @@ pub(crate) enum ClockKind {
     Retention(StoreId),
 }
 
-/// The stream time of a windowed aggregate, a join or a suppression. It says which records are late or due, and can be
-/// behind that of the task, as after a filter. The sides of a join share one, and so do cogrouped streams.
+/// The stream time of a windowed aggregate, a join or a suppression. It says which records are late
+/// or due, and can be behind that of the task, as after a filter. The sides of a join share one,
+/// and so do cogrouped streams.
 pub(crate) struct OperatorClock {
     pub(crate) name: Arc<str>,
     pub(crate) kind: ClockKind,
@@ -49,17 +51,20 @@ pub(crate) struct OperatorClock {
     pub(crate) watermark: Option<i64>,
     /// Windows close by this time. It is `latest`, or follows the watermark with each commit.
     pub(crate) stream_time: i64,
-    /// No result that waits for this clock has an earlier timestamp, as of the last commit. `i64::MAX` if there is none.
+    /// No result that waits for this clock has an earlier timestamp, as of the last commit.
+    /// `i64::MAX` if there is none.
     pub(crate) pending: i64,
     /// In an outer join, the time of the first record that waits for a partner.
     pub(crate) first_unmatched: i64,
-    /// Whether a join waits for watermarks although each side comes in the order of one source partition.
+    /// Whether a join waits for watermarks although each side comes in the order of one source
+    /// partition.
     pub(crate) has_ordered_sides: bool,
     /// Whether it goes beyond `latest` while results wait, as far as the writers are.
     pub(crate) follows_writers: bool,
     /// False until a commit has found out what is pending.
     pub(crate) knows_pending: bool,
-    /// Whether its operator has more results that are due, and must be called again before the clock moves.
+    /// Whether its operator has more results that are due, and must be called again before the
+    /// clock moves.
     pub(crate) is_paused: bool,
     pub(crate) throttle: EmitThrottle,
 }
@@ -122,7 +127,8 @@ impl Clocks {
         });
     }
 
-    /// Whether a record is so far behind its own side of a join that it is not kept, wherever the watermark is.
+    /// Whether a record is so far behind its own side of a join that it is not kept, wherever the
+    /// watermark is.
     #[inline]
     pub(crate) fn has_expired(&self, store: StoreId, time: i64, stores: &Stores) -> bool {
         let is_ordered =
@@ -156,7 +162,8 @@ impl Clocks {
     }
 }
 
-/// The store of one side of a join. Its records expire by the time of the other side, unless that is stalled.
+/// The store of one side of a join. Its records expire by the time of the other side, unless that
+/// is stalled.
 pub(crate) struct JoinStore {
     clock: ClockId,
     pub(crate) this: StoreId,

@@ -122,8 +122,8 @@ impl<'a, M: Message> Context<'a, M> {
             .forward_now(None, Box::new(std::mem::take(&mut self.pending)))
     }
 
-    /// Hands on a message that has waited in a store. Its dead letter would have the key and value that `stored` gives, and
-    /// the position of the record that has made it due.
+    /// Hands on a message that has waited in a store. Its dead letter would have the key and value
+    /// that `stored` gives, and the position of the record that has made it due.
     pub(crate) fn forward_stored(
         &mut self,
         message: M,
@@ -196,7 +196,8 @@ impl<'a, M: Message> Context<'a, M> {
         Ok(())
     }
 
-    /// Forwards the batches. It is compiled once for each type of message, and not for each operator.
+    /// Forwards the batches. It is compiled once for each type of message, and not for each
+    /// operator.
     #[inline(never)]
     pub(super) fn finish(self) -> Result<(), Failure> {
         if !self.pending.is_empty() {

@@ -13,7 +13,8 @@ use std::sync::Arc;
 pub(crate) struct CurrentRecord {
     pub(crate) timestamp: i64,
     pub(crate) headers: Headers,
-    /// The partition of `input`. `None` while something else is processed, such as the entry of a cache.
+    /// The partition of `input`. `None` while something else is processed, such as the entry of a
+    /// cache.
     pub(crate) partition: Option<TopicPartition>,
     input: Vec<InputRecord>,
     /// The position of the current record in `input` and `decoded`.
@@ -99,7 +100,8 @@ impl CurrentRecord {
         &self.input[self.index]
     }
 
-    /// The time that the record's source partition had reached, if its writer has found it out of order.
+    /// The time that the record's source partition had reached, if its writer has found it out of
+    /// order.
     pub(super) fn source_time(&self) -> Option<i64> {
         let input = self
             .input

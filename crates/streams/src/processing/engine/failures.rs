@@ -67,7 +67,8 @@ struct LateRecord {
 }
 
 impl ErrorHandler {
-    /// Asks the policy. Returns the dead letter if there is one, and an error if the task must stop.
+    /// Asks the policy. Returns the dead letter if there is one, and an error if the task must
+    /// stop.
     pub(crate) fn handle(
         &mut self,
         subject: Subject<'_>,
@@ -212,10 +213,12 @@ impl Engine {
             .map(|clock| clock.watermark)
         {
             Some(None) => {
-                "raise the grace period, or set `mainstem.watermark.mode=always` if one input is written ahead of the other"
+                "raise the grace period, or set `mainstem.watermark.mode=always` if one input is \
+                 written ahead of the other"
             }
             Some(Some(_)) => {
-                "raise the grace period, or `mainstem.watermark.idle.timeout.ms` if one input is written ahead of the other"
+                "raise the grace period, or `mainstem.watermark.idle.timeout.ms` if one input is \
+                 written ahead of the other"
             }
             None => "a longer grace period would accept it",
         };

@@ -28,7 +28,8 @@ pub struct TaskHost {
 }
 
 impl TaskHost {
-    /// Async calls are spawned on `runtime`, which needs timers. `wake` is notified whenever one ends.
+    /// Async calls are spawned on `runtime`, which needs timers. `wake` is notified whenever one
+    /// ends.
     pub fn new(runtime: Handle, wake: Arc<Notify>) -> Self {
         Self {
             runtime: Some(runtime),
@@ -37,8 +38,8 @@ impl TaskHost {
         }
     }
 
-    /// Tells partitioners how many partitions the [topics](crate::Topology::partitioned_topics) have.
-    /// Without this call every topic has one.
+    /// Tells partitioners how many partitions the [topics](crate::Topology::partitioned_topics)
+    /// have. Without this call every topic has one.
     #[must_use]
     pub fn partition_counts(
         self,
@@ -50,7 +51,8 @@ impl TaskHost {
         }
     }
 
-    /// Once the flag is set, the task fails before it calls the next function. It must be dropped without a commit then.
+    /// Once the flag is set, the task fails before it calls the next function. It must be dropped
+    /// without a commit then.
     #[must_use]
     pub fn interrupt(self, flag: Arc<AtomicBool>) -> Self {
         Self {
@@ -87,7 +89,8 @@ impl TaskHost {
             .is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
-    /// An owner that has named no runtime blocks its thread while it waits, so its calls need a thread of their own.
+    /// An owner that has named no runtime blocks its thread while it waits, so its calls need a
+    /// thread of their own.
     pub(super) fn runtime(&self) -> Result<&Handle, Error> {
         static FALLBACK: OnceLock<std::io::Result<Runtime>> = OnceLock::new();
         if let Some(runtime) = &self.runtime {

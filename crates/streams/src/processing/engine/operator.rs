@@ -1,6 +1,7 @@
 //! Operators, with their types and without.
 //!
-//! Generic code here is compiled for each operator of each program, so all that needs no type is left to [`Engine`].
+//! Generic code here is compiled for each operator of each program, so all that needs no type is
+//! left to [`Engine`].
 
 use super::{
     ClockId, ClockKind, Clocks, Engine,
@@ -28,12 +29,14 @@ pub(crate) trait Operator: Send + 'static {
         message: Self::In,
     ) -> Result<(), Failure>;
 
-    /// The cached store that this operator owns is flushed next. Changes that the operator has kept go into it now.
+    /// The cached store that this operator owns is flushed next. Changes that the operator has kept
+    /// go into it now.
     fn write_back(&mut self, _run: &mut Engine) -> Result<(), Failure> {
         Ok(())
     }
 
-    /// An entry of a cached store that this operator owns has been written, and goes downstream now.
+    /// An entry of a cached store that this operator owns has been written, and goes downstream
+    /// now.
     fn flushed(
         &mut self,
         _context: &mut Context<'_, Self::Out>,
@@ -47,7 +50,8 @@ pub(crate) trait Operator: Send + 'static {
         Ok(())
     }
 
-    /// Its clock may have advanced without a record. It sends what is due, and tells the clock what is still pending.
+    /// Its clock may have advanced without a record. It sends what is due, and tells the clock what
+    /// is still pending.
     fn close_windows(&mut self, _context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
         Ok(())
     }
@@ -62,7 +66,8 @@ pub(crate) trait Operator: Send + 'static {
         Ok(())
     }
 
-    /// Sends on one of the records that it holds back until this moment. Returns whether there was one.
+    /// Sends on one of the records that it holds back until this moment. Returns whether there was
+    /// one.
     fn release(
         &mut self,
         _context: &mut Context<'_, Self::Out>,
@@ -182,7 +187,8 @@ pub(crate) struct NodeTraits {
     pub(crate) rejoins: bool,
     /// Whether an aggregate behind it subtracts its old values.
     pub(crate) feeds_regroup: bool,
-    /// Whether later operators wait for its final results, so that a partition without records must not keep them.
+    /// Whether later operators wait for its final results, so that a partition without records must
+    /// not keep them.
     pub(crate) follows_writers: bool,
     /// Whether another operator uses one of its stores.
     pub(crate) shares_stores: bool,

@@ -1,6 +1,8 @@
-//! Packs: records of a repartition topic that hold several rows. They are open only during a step of their task.
+//! Packs: records of a repartition topic that hold several rows. They are open only during a step
+//! of their task.
 //!
-//! Each row has its timestamp in 8 bytes, its length in 4, and its bytes. The rows of a pack have the same headers.
+//! Each row has its timestamp in 8 bytes, its length in 4, and its bytes. The rows of a pack have
+//! the same headers.
 use super::TaskHost;
 use crate::model::record::{Headers, OutputRecord, Partitioning, Record};
 use bytes::Bytes;

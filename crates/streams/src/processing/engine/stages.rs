@@ -1,9 +1,9 @@
 //! Keeps the order of a task although its async calls end in any order.
 //!
-//! What lies behind an async operator is a later *stage* (see `topology::timing`). Everything that passes from one stage to
-//! the next goes through one queue: the calls, the records of other inputs that meet their results, and stream time. The
-//! queue moves only when its first entry is ready. So a later stage sees exactly what it would see if each call had
-//! blocked the task.
+//! What lies behind an async operator is a later *stage* (see `topology::timing`). Everything that
+//! passes from one stage to the next goes through one queue: the calls, the records of other inputs
+//! that meet their results, and stream time. The queue moves only when its first entry is ready. So
+//! a later stage sees exactly what it would see if each call had blocked the task.
 
 use super::{
     Callback, Engine,
@@ -127,7 +127,8 @@ impl Stages {
             .min()
     }
 
-    /// The time up to which results are ready to leave the last queue. `i64::MAX` if no others are on their way.
+    /// The time up to which results are ready to leave the last queue. `i64::MAX` if no others are
+    /// on their way.
     pub(crate) fn ready_up_to(&mut self) -> i64 {
         let Some((last, earlier)) = self.queues.split_last_mut() else {
             return i64::MAX;
@@ -142,7 +143,8 @@ impl Stages {
             ready = ready.max(delayed.timestamp);
         }
 
-        // The earlier queues may wait for room in the last one, so they must not hold back what is ready there.
+        // The earlier queues may wait for room in the last one, so they must not hold back what is
+        // ready there.
         let coming = earlier
             .iter()
             .filter_map(|queue| Some(queue.entries.front()?.timestamp))
@@ -203,7 +205,8 @@ impl Engine {
         queue.entries.push_back(delayed);
     }
 
-    /// Runs the timers on stream time of the current stage, and tells the later stages if they have processors.
+    /// Runs the timers on stream time of the current stage, and tells the later stages if they have
+    /// processors.
     pub(crate) fn tick(&mut self) -> Result<(), Failure> {
         let stage = self.stages.current;
         let now = self.stages.stream_time();
@@ -308,7 +311,8 @@ impl Engine {
         Ok(true)
     }
 
-    /// Cancels the calls and closes the operators. Returns the async part of that, which has been started.
+    /// Cancels the calls and closes the operators. Returns the async part of that, which has been
+    /// started.
     pub(crate) fn close(&mut self) -> Vec<tokio::task::JoinHandle<()>> {
         self.stages
             .queues

@@ -1,7 +1,8 @@
 //! Moves the clocks of a task to their watermarks before a commit.
 //!
-//! They move in the order of their operators, and caches are flushed in between. So an operator has got all that earlier ones
-//! have for it before its windows close. What these still hold limits its clock.
+//! They move in the order of their operators, and caches are flushed in between. So an operator has
+//! got all that earlier ones have for it before its windows close. What these still hold limits its
+//! clock.
 
 use super::Task;
 use crate::{
@@ -10,10 +11,12 @@ use crate::{
 };
 use std::time::Instant;
 
-/// A clock that is far behind catches up in so many steps, so that the results of a history are not in memory at once.
+/// A clock that is far behind catches up in so many steps, so that the results of a history are not
+/// in memory at once.
 const STEPS: i64 = 256;
 const MIN_STEP_MS: i64 = 10_000;
-/// With a deadline, waiting rows also stop leaving when the stores of their task have so many bytes of changes.
+/// With a deadline, waiting rows also stop leaving when the stores of their task have so many bytes
+/// of changes.
 const MAX_CHANGED_BYTES: usize = 16 << 20;
 
 pub(super) struct Closing {
@@ -30,12 +33,14 @@ pub(super) struct Closing {
 }
 
 impl Task {
-    /// Lets the commit that follows close all windows that the watermarks have passed, and send their results.
+    /// Lets the commit that follows close all windows that the watermarks have passed, and send
+    /// their results.
     pub fn close_windows(&mut self) {
         self.close_windows_until(None);
     }
 
-    /// The same for a transaction, which the waiting rows of a long history would outlast. Each commit sends some of them.
+    /// The same for a transaction, which the waiting rows of a long history would outlast. Each
+    /// commit sends some of them.
     pub(crate) fn close_windows_until(&mut self, deadline: Option<Instant>) {
         let limits = || vec![i64::MAX; self.engine.nodes.len()];
         self.watermarks.closing = self.has_clocks().then(|| Closing {
@@ -142,7 +147,8 @@ impl Task {
         }
     }
 
-    /// Whether records without a partner reach other windows, where later records have overtaken them.
+    /// Whether records without a partner reach other windows, where later records have overtaken
+    /// them.
     pub(super) fn has_windows_behind_outer_join(&self) -> bool {
         let mut is_behind = vec![false; self.engine.nodes.len()];
         for (node, slot) in self.engine.nodes.iter().enumerate() {

@@ -43,10 +43,11 @@ impl Task {
         self.engine.stores.uncommitted_bytes() + self.engine.held.bytes
     }
 
-    /// Sends on what caches hold back, and gives everything that belongs to the commit. The task rests until
-    /// [`committed`](Self::committed) gets it back.
+    /// Sends on what caches hold back, and gives everything that belongs to the commit. The task
+    /// rests until [`committed`](Self::committed) gets it back.
     ///
-    /// Blocks the thread until all async calls have ended, unless [`drain`](Self::drain) has seen to that.
+    /// Blocks the thread until all async calls have ended, unless [`drain`](Self::drain) has seen
+    /// to that.
     pub fn prepare_commit(&mut self) -> Result<Commit, Error> {
         assert!(!self.committing, "a task has one commit at a time");
         self.limit_results(None);
@@ -73,7 +74,8 @@ impl Task {
 
     /// Writes the state of a commit whose records and offsets are safe.
     ///
-    /// `changelog_ends` has, for each changelog topic that got records, the offset after the last one.
+    /// `changelog_ends` has, for each changelog topic that got records, the offset after the last
+    /// one.
     pub fn committed(
         &mut self,
         commit: Commit,
@@ -87,8 +89,8 @@ impl Task {
             .inspect_err(|_| self.committing = true)
     }
 
-    /// As [`committed`](Self::committed), for a caller that writes the state of several tasks at once. The task must take
-    /// no step before the result is written.
+    /// As [`committed`](Self::committed), for a caller that writes the state of several tasks at
+    /// once. The task must take no step before the result is written.
     pub(crate) fn end_commit(
         &mut self,
         commit: Commit,

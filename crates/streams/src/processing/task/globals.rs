@@ -64,8 +64,8 @@ impl GlobalTables {
 
     /// Takes a record of a topic into the tables that are made from it. Returns how many these are.
     ///
-    /// A record that the policy skips leaves the value before it. For dead letters use [`update_from`](Self::update_from);
-    /// here they are errors.
+    /// A record that the policy skips leaves the value before it. For dead letters use
+    /// [`update_from`](Self::update_from); here they are errors.
     pub fn update(&mut self, topic: &str, record: &InputRecord) -> Result<usize, Error> {
         let mut dead_letters = Vec::new();
         let updated =

@@ -1,6 +1,7 @@
-//! Pure: the text that is committed with an offset. It has the largest timestamp of the partition so far, so that time goes
-//! on where it was when a task moves, and up to where closed windows were sent, so that they are not sent again. The bytes
-//! are those of Kafka Streams. It passes over the entries for clocks, which it does not store.
+//! Pure: the text that is committed with an offset. It has the largest timestamp of the partition
+//! so far, so that time goes on where it was when a task moves, and up to where closed windows were
+//! sent, so that they are not sent again. The bytes are those of Kafka Streams. It passes over the
+//! entries for clocks, which it does not store.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::{Buf as _, BufMut as _};
@@ -10,7 +11,8 @@ const VERSION: u8 = 2;
 const CLOCK: char = '@';
 const RETENTION: char = '#';
 const SKIPPED: char = '!';
-/// What fits into the default of `offset.metadata.max.bytes` as Base64. A broker refuses a commit with more.
+/// What fits into the default of `offset.metadata.max.bytes` as Base64. A broker refuses a commit
+/// with more.
 const MAX_BYTES: usize = 4096 / 4 * 3;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,11 +21,13 @@ pub(crate) struct OffsetMetadata {
     pub(crate) time: i64,
     /// The stores whose closed windows are sent, with the time before which all have been.
     pub(crate) closed: Vec<(String, i64)>,
-    /// Times by the names of their [`TimeEntry`]. Those for which the text has no room are left out.
+    /// Times by the names of their [`TimeEntry`]. Those for which the text has no room are left
+    /// out.
     pub(crate) clocks: Vec<(String, i64)>,
 }
 
-/// What an entry of [`OffsetMetadata::clocks`] means. Earlier releases know only the first kind, and pass over the others.
+/// What an entry of [`OffsetMetadata::clocks`] means. Earlier releases know only the first kind,
+/// and pass over the others.
 #[derive(Clone, Copy)]
 pub(crate) enum TimeEntry<'a> {
     /// The stream time of a clock.

@@ -18,8 +18,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A step with a deadline cannot end inside a batch. So it begins with one record, and doubles its batches up to this
-/// size while they are fast.
+/// A step with a deadline cannot end inside a batch. So it begins with one record, and doubles its
+/// batches up to this size while they are fast.
 const MAX_BATCH: usize = 64;
 const FAST_BATCH: Duration = Duration::from_millis(1);
 /// Larger entries of a cache go on one by one.
@@ -41,13 +41,15 @@ pub enum Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StepLimit {
-    /// The maximum number of input records. With 0, only timers run and results of async calls go on.
+    /// The maximum number of input records. With 0, only timers run and results of async calls go
+    /// on.
     pub records: usize,
     /// Records with a later timestamp go on waiting.
     pub up_to: i64,
     /// No more work begins after this moment. A step always does some work if it has any.
     pub deadline: Option<Instant>,
-    /// If set, records go one by one, and the step ends when the keys and values of its results have so many bytes.
+    /// If set, records go one by one, and the step ends when the keys and values of its results
+    /// have so many bytes.
     pub result_bytes: Option<usize>,
 }
 
@@ -82,7 +84,8 @@ impl StepLimit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Progress {
-    /// There is more to do. The limit is reached, or one input has run empty while others have records.
+    /// There is more to do. The limit is reached, or one input has run empty while others have
+    /// records.
     Again,
     /// No input waits. After `advance`, async calls may still be running.
     NeedsInput {
@@ -104,7 +107,8 @@ pub(super) struct Flush {
     owner: usize,
     /// The next of the cached stores in this round.
     next_store: usize,
-    /// Whether this round has sent something. That may have changed a store that was flushed before, or closed windows.
+    /// Whether this round has sent something. That may have changed a store that was flushed
+    /// before, or closed windows.
     has_sent: bool,
     /// The operator that is sending on what it has held until the commit.
     releasing: Option<usize>,
@@ -113,7 +117,8 @@ pub(super) struct Flush {
 }
 
 impl Task {
-    /// Processes up to `limit` records, and runs the timers that are due. What leaves the task is added to `outputs`.
+    /// Processes up to `limit` records, and runs the timers that are due. What leaves the task is
+    /// added to `outputs`.
     ///
     /// Blocks the thread if there is nothing to do but to wait for async calls.
     pub fn step(
@@ -137,8 +142,8 @@ impl Task {
         Ok(Step::Again)
     }
 
-    /// Runs the timers that are due, hands on the results of async calls, and processes input up to a limit. What leaves
-    /// the task is added to `outputs`. It never waits.
+    /// Runs the timers that are due, hands on the results of async calls, and processes input up to
+    /// a limit. What leaves the task is added to `outputs`. It never waits.
     pub fn advance(
         &mut self,
         wall_time: i64,
@@ -157,9 +162,11 @@ impl Task {
         Ok(progress)
     }
 
-    /// Prepares a commit without waiting: takes no input, and hands on the results of async calls and what caches hold back.
+    /// Prepares a commit without waiting: takes no input, and hands on the results of async calls
+    /// and what caches hold back.
     ///
-    /// Call it until it returns [`Progress::NeedsInput`]. [`prepare_commit`](Self::prepare_commit) is quick then.
+    /// Call it until it returns [`Progress::NeedsInput`]. [`prepare_commit`](Self::prepare_commit)
+    /// is quick then.
     pub fn drain(
         &mut self,
         wall_time: i64,
@@ -178,13 +185,14 @@ impl Task {
         self.engine.stages.has_callers()
     }
 
-    /// The time up to which the results of its calls are ready. `i64::MAX` if no others are on their way.
+    /// The time up to which the results of its calls are ready. `i64::MAX` if no others are on
+    /// their way.
     pub(crate) fn ready_up_to(&mut self) -> i64 {
         self.engine.stages.ready_up_to()
     }
 
-    /// Holds results of calls back that are later than `limit`. Each step then hands on all the others, whatever its
-    /// deadline is, so that tasks with the same limit stay together.
+    /// Holds results of calls back that are later than `limit`. Each step then hands on all the
+    /// others, whatever its deadline is, so that tasks with the same limit stay together.
     pub(crate) fn limit_results(&mut self, limit: Option<i64>) {
         self.engine.stages.result_limit = limit;
     }
@@ -266,11 +274,13 @@ impl Task {
                 let partition = &mut self.inputs.partitions[input.partition];
                 partition.position = input.records.last().map(|record| record.offset + 1);
                 if partition.waiting.is_empty() {
-                    // Its next record may have to come before those of the others. The owner knows whether there is one.
+                    // Its next record may have to come before those of the others. The owner knows
+                    // whether there is one.
                     left = 0;
                 }
 
-                // A time beyond all windows is a failure of its record. It must not stop every clock.
+                // A time beyond all windows is a failure of its record. It must not stop every
+                // clock.
                 let times = input
                     .records
                     .iter()
@@ -339,7 +349,8 @@ impl Task {
                 }
             }
 
-            // Looking for more is no work, or a deadline that has passed would never let the task finish.
+            // Looking for more is no work, or a deadline that has passed would never let the task
+            // finish.
             let has_work = !self.flush.entries.is_empty()
                 || self.flush.releasing.is_some()
                 || (self.watermarks.is_closing() && !self.engine.outputs.is_empty())
@@ -361,7 +372,8 @@ impl Task {
         }
     }
 
-    /// Hands on one result of a call, up to `batch` entries of a cache, or one held record. Returns whether it could.
+    /// Hands on one result of a call, up to `batch` entries of a cache, or one held record. Returns
+    /// whether it could.
     fn send_next(&mut self, batch: usize) -> Result<bool, Failure> {
         if self.engine.resume()? {
             return Ok(true);
@@ -400,8 +412,8 @@ impl Task {
         self.engine.settle().map(|()| true)
     }
 
-    /// Finds the next thing that is held back: final results, then caches in their order, and when all these are empty,
-    /// what joins hold. Windows close last. Returns whether to go on.
+    /// Finds the next thing that is held back: final results, then caches in their order, and when
+    /// all these are empty, what joins hold. Windows close last. Returns whether to go on.
     fn take_held(&mut self) -> Result<bool, Failure> {
         let engine = &mut self.engine;
         let flush = &mut self.flush;

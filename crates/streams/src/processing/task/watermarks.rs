@@ -1,6 +1,8 @@
-//! Holds the clocks of a task until the writers of its inputs have passed them. `planning::watermarks` has the design.
+//! Holds the clocks of a task until the writers of its inputs have passed them.
+//! `planning::watermarks` has the design.
 //!
-//! Records are processed as they come. Only what cannot be undone waits: lateness, final results, and the expiry of state.
+//! Records are processed as they come. Only what cannot be undone waits: lateness, final results,
+//! and the expiry of state.
 
 use super::{OffsetMetadata, Task, TimeEntry, closing::Closing};
 use crate::{
@@ -22,13 +24,15 @@ const HISTORY_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Default)]
 pub(super) struct Watermarks {
     is_on: bool,
-    /// Whether an earlier task has waited for watermarks. The records that it has left may be out of order.
+    /// Whether an earlier task has waited for watermarks. The records that it has left may be out
+    /// of order.
     was_on: bool,
     has_ordered_inputs: bool,
     pub(super) stall_timeout_ms: i64,
     /// The largest timestamp of each clock at some moments.
     history: Vec<(Instant, Vec<i64>)>,
-    /// The watermarks whose offsets are not reached yet, each with what the clocks had seen before its idle timeout.
+    /// The watermarks whose offsets are not reached yet, each with what the clocks had seen before
+    /// its idle timeout.
     ahead: Vec<(Arc<Watermark>, Vec<i64>)>,
     pub(super) closing: Option<Closing>,
     pub(super) has_due_results: bool,
@@ -58,7 +62,8 @@ impl Task {
         }
     }
 
-    /// Says whether no writer can reorder an input. That holds for the sides of a join if no streams are merged before it.
+    /// Says whether no writer can reorder an input. That holds for the sides of a join if no
+    /// streams are merged before it.
     pub(crate) fn set_ordered_inputs(&mut self, are_ordered: bool) {
         if std::mem::replace(&mut self.watermarks.has_ordered_inputs, are_ordered) == are_ordered {
             return;
@@ -82,7 +87,8 @@ impl Task {
         }
     }
 
-    /// Remembers which timestamps the task has seen by now. Idle writers count as having passed them a while later.
+    /// Remembers which timestamps the task has seen by now. Idle writers count as having passed
+    /// them a while later.
     pub fn note_latest_times(&mut self, now: Instant) {
         if !self.watermarks.is_on {
             return;
@@ -105,7 +111,8 @@ impl Task {
         }
     }
 
-    /// Adds a watermark, which [`pass_watermarks`](Self::pass_watermarks) takes when its offsets are reached.
+    /// Adds a watermark, which [`pass_watermarks`](Self::pass_watermarks) takes when its offsets
+    /// are reached.
     pub fn offer_watermark(&mut self, watermark: &Arc<Watermark>) {
         self.watermarks.stall_timeout_ms = millis(watermark.stall_timeout);
         let Watermarks { history, ahead, .. } = &mut self.watermarks;
@@ -118,8 +125,9 @@ impl Task {
         push_thinned(ahead, (Arc::clone(watermark), times));
     }
 
-    /// Takes the watermarks whose offsets are reached. `position` returns the next offset of an input of which no record waits.
-    /// Returns whether time has advanced, so that [`close_windows`](Self::close_windows) has work.
+    /// Takes the watermarks whose offsets are reached. `position` returns the next offset of an
+    /// input of which no record waits. Returns whether time has advanced, so that
+    /// [`close_windows`](Self::close_windows) has work.
     pub fn pass_watermarks(&mut self, position: &dyn Fn(&TopicPartition) -> Option<i64>) -> bool {
         if self.watermarks.ahead.is_empty() {
             return false;
@@ -189,7 +197,8 @@ impl Task {
         has_advanced
     }
 
-    /// Lets [`close_windows`](Self::close_windows) close all windows, because no more records will come.
+    /// Lets [`close_windows`](Self::close_windows) close all windows, because no more records will
+    /// come.
     pub fn end_input(&mut self) {
         for clock in self
             .engine
@@ -202,7 +211,8 @@ impl Task {
         }
     }
 
-    /// The earliest timestamp of the results that wait for their windows to close, as of [`close_windows`](Self::close_windows).
+    /// The earliest timestamp of the results that wait for their windows to close, as of
+    /// [`close_windows`](Self::close_windows).
     pub fn earliest_pending_result(&self) -> Option<i64> {
         self.clocks()
             .map(|clock| clock.pending)
@@ -231,7 +241,8 @@ impl Task {
         !self.watermarks.ahead.is_empty()
     }
 
-    /// The least stream time of its windows; -1 before the first. Without windows, that of the task.
+    /// The least stream time of its windows; -1 before the first. Without windows, that of the
+    /// task.
     pub(crate) fn watermark(&self) -> i64 {
         let started = self
             .clocks()
@@ -242,7 +253,8 @@ impl Task {
             .unwrap_or_else(|| self.stream_time())
     }
 
-    /// Whether its windows go by other times than the timestamps in the topics for which `has_writers` holds.
+    /// Whether its windows go by other times than the timestamps in the topics for which
+    /// `has_writers` holds.
     pub(crate) fn is_retimed(&self, has_writers: &dyn Fn(&str) -> bool) -> bool {
         self.engine.clocks.has_retimed
             || self
@@ -276,7 +288,8 @@ impl Task {
         self.engine.clocks.operators.iter()
     }
 
-    /// The times to commit with the offset of a partition. Those come last whose loss only delays results.
+    /// The times to commit with the offset of a partition. Those come last whose loss only delays
+    /// results.
     pub(super) fn committed_times(&self, at: &TopicPartition) -> Vec<(String, i64)> {
         let is_retimed = self
             .inputs
@@ -329,7 +342,8 @@ impl Task {
             .collect()
     }
 
-    /// Takes over the times of an earlier task, so that closed windows stay closed, and open ones open.
+    /// Takes over the times of an earlier task, so that closed windows stay closed, and open ones
+    /// open.
     pub(super) fn restore_times(&mut self, at: &TopicPartition, metadata: &OffsetMetadata) {
         self.watermarks.was_on |= metadata.retention_times().next().is_some();
         self.engine.clocks.has_retimed |= metadata.get(TimeEntry::RetimedResults).is_some();

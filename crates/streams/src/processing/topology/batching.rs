@@ -1,8 +1,9 @@
 //! Decides which operators take a batch at a time, and which take record by record.
 //!
-//! Kafka Streams takes each record all the way down before it starts the next. A batch that goes through an operator at
-//! once gives the same result, unless two paths behind that operator lead to the same place: the same store, topic or
-//! operator. There the second record must not have gone down one path before the first has gone down the other.
+//! Kafka Streams takes each record all the way down before it starts the next. A batch that goes
+//! through an operator at once gives the same result, unless two paths behind that operator lead to
+//! the same place: the same store, topic or operator. There the second record must not have gone
+//! down one path before the first has gone down the other.
 
 use super::{Plan, PlanKind, SinkTopic};
 use std::{collections::HashMap, hash::Hash};
@@ -35,7 +36,8 @@ pub(super) fn annotate(plan: &mut Plan) {
             PlanKind::Sink(SinkTopic::Chosen) => {
                 places.insert(OrderingPoint::Topic(String::new()), 1);
             }
-            // It sees stream time, and a user's processor may write to its stores after it has forwarded a record.
+            // It sees stream time, and a user's processor may write to its stores after it has
+            // forwarded a record.
             PlanKind::Processor { sees_time: true } => {
                 places.insert(OrderingPoint::Operator(at), 2);
             }

@@ -59,7 +59,8 @@ pub(super) fn describe(plan: &Plan) -> String {
     text
 }
 
-/// Links the operators of a sub-topology as Java does, and gives the order in which they are printed.
+/// Links the operators of a sub-topology as Java does, and gives the order in which they are
+/// printed.
 fn arrange(plan: &Plan, members: &[usize], described: &mut [DescribedNode]) -> Vec<usize> {
     let names: Vec<&str> = members.iter().map(|at| &*plan.nodes[*at].name).collect();
     let by_name = |name: &str| {

@@ -1,8 +1,9 @@
 //! The calls of the DSL as a graph, before they become operators.
 //!
-//! A node of this graph may be written out as several operators (a repartition is a filter, a sink and a source). Names
-//! are given when a method is called, by one counter, and operators are written in the order of the calls; both decide
-//! about names of topics, so they follow Java's `InternalStreamsBuilder`.
+//! A node of this graph may be written out as several operators (a repartition is a filter, a sink
+//! and a source). Names are given when a method is called, by one counter, and operators are
+//! written in the order of the calls; both decide about names of topics, so they follow Java's
+//! `InternalStreamsBuilder`.
 
 use super::{Builder, Plan, Role, SinkTopic, SourceTopic, Timestamps};
 use crate::{
@@ -111,8 +112,8 @@ impl Graph {
         self.lock().problems.push(problem.into());
     }
 
-    /// Notes that a store or topic has a generated name, which changes when an operator is added before it.
-    /// `call` gives it one of its own.
+    /// Notes that a store or topic has a generated name, which changes when an operator is added
+    /// before it. `call` gives it one of its own.
     pub(crate) fn unnamed(&self, what: &str, call: &'static str) {
         self.lock().unnamed.insert(what.to_owned(), call);
     }
@@ -258,7 +259,8 @@ impl Graph {
         self.lock().nodes[id].keeps_null_keys = true;
     }
 
-    /// Writes everything out. `generated_names` allows stores and topics without a name of their own.
+    /// Writes everything out. `generated_names` allows stores and topics without a name of their
+    /// own.
     pub(crate) fn build(&self, generated_names: bool) -> Result<Plan, Error> {
         let mut inner = self.lock();
         inner.merge_sources();

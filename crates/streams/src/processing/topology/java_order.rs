@@ -9,8 +9,9 @@ pub(crate) fn hash_set_order<'a>(names: impl IntoIterator<Item = &'a str>) -> Ve
 
 /// A `java.util.TreeSet` whose order changes while it is filled.
 ///
-/// Java compares nodes by sizes that still grow, so the place of a node depends on the moment at which it was added.
-/// Trees of more than three elements may differ, because this one is never balanced.
+/// Java compares nodes by sizes that still grow, so the place of a node depends on the moment at
+/// which it was added. Trees of more than three elements may differ, because this one is never
+/// balanced.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tree {
     root: Option<Box<Branch>>,

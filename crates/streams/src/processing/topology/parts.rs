@@ -1,4 +1,5 @@
-//! What a cluster must know of a topology: its sub-topologies, their topics, and which of these must be divided alike.
+//! What a cluster must know of a topology: its sub-topologies, their topics, and which of these
+//! must be divided alike.
 //!
 //! The fields are those of a streams group's topology (KIP-1071).
 
@@ -14,7 +15,8 @@ use std::{
 /// Kafka keeps changelogs of windows and versions for a day longer than these.
 const ADDITIONAL_RETENTION: Duration = Duration::from_secs(24 * 3600);
 
-/// A part of a topology that shares neither operators nor state with the others. It has a task for each partition.
+/// A part of a topology that shares neither operators nor state with the others. It has a task for
+/// each partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subtopology {
     /// Identifies the sub-topology within its topology.
@@ -90,9 +92,11 @@ impl Topology {
             .collect()
     }
 
-    /// Returns this topology with fixed numbers of partitions for repartition topics. `partitions` gets their full names.
+    /// Returns this topology with fixed numbers of partitions for repartition topics. `partitions`
+    /// gets their full names.
     ///
-    /// Otherwise these topics follow the inputs, so an application with state stops when an input gets more partitions.
+    /// Otherwise these topics follow the inputs, so an application with state stops when an input
+    /// gets more partitions.
     #[must_use]
     pub fn with_repartition_counts(
         &self,
@@ -114,7 +118,8 @@ impl Topology {
         Self(Arc::new(plan))
     }
 
-    /// The full names of the topics that are written with a partitioner, which must know their numbers of partitions.
+    /// The full names of the topics that are written with a partitioner, which must know their
+    /// numbers of partitions.
     pub fn partitioned_topics(&self, application_id: &str) -> Vec<Arc<str>> {
         let topics = self
             .0

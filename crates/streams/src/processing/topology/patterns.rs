@@ -47,10 +47,11 @@ impl Topology {
         })
     }
 
-    /// The same topology, in which each source with a pattern reads those of `topics` that match it.
+    /// The same topology, in which each source with a pattern reads those of `topics` that match
+    /// it.
     ///
-    /// No pattern matches the application's own topics, or those whose names begin with `__`. Fails if two sources would read
-    /// the same topic.
+    /// No pattern matches the application's own topics, or those whose names begin with `__`. Fails
+    /// if two sources would read the same topic.
     pub fn matching(&self, application_id: &str, topics: &[Arc<str>]) -> Result<Self, Error> {
         let mut candidates: BTreeSet<&Arc<str>> = topics
             .iter()

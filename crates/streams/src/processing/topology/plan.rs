@@ -1,4 +1,5 @@
-//! The operators of a topology with their places, as Java's `InternalTopologyBuilder` collects them.
+//! The operators of a topology with their places, as Java's `InternalTopologyBuilder` collects
+//! them.
 
 use super::{TopicPattern, batching, describe, timing};
 use crate::{
@@ -59,7 +60,8 @@ pub(crate) struct GlobalSource {
     pub(crate) check: CheckRecord,
 }
 
-/// Reads a record of a topic with the serdes of its table, to find out whether that works. Returns what to store.
+/// Reads a record of a topic with the serdes of its table, to find out whether that works. Returns
+/// what to store.
 pub(crate) type CheckRecord =
     Arc<dyn Fn(&str, &InputRecord) -> Result<InputRecord, Failure> + Send + Sync>;
 
@@ -120,7 +122,8 @@ pub(crate) struct SourceTopic {
     pub(crate) name: Arc<str>,
     /// Whether the application owns the topic, so that its name begins with the application's.
     pub(crate) internal: bool,
-    /// How many partitions an internal topic must have. Without it, as many as the topics before it.
+    /// How many partitions an internal topic must have. Without it, as many as the topics before
+    /// it.
     pub(crate) partitions: Option<u32>,
 }
 
@@ -160,8 +163,8 @@ pub(crate) enum SinkTopic {
     Chosen,
 }
 
-/// How a source finds the time of a record: from its topic, the record and the largest time of its partition so far.
-/// A negative time skips the record. Only an outage is an error.
+/// How a source finds the time of a record: from its topic, the record and the largest time of its
+/// partition so far. A negative time skips the record. Only an outage is an error.
 pub(crate) type Timestamps = Option<
     Arc<dyn Fn(&TopicPartition, &InputRecord, i64) -> Result<(i64, Decoded), Error> + Send + Sync>,
 >;
@@ -187,8 +190,8 @@ impl Builder {
         }
     }
 
-    /// Notes that a store or topic has a generated name, which changes when an operator is added before it.
-    /// `call` gives it one of its own.
+    /// Notes that a store or topic has a generated name, which changes when an operator is added
+    /// before it. `call` gives it one of its own.
     pub(crate) fn unnamed(&mut self, what: &str, call: &str) {
         if !self.generated_names {
             self.names_are_missing = true;
@@ -341,7 +344,8 @@ impl Builder {
         self.own_stores(processor, vec![store.clone()]);
     }
 
-    /// Adds a store, or another user of the same one: copies of a store share the text of their name.
+    /// Adds a store, or another user of the same one: copies of a store share the text of their
+    /// name.
     pub(crate) fn add_store(&mut self, store: StoreSpec) {
         let is_same = |known: &StoreSpec| *known == store && Arc::ptr_eq(&known.name, &store.name);
         if self
@@ -377,7 +381,8 @@ impl Builder {
         }
     }
 
-    /// A record goes to one source only, so two sources of a topic are refused, as in Java. Global tables are read apart.
+    /// A record goes to one source only, so two sources of a topic are refused, as in Java. Global
+    /// tables are read apart.
     fn check_sources(&mut self) {
         let mut seen = HashSet::new();
         for node in self.nodes.iter().filter(|node| node.make.is_some()) {
@@ -392,8 +397,9 @@ impl Builder {
                     format!("two repartitions use the topic `{name}`")
                 } else {
                     format!(
-                        "the topic `{name}` is read twice; read it once, and get the other stream or table from that \
-                         with `KTable::to_stream` or `KStream::to_table`"
+                        "the topic `{name}` is read twice; read it once, and get the other \
+                         stream or table from that with `KTable::to_stream` or \
+                         `KStream::to_table`"
                     )
                 });
             }
@@ -446,7 +452,8 @@ impl Builder {
         Ok(plan)
     }
 
-    /// Operators that are connected, or share a store, are one sub-topology. They are numbered by their first operator.
+    /// Operators that are connected, or share a store, are one sub-topology. They are numbered by
+    /// their first operator.
     fn number_groups(&mut self) {
         let mut root: Vec<usize> = (0..self.nodes.len()).collect();
         fn find(root: &[usize], mut at: usize) -> usize {

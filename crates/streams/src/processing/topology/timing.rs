@@ -1,4 +1,5 @@
-//! Pure: decides when operators see their records, so that neither caches nor async calls change a result.
+//! Pure: decides when operators see their records, so that neither caches nor async calls change a
+//! result.
 
 use super::{Plan, Role};
 use base::CollectOrdered;
@@ -64,7 +65,8 @@ fn ancestors(plan: &Plan) -> Vec<BTreeSet<usize>> {
     all
 }
 
-/// A store behind a cache changes only with a commit. A record that is looked up in it would miss what came before it.
+/// A store behind a cache changes only with a commit. A record that is looked up in it would miss
+/// what came before it.
 fn remove_caches_before_lookups(plan: &mut Plan, ancestors: &[BTreeSet<usize>]) {
     let lookups = plan.nodes.iter().filter(|node| node.role == Role::Lookup);
     let read: HashSet<&Arc<str>> = lookups
@@ -88,8 +90,8 @@ fn remove_caches_before_lookups(plan: &mut Plan, ancestors: &[BTreeSet<usize>]) 
 
 /// The stage of an operator is the number of async operators that its records must wait for.
 ///
-/// All users of a store are in one stage, or one of them would see the store's future. That is impossible for a store that is
-/// used both before and behind the same async operator.
+/// All users of a store are in one stage, or one of them would see the store's future. That is
+/// impossible for a store that is used both before and behind the same async operator.
 fn stages(plan: &Plan) -> Vec<usize> {
     let mut together: Vec<Vec<usize>> = Vec::new();
     let mut stages = solve(plan, &together).expect("a topology has no cycles");

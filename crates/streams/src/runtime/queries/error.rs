@@ -25,7 +25,8 @@ pub enum QueryError {
         /// What is wrong, and what to do instead.
         reason: String,
     },
-    /// No instance has served a partition within the timeout, as during a rebalance or a restore. Try again later.
+    /// No instance has served a partition within the timeout, as during a rebalance or a restore.
+    /// Try again later.
     #[error("partition {partition} of `{store}` is not available: {reason}")]
     Unavailable {
         /// The name of the store.
@@ -61,7 +62,8 @@ pub enum QueryError {
 }
 
 impl QueryError {
-    /// Whether the same query may succeed later or on another instance. A web service responds with 503 then.
+    /// Whether the same query may succeed later or on another instance. A web service responds with
+    /// 503 then.
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Unavailable { .. } | Self::Stopped => true,

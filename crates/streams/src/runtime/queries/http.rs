@@ -1,7 +1,8 @@
 //! How instances ask each other for pages: one `POST` with JSON each way, and bytes in base64.
 //!
-//! Instances of different versions talk to each other during an upgrade, so the fields here may only be added to. A page has
-//! the status 200, and 503 says why the instance does not serve the partition at present. Any other status is a failure.
+//! Instances of different versions talk to each other during an upgrade, so the fields here may
+//! only be added to. A page has the status 200, and 503 says why the instance does not serve the
+//! partition at present. Any other status is a failure.
 
 use super::{
     Queries, QueryError,
@@ -44,8 +45,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The status and the body of a response, or why none came.
 pub type PageFuture<'a> = Pin<Box<dyn Future<Output = Result<(u16, Bytes), String>> + Send + 'a>>;
 
-/// Carries requests for pages to other instances. It is for a program that has several applications behind one port, or
-/// its own authentication. See [`Queries::with_transport`].
+/// Carries requests for pages to other instances. It is for a program that has several applications
+/// behind one port, or its own authentication. See [`Queries::with_transport`].
 pub trait PageTransport: Send + Sync {
     /// Sends a request, which is JSON, to the instance of an application at `host`.
     fn send<'a>(
@@ -57,7 +58,8 @@ pub trait PageTransport: Send + Sync {
     ) -> PageFuture<'a>;
 }
 
-/// Serves the queries of other instances until it is stopped or dropped. Made by [`Queries::serve`].
+/// Serves the queries of other instances until it is stopped or dropped. Made by
+/// [`Queries::serve`].
 #[derive(Debug)]
 #[must_use = "the server stops when this is dropped"]
 pub struct QueryServer {
@@ -80,15 +82,17 @@ impl QueryServer {
 }
 
 impl Queries {
-    /// Returns the route `POST /_streams/v1/page`, by which other instances read the stores of this one. Merge it into the
-    /// router that listens at [`Config::host`](crate::Config::host).
+    /// Returns the route `POST /_streams/v1/page`, by which other instances read the stores of this
+    /// one. Merge it into the router that listens at [`Config::host`](crate::Config::host).
     ///
-    /// Whoever reaches it can read every store, unless [`with_secret`](Self::with_secret) was called before.
+    /// Whoever reaches it can read every store, unless [`with_secret`](Self::with_secret) was
+    /// called before.
     pub fn router<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
         self.routes().with_state(())
     }
 
-    /// Responds to a request that another instance has sent through its [`PageTransport`]. No secret is checked.
+    /// Responds to a request that another instance has sent through its [`PageTransport`]. No
+    /// secret is checked.
     pub async fn respond(&self, body: &[u8]) -> Response {
         serve_page(self, body)
             .await
@@ -108,11 +112,13 @@ impl Queries {
         )
     }
 
-    /// Serves the [`router`](Self::router) on loopback, at the port of [`Config::host`](crate::Config::host). Instances on
-    /// other machines need [`serve_on`](Self::serve_on).
+    /// Serves the [`router`](Self::router) on loopback, at the port of
+    /// [`Config::host`](crate::Config::host). Instances on other machines need
+    /// [`serve_on`](Self::serve_on).
     pub async fn serve(&self) -> io::Result<QueryServer> {
         let host = self.shared().map_err(io::Error::other)?.config.host.clone();
-        let problem = "serving queries needs an address for this instance; set `Config::host` or `application.server`";
+        let problem = "serving queries needs an address for this instance; set `Config::host` or \
+             `application.server`";
         let host = host.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, problem))?;
         let loopback = host
             .name
@@ -123,7 +129,8 @@ impl Queries {
         let address = SocketAddr::new(loopback.unwrap_or(Ipv4Addr::LOCALHOST.into()), host.port);
         if loopback.is_none() && host.name != "localhost" {
             tracing::warn!(
-                "serving queries on {address} only, but others will ask at {host}; see `Queries::serve_on`"
+                "serving queries on {address} only, but others will ask at {host}; see \
+                 `Queries::serve_on`"
             );
         }
 

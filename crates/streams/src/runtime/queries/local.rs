@@ -145,7 +145,8 @@ impl PageRequest {
             }))
     }
 
-    /// Returns the lag of this instance's replica, `None` if that is the active one, or why it must not be read.
+    /// Returns the lag of this instance's replica, `None` if that is the active one, or why it must
+    /// not be read.
     pub(super) fn replica(&self, shared: &Shared) -> Result<Option<u64>, String> {
         let Some(task) = self
             .store

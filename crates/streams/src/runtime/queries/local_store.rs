@@ -17,9 +17,9 @@ use std::{fmt, sync::Arc};
 
 const PAGE_BYTES: usize = 256 << 10;
 
-/// A store of this instance with one value for each key: a table, a global table, or a processor's store. Made by
-/// [`Application::store`](crate::Application::store). [`Queries`](crate::Queries) also reads windows, ranges and other
-/// instances.
+/// A store of this instance with one value for each key: a table, a global table, or a processor's
+/// store. Made by [`Application::store`](crate::Application::store). [`Queries`](crate::Queries)
+/// also reads windows, ranges and other instances.
 ///
 /// It has what was committed last, so it is up to a commit interval behind.
 pub struct LocalStore<K, V> {
@@ -59,8 +59,8 @@ impl<K: Datum, V: Datum> LocalStore<K, V> {
         })
     }
 
-    /// The value of a key. Fails with [`Error::Elsewhere`] if another instance has it, and says which one if that has
-    /// given its address.
+    /// The value of a key. Fails with [`Error::Elsewhere`] if another instance has it, and says
+    /// which one if that has given its address.
     pub fn get(&self, key: &K) -> Result<Option<V>, Error> {
         let key = self
             .format
@@ -73,8 +73,9 @@ impl<K: Datum, V: Datum> LocalStore<K, V> {
             .map(|(_, value)| value))
     }
 
-    /// All entries that this instance has, partition by partition. A table's are in the order of their keys' bytes, and a
-    /// versioned store gives its latest values. All are in memory at once; a [`Scan`](crate::Scan) reads them page by page.
+    /// All entries that this instance has, partition by partition. A table's are in the order of
+    /// their keys' bytes, and a versioned store gives its latest values. All are in memory at once;
+    /// a [`Scan`](crate::Scan) reads them page by page.
     pub fn entries(&self) -> Result<Vec<(K, V)>, Error> {
         let mut entries = Vec::new();
         for partition in self.store.partitions(&self.shared) {

@@ -1,7 +1,9 @@
-//! Finds an instance that serves a page: this one, the one with the active task, or one with a standby.
+//! Finds an instance that serves a page: this one, the one with the active task, or one with a
+//! standby.
 //!
-//! What this instance knows of the others may be outdated. Each instance checks for itself whether it has the partition, and
-//! none passes a request on. While none has it, they are asked again until the timeout.
+//! What this instance knows of the others may be outdated. Each instance checks for itself whether
+//! it has the partition, and none passes a request on. While none has it, they are asked again
+//! until the timeout.
 
 use super::{
     Queries, QueryError, http,
@@ -16,7 +18,8 @@ use tokio::{task::spawn_blocking, time::sleep};
 
 /// Pause between two rounds of attempts.
 const BACKOFF: Duration = Duration::from_millis(50);
-/// How long an instance has for its response if there is another one to ask, or if the timeout has nearly passed.
+/// How long an instance has for its response if there is another one to ask, or if the timeout has
+/// nearly passed.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns a page, with the lag of the standby that has served it.
@@ -39,7 +42,11 @@ pub(super) async fn fetch(
         };
 
         if hosts.is_empty() {
-            reasons.push("no other is known to have it: the group is rebalancing, or its owner has no `application.server`".into());
+            reasons.push(
+                "no other is known to have it: the group is rebalancing, or its owner has no \
+                 `application.server`"
+                    .into(),
+            );
         }
         for (number, host) in hosts.iter().enumerate() {
             let left = deadline
@@ -107,7 +114,8 @@ fn other_hosts(shared: &Shared, request: &PageRequest) -> Vec<Host> {
         .collect()
 }
 
-/// Waits until a partition is no longer where `hosts` says, so that an instance that hangs does not delay a failover.
+/// Waits until a partition is no longer where `hosts` says, so that an instance that hangs does not
+/// delay a failover.
 async fn until_moved(queries: &Queries, request: &PageRequest, hosts: &[Host]) {
     loop {
         sleep(BACKOFF).await;

@@ -29,13 +29,15 @@ const MAX_PAGE_BYTES: usize = 256 << 10;
 /// How many pages a scan requests at once.
 const CONCURRENT_PAGES: usize = 8;
 
-/// The entries that a query selects. Nothing is read before [`next`](Self::next) or [`take`](Self::take).
+/// The entries that a query selects. Nothing is read before [`next`](Self::next) or
+/// [`take`](Self::take).
 ///
-/// Keys come in the order of their bytes, over all partitions. Stores with times keep an order only for one key, whose
-/// entries come by time.
+/// Keys come in the order of their bytes, over all partitions. Stores with times keep an order only
+/// for one key, whose entries come by time.
 ///
-/// A scan holds about 1 MiB, and at least one entry of each partition. It is no snapshot: a commit during the scan shows in
-/// the keys that were not read yet. No key is missed or repeated because of a commit or a rebalance.
+/// A scan holds about 1 MiB, and at least one entry of each partition. It is no snapshot: a commit
+/// during the scan shows in the keys that were not read yet. No key is missed or repeated because
+/// of a commit or a rebalance.
 #[must_use = "a scan reads nothing until it is awaited"]
 pub struct Scan<K, V> {
     merge: Merge,
@@ -60,7 +62,8 @@ pub struct StoreEntry<K, V> {
     pub end: Option<i64>,
     /// The partition that has it; -1 in a global table.
     pub partition: i32,
-    /// How many records the standby lacked that it was read from. `None` if it came from the active task.
+    /// How many records the standby lacked that it was read from. `None` if it came from the active
+    /// task.
     pub lag: Option<u64>,
 }
 
@@ -102,8 +105,9 @@ impl<K: Datum, V: Datum> Scan<K, V> {
         }
     }
 
-    /// Selects the windows that start in this range, or the sessions or versions that overlap it. Times are milliseconds
-    /// since 1970. Without it, a scan has all windows and sessions, and the latest versions. The scan begins anew.
+    /// Selects the windows that start in this range, or the sessions or versions that overlap it.
+    /// Times are milliseconds since 1970. Without it, a scan has all windows and sessions, and the
+    /// latest versions. The scan begins anew.
     pub fn times(self, times: impl RangeBounds<i64>) -> Self {
         self.select(|selection, store| match store.spec.kind {
             StoreKind::KeyValue | StoreKind::Plain | StoreKind::Buffer => {
@@ -142,8 +146,8 @@ impl<K: Datum, V: Datum> Scan<K, V> {
         }
     }
 
-    /// Returns the next entry, or `None` at the end. If the call is dropped, or fails because a partition or a
-    /// schema registry is not available, the next call goes on where it was.
+    /// Returns the next entry, or `None` at the end. If the call is dropped, or fails because a
+    /// partition or a schema registry is not available, the next call goes on where it was.
     pub async fn next(&mut self) -> Result<Option<StoreEntry<K, V>>, QueryError> {
         let next = match self.undecoded.take() {
             None => self.merge.next().await?,
@@ -369,8 +373,8 @@ impl Merge {
 }
 
 impl Source {
-    /// Reads a key from this instance, without the buffers of a merge. Returns `None` if that takes a scan: the key can have
-    /// several entries, or its partition is not served here.
+    /// Reads a key from this instance, without the buffers of a merge. Returns `None` if that takes
+    /// a scan: the key can have several entries, or its partition is not served here.
     pub(super) fn look_up_here(&self, key: Bytes) -> Option<Result<Option<Merged>, QueryError>> {
         let shared = self
             .queries

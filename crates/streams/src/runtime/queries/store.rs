@@ -12,10 +12,12 @@ use crate::{
 use bytes::Bytes;
 use std::{fmt, ops::RangeBounds};
 
-/// A store of the application, wherever its partitions are. Made by [`Queries::store`]; clones are cheap.
+/// A store of the application, wherever its partitions are. Made by [`Queries::store`]; clones are
+/// cheap.
 ///
-/// Ranges and prefixes compare the bytes of keys. That is the order of text for [`Str`](crate::serde::Str), and of numbers
-/// for [`I64`](crate::serde::I64) as long as none is negative.
+/// Ranges and prefixes compare the bytes of keys. That is the order of text for
+/// [`Str`](crate::serde::Str), and of numbers for [`I64`](crate::serde::I64) as long as none is
+/// negative.
 pub struct QueryStore<K, V> {
     source: Source,
     format: Format<K, V>,
@@ -73,11 +75,12 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
         }
     }
 
-    /// Lets a standby respond if it lacks at most `max_lag` records of its task's changelogs. So reads go on while the
-    /// active instance is dead, and one that has a standby does not ask another.
+    /// Lets a standby respond if it lacks at most `max_lag` records of its task's changelogs. So
+    /// reads go on while the active instance is dead, and one that has a standby does not ask
+    /// another.
     ///
-    /// The lag is measured against the ends of the changelogs at most three seconds ago. A standby that cannot reach the
-    /// brokers does not respond.
+    /// The lag is measured against the ends of the changelogs at most three seconds ago. A standby
+    /// that cannot reach the brokers does not respond.
     #[must_use]
     pub fn with_standbys(mut self, max_lag: u64) -> Self {
         self.source.max_lag = Some(max_lag);
@@ -91,8 +94,9 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
         self
     }
 
-    /// Looks for a key in every partition, and not only in that of its murmur2 hash. It is for stores whose input has
-    /// another partitioner, and for a processor's store whose keys are not those of its records.
+    /// Looks for a key in every partition, and not only in that of its murmur2 hash. It is for
+    /// stores whose input has another partitioner, and for a processor's store whose keys are not
+    /// those of its records.
     #[must_use]
     pub fn in_all_partitions(mut self) -> Self {
         self.source.partitions = Partitions::All;
@@ -106,7 +110,8 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
         self
     }
 
-    /// Returns the value of a key, or the latest one in a versioned store. Windows and sessions need [`key`](Self::key).
+    /// Returns the value of a key, or the latest one in a versioned store. Windows and sessions
+    /// need [`key`](Self::key).
     pub async fn get(&self, key: &K) -> Result<Option<V>, QueryError> {
         if let StoreType::Window | StoreType::Session = self.store_type() {
             return Err(self
@@ -117,7 +122,8 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
         Ok(self.entry(key).await?.map(|entry| entry.value))
     }
 
-    /// Returns the first entry that [`key`](Self::key) would give. In a key-value store, it costs less than that scan.
+    /// Returns the first entry that [`key`](Self::key) would give. In a key-value store, it costs
+    /// less than that scan.
     pub async fn entry(&self, key: &K) -> Result<Option<StoreEntry<K, V>>, QueryError> {
         let key = self.encode(key)?;
         if let Some(found) = self.source.look_up_here(key.clone()) {
@@ -128,8 +134,8 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
         self.scan(Ok(KeyRange::key(key))).next().await
     }
 
-    /// Returns the value that a key of a versioned store had at a time, that of its window which starts at that time, or
-    /// that of its session which includes it.
+    /// Returns the value that a key of a versioned store had at a time, that of its window which
+    /// starts at that time, or that of its session which includes it.
     pub async fn get_at(&self, key: &K, time: i64) -> Result<Option<V>, QueryError> {
         Ok(self
             .key(key)

@@ -60,7 +60,8 @@ impl InputBuffer {
         self.last = Some((last.offset + 1, Instant::now()));
     }
 
-    /// Returns the memory of the input while so many of its records wait. A batch is kept whole until its last record.
+    /// Returns the memory of the input while so many of its records wait. A batch is kept whole
+    /// until its last record.
     pub(super) fn bytes(&mut self, waiting: usize) -> usize {
         while let Some(&(records, bytes)) = self
             .batches
@@ -161,8 +162,8 @@ impl ActiveTask {
         self.inputs.iter().map(covered).min().unwrap_or(usize::MAX)
     }
 
-    /// The offset before which an input is processed, if no record of it waits. It passes the last record where the log
-    /// ends with transaction markers or removed records.
+    /// The offset before which an input is processed, if no record of it waits. It passes the last
+    /// record where the log ends with transaction markers or removed records.
     pub(super) fn drained_to(&self, at: &TopicPartition, consumer: &Consumer) -> Option<i64> {
         if self.task.waiting_in(at) > 0 {
             None
@@ -190,7 +191,8 @@ impl ActiveTask {
         self.has_worked || self.inputs.keys().any(is_ahead)
     }
 
-    /// `due` and `wall_time` are milliseconds since 1970, and `now` is the same moment as `wall_time`.
+    /// `due` and `wall_time` are milliseconds since 1970, and `now` is the same moment as
+    /// `wall_time`.
     pub(super) fn set_timer(&mut self, due: Option<i64>, wall_time: i64, now: Instant) {
         let after = |due: i64| {
             Duration::from_millis(u64::try_from(due.saturating_sub(wall_time)).unwrap_or(0))

@@ -1,5 +1,5 @@
-//! Decides how far tasks may go in their next step, so that they get ahead neither of each other nor of the writers of
-//! their repartition topics.
+//! Decides how far tasks may go in their next step, so that they get ahead neither of each other
+//! nor of the writers of their repartition topics.
 
 use super::{active::ActiveTask, tasks::TaskSet};
 use crate::{
@@ -17,7 +17,8 @@ use std::{
 /// How long tasks wait for one that should stay aligned with them.
 const MAX_ALIGNMENT_WAIT: Duration = Duration::from_secs(10);
 
-/// A barrier that is not reached after this time is taken again, because the log may have been truncated.
+/// A barrier that is not reached after this time is taken again, because the log may have been
+/// truncated.
 const MAX_BARRIER_WAIT: Duration = Duration::from_secs(5);
 
 /// How far the tasks of a group may go in their next steps.
@@ -97,7 +98,8 @@ impl Aligner {
                 };
             }
 
-            // A task whose calls are at their limit takes nothing, and the others must not get ahead of it.
+            // A task whose calls are at their limit takes nothing, and the others must not get
+            // ahead of it.
             let step = if running.task.makes_calls() {
                 1
             } else {
@@ -136,8 +138,9 @@ impl Aligner {
                 .zip(&inputs)
                 .filter(|(_, input)| **input == Input::Lagging);
             tracing::warn!(
-                "{}: tasks [{}] have waited {MAX_ALIGNMENT_WAIT:?} for an input partition, so the other tasks continue \
-                 without them; their records may be late for joins and windows",
+                "{}: tasks [{}] have waited {MAX_ALIGNMENT_WAIT:?} for an input partition, so \
+                 the other tasks continue without them; their records may be late for joins and \
+                 windows",
                 self.shared.config.application_id,
                 lagging
                     .map(|(id, _)| id.to_string())
@@ -152,7 +155,8 @@ impl Aligner {
         })
     }
 
-    /// How many records each task of a group can take without running ahead of the writers of an empty input.
+    /// How many records each task of a group can take without running ahead of the writers of an
+    /// empty input.
     fn covered(&self, tasks: &TaskSet, consumer: &Consumer, group: &[TaskId]) -> usize {
         let component = tasks.component(group[0]);
         let dataflow = &self.shared.dataflow;

@@ -32,7 +32,8 @@ impl StreamThread {
                 self.report_activity();
                 self.tell_progress();
                 if self.shared.config.is_exactly_once() {
-                    // An open transaction would not outlive a long rebalance. So the tasks rest until it has ended.
+                    // An open transaction would not outlive a long rebalance. So the tasks rest
+                    // until it has ended.
                     self.commit(Scope::All).await?;
                     self.commits.due_at = Instant::now();
                 }
@@ -162,7 +163,8 @@ impl StreamThread {
         id: TaskId,
         opened: Result<OpenTask, Error>,
     ) -> Result<(), Error> {
-        // It was opened for a newer topology than this stream thread has followed, which lacks one of its topics.
+        // It was opened for a newer topology than this stream thread has followed, which lacks one
+        // of its topics.
         if let Err(Error::UnknownTopic(topic)) = &opened
             && !Arc::ptr_eq(&self.tasks.layout, &self.shared.layout())
         {
@@ -208,7 +210,8 @@ impl StreamThread {
         Ok(())
     }
 
-    /// Async calls run in the instance's runtime. Partitioners get the numbers of partitions that the producer knows.
+    /// Async calls run in the instance's runtime. Partitioners get the numbers of partitions that
+    /// the producer knows.
     async fn task_host(&mut self) -> Result<TaskHost, client::Error> {
         let cluster = self.shared.producer.cluster.clone();
         for topic in self

@@ -1,4 +1,5 @@
-//! Keeps the tasks of an ordered component on one stream thread until they have read the backlog that they found.
+//! Keeps the tasks of an ordered component on one stream thread until they have read the backlog
+//! that they found.
 
 use super::tasks::TaskSet;
 use crate::{
@@ -24,7 +25,8 @@ struct Backlog {
 }
 
 impl Backlogs {
-    /// Notes the ordered components whose tasks have all come here at once, and forgets those that are not all here.
+    /// Notes the ordered components whose tasks have all come here at once, and forgets those that
+    /// are not all here.
     pub(super) fn begin(&mut self, dataflow: &Dataflow, tasks: &TaskSet, before: &Tasks) {
         for component in &dataflow.ordered {
             let parts = dataflow.parts(*component);
@@ -50,7 +52,8 @@ impl Backlogs {
         }
     }
 
-    /// Finds out where the backlogs end, and forgets those that are read. Returns whether there was such a one.
+    /// Finds out where the backlogs end, and forgets those that are read. Returns whether there was
+    /// such a one.
     pub(super) fn update(
         &mut self,
         barriers: &Barriers,

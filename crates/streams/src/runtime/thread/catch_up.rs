@@ -1,7 +1,8 @@
 //! Pure: lets a stream thread commit less often while it works through a backlog.
 //!
-//! Each commit sends all aggregates that have changed, and the results of a backlog are late anyway. A thread that has been near the
-//! end of its inputs at any time since its last commit is live, and commits on time.
+//! Each commit sends all aggregates that have changed, and the results of a backlog are late
+//! anyway. A thread that has been near the end of its inputs at any time since its last commit is
+//! live, and commits on time.
 
 use std::time::{Duration, Instant};
 
@@ -33,7 +34,8 @@ impl CatchUp {
         self.on_progress(now, backlog);
     }
 
-    /// Is called when tasks have processed records. Returns the time before which no commit is needed.
+    /// Is called when tasks have processed records. Returns the time before which no commit is
+    /// needed.
     pub(super) fn on_progress(
         &mut self,
         now: Instant,
@@ -50,7 +52,8 @@ impl CatchUp {
 mod tests {
     use super::*;
 
-    /// Plays `(ms since a commit, backlog)`, and expects until when the next commit waits after the last of these.
+    /// Plays `(ms since a commit, backlog)`, and expects until when the next commit waits after the
+    /// last of these.
     #[track_caller]
     fn check(timeout_ms: Option<u64>, steps: &[(u64, u64)], expected: Option<u64>) {
         let start = Instant::now();

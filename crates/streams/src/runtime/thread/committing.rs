@@ -1,5 +1,5 @@
-//! Commits the work of a stream thread: waits for async calls, sends results and changelogs, commits the offsets, and
-//! writes the state.
+//! Commits the work of a stream thread: waits for async calls, sends results and changelogs,
+//! commits the offsets, and writes the state.
 
 use super::{
     PAUSE, StreamThread,
@@ -138,8 +138,8 @@ impl StreamThread {
             .saturating_duration_since(Instant::now())
     }
 
-    /// Commits what the tasks have done. If that is not possible for now, returns why, and the tasks rest until it is
-    /// repeated.
+    /// Commits what the tasks have done. If that is not possible for now, returns why, and the
+    /// tasks rest until it is repeated.
     pub(super) async fn commit(&mut self, scope: Scope) -> Result<Option<client::Error>, Error> {
         if !self.group.session.is_alive() {
             return Ok(self.tasks.has_uncommitted_work().then(outputs::lapsed));
@@ -223,8 +223,8 @@ impl StreamThread {
                     continue;
                 };
 
-                // With its offsets, the group checks that the stream thread still has the tasks. So a transaction commits
-                // all of them.
+                // With its offsets, the group checks that the stream thread still has the tasks. So
+                // a transaction commits all of them.
                 if is_exactly_once
                     || running.task.has_clocks()
                     || running.committed.get(at) != Some(&offset)
@@ -335,7 +335,8 @@ impl StreamThread {
         }
 
         if !batches.is_empty() {
-            // One large batch becomes a file at once. Several smaller ones would take the way through the journal.
+            // One large batch becomes a file at once. Several smaller ones would take the way
+            // through the journal.
             self.shared.config.state.write(WriteBatch::merge(batches))?;
         }
 
@@ -351,7 +352,8 @@ impl StreamThread {
             return Ok(None);
         };
 
-        // A topic that a pattern has matched can be deleted at any time. The group refuses its offsets from then on.
+        // A topic that a pattern has matched can be deleted at any time. The group refuses its
+        // offsets from then on.
         let layout = self.shared.layout();
         offsets.retain(|at, _| layout.inputs.contains(&at.topic));
         check_topics(&self.shared, &layout, offsets)?;
@@ -410,8 +412,8 @@ impl StreamThread {
     }
 }
 
-/// Fails if the consumer has seen another topic in the place of an input, before the monitor has. Its offsets would
-/// let the next start skip records of the new topic.
+/// Fails if the consumer has seen another topic in the place of an input, before the monitor has.
+/// Its offsets would let the next start skip records of the new topic.
 fn check_topics(
     shared: &Shared,
     layout: &Layout,

@@ -1,8 +1,9 @@
 //! Keeps tasks from running ahead of records that they send to themselves.
 //!
-//! In a cycle of sub-topologies, such as a stream that is joined with its own re-keyed records, nobody can wait for the
-//! writers: they are the readers. So the tasks go on in short slices of stream time. A slice ends when all that it has sent into
-//! the cycle has come back and is processed. No record is then later than by one slice.
+//! In a cycle of sub-topologies, such as a stream that is joined with its own re-keyed records,
+//! nobody can wait for the writers: they are the readers. So the tasks go on in short slices of
+//! stream time. A slice ends when all that it has sent into the cycle has come back and is
+//! processed. No record is then later than by one slice.
 
 use super::{StreamThread, committing::Scope};
 use crate::{
@@ -50,7 +51,8 @@ impl CycleSlices {
 }
 
 impl StreamThread {
-    /// Returns the time up to which the tasks of a cycle may go. Begins the next slice if the last one is complete.
+    /// Returns the time up to which the tasks of a cycle may go. Begins the next slice if the last
+    /// one is complete.
     pub(super) async fn slice_end(
         &mut self,
         component: i32,

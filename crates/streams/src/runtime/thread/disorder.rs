@@ -1,5 +1,5 @@
-//! Marks the records for a repartition topic that are out of order in their source partition by more than a grace period.
-//! Whether these are late then does not depend on when watermarks arrive.
+//! Marks the records for a repartition topic that are out of order in their source partition by
+//! more than a grace period. Whether these are late then does not depend on when watermarks arrive.
 
 use crate::{
     instance::shared::Shared,
@@ -10,7 +10,8 @@ use std::sync::{Arc, atomic::Ordering};
 pub(super) struct DisorderMarker {
     source: Arc<str>,
     grace: i64,
-    /// The repartition topics before windows, each with the largest timestamp that was written to it.
+    /// The repartition topics before windows, each with the largest timestamp that was written to
+    /// it.
     topics: Vec<(Arc<str>, i64)>,
 }
 

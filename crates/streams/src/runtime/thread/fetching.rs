@@ -18,7 +18,8 @@ use std::{collections::HashMap, slice, sync::Arc, time::Duration};
 const BATCHES: usize = 64;
 /// A batch may claim any number of records.
 const MAX_EXPECTED_RECORDS: usize = 4096;
-/// How many bytes of records wait in all tasks of an instance. Each input can have one batch more than its share.
+/// How many bytes of records wait in all tasks of an instance. Each input can have one batch more
+/// than its share.
 const INPUT_MEMORY: usize = 8 << 20;
 
 /// How long tasks wait for the end offsets of their inputs after a pause.
@@ -51,7 +52,8 @@ impl Inputs {
         }
     }
 
-    /// Finds out what has come during a pause. Full inputs were not fetched, so the consumer takes them for read to their end.
+    /// Finds out what has come during a pause. Full inputs were not fetched, so the consumer takes
+    /// them for read to their end.
     pub(super) async fn look_up_ends(&mut self, tasks: &mut TaskSet) {
         let inputs: Vec<_> = self.readers.keys().cloned().collect();
         let ends = logs::offsets(
@@ -171,7 +173,8 @@ impl Inputs {
 
         match self.shared.config.errors.decide(&failed) {
             Decision::Fail => Err(error.into()),
-            // There is no record that could be sent to a topic, and nothing tells how many there were.
+            // There is no record that could be sent to a topic, and nothing tells how many there
+            // were.
             Decision::Skip | Decision::DeadLetter(_) => {
                 self.drops.add(
                     DropReason::Unreadable,

@@ -1,4 +1,5 @@
-//! What a stream thread knows of its group: the phase, the assignment, and when to ask for a rebalance.
+//! What a stream thread knows of its group: the phase, the assignment, and when to ask for a
+//! rebalance.
 
 use crate::{cluster::membership::Membership, instance::shared::now_ms, planning::assign::Tasks};
 use client::group::Session;
@@ -19,7 +20,8 @@ pub(super) enum GroupPhase {
     /// The group takes no commits until the next assignment.
     Rebalancing,
     Stable,
-    /// The session has not been alive since this time, although the group has not said that it rebalances.
+    /// The session has not been alive since this time, although the group has not said that it
+    /// rebalances.
     SessionLapsed(Instant),
 }
 
@@ -71,7 +73,8 @@ impl GroupState {
         match self.phase {
             GroupPhase::Stable if !is_alive => {
                 tracing::warn!(
-                    "{thread}: no heartbeat was accepted for a session timeout; the tasks rest until one is"
+                    "{thread}: no heartbeat was accepted for a session timeout; the tasks rest \
+                     until one is"
                 );
                 self.phase = GroupPhase::SessionLapsed(Instant::now());
             }

@@ -1,4 +1,5 @@
-//! Lets the stream threads of a pool wake up seldom while they have nothing to do, because a program may have thousands.
+//! Lets the stream threads of a pool wake up seldom while they have nothing to do, because a
+//! program may have thousands.
 //!
 //! Records, the group and a stop still wake them at once.
 
@@ -9,7 +10,8 @@ use std::time::{Duration, Instant};
 
 /// A stream thread is idle after this time without work. By then its metrics are up to date.
 const IDLE_AFTER: Duration = Duration::from_secs(3);
-/// How long it sleeps then. A fetch ends a little earlier, so that it seldom needs a wake-up of its own.
+/// How long it sleeps then. A fetch ends a little earlier, so that it seldom needs a wake-up of its
+/// own.
 pub(super) const SLEEP: Duration = Duration::from_millis(10_500);
 const FETCH_MAX_WAIT: Duration = Duration::from_secs(10);
 

@@ -30,7 +30,8 @@ impl ThreadStatus {
 }
 
 impl StreamThread {
-    /// Tells the instance and the group how far this stream thread is. Returns when to do that again.
+    /// Tells the instance and the group how far this stream thread is. Returns when to do that
+    /// again.
     pub(super) fn report(&mut self) -> Duration {
         /// Standbys and backlogs are looked at this often while tasks wait for them to move.
         const INTERVAL: Duration = Duration::from_millis(100);

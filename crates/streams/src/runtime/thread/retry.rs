@@ -25,7 +25,8 @@ pub(super) enum RetryCause {
 }
 
 impl RetryState {
-    /// Notes an error. Returns the pause before the next attempt, or `None` if errors have lasted longer than `timeout`.
+    /// Notes an error. Returns the pause before the next attempt, or `None` if errors have lasted
+    /// longer than `timeout`.
     pub(super) fn on_error(
         &mut self,
         now: Instant,
@@ -49,7 +50,8 @@ impl RetryState {
         (now - since <= timeout).then_some(pause)
     }
 
-    /// Notes that the tasks make progress. Right after a restart, that does not show that the error has passed.
+    /// Notes that the tasks make progress. Right after a restart, that does not show that the error
+    /// has passed.
     pub(super) fn on_progress(&mut self, now: Instant) {
         if matches!(*self, Self::Retrying { restarted, .. } if now >= restarted + RESTART_PAUSE) {
             *self = Self::Healthy;

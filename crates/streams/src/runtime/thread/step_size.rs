@@ -38,7 +38,8 @@ impl StepSize {
 mod tests {
     use super::*;
 
-    /// Takes steps whose records each cost so many microseconds and bytes. Returns the size afterwards.
+    /// Takes steps whose records each cost so many microseconds and bytes. Returns the size
+    /// afterwards.
     fn after(mut size: StepSize, steps: usize, micros: u64, bytes: usize) -> usize {
         for _ in 0..steps {
             let records = size.records();

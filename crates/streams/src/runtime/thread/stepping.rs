@@ -1,5 +1,5 @@
-//! Lets the tasks of a stream thread take their steps, and keeps them aligned with each other (`alignment`) and with the
-//! writers of their repartition topics (`barriers`).
+//! Lets the tasks of a stream thread take their steps, and keeps them aligned with each other
+//! (`alignment`) and with the writers of their repartition topics (`barriers`).
 
 use super::{
     MAX_SLEEP, PAUSE, SHORT_PAUSE, StreamThread, aligner::StepBound, committing::Scope,
@@ -17,7 +17,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// After a stop, tasks that stay aligned still complete their steps for the stop timeout divided by this.
+/// After a stop, tasks that stay aligned still complete their steps for the stop timeout divided by
+/// this.
 const STEP_AT_STOP_DIVISOR: u32 = 10;
 
 /// Ends a step whose results are suddenly far larger than those from which its size was learned.
@@ -76,7 +77,8 @@ impl StreamThread {
             if self.is_stopping()
                 && began.elapsed() > self.shared.tuning.stop_timeout / STEP_AT_STOP_DIVISOR
             {
-                // Results of calls still go on with those of the other tasks. With the commit they would be late.
+                // Results of calls still go on with those of the other tasks. With the commit they
+                // would be late.
                 if !self.tasks.active[id].task.makes_calls() {
                     break;
                 }
@@ -149,8 +151,8 @@ impl StreamThread {
         }
 
         let mut limit = match bound.up_to {
-            // The records up to this time are at most a step of each input, so no deadline is needed. It would let the
-            // others get ahead.
+            // The records up to this time are at most a step of each input, so no deadline is
+            // needed. It would let the others get ahead.
             Some(up_to) => StepLimit::records(size * running.inputs.len()).up_to(up_to),
             None => StepLimit::records(size).until(began + STEP_TIME),
         };

@@ -1,4 +1,5 @@
-//! The tasks of a stream thread while they open, run and close, and the memory of their uncommitted changes.
+//! The tasks of a stream thread while they open, run and close, and the memory of their uncommitted
+//! changes.
 
 use super::active::ActiveTask;
 use crate::{
@@ -139,8 +140,8 @@ impl TaskSet {
                 .is_some_and(|part| !part.repartition_sinks.is_empty())
     }
 
-    /// Lets the results of async calls go on only as far as all tasks of a group have them. A slow call would else make the
-    /// records of its task late behind a repartition.
+    /// Lets the results of async calls go on only as far as all tasks of a group have them. A slow
+    /// call would else make the records of its task late behind a repartition.
     pub(super) fn align_results(&mut self, group: &[TaskId]) {
         let ready = group
             .iter()
@@ -155,7 +156,8 @@ impl TaskSet {
         }
     }
 
-    /// How many records of all inputs are known to be unprocessed. A pack counts with its probable number of rows.
+    /// How many records of all inputs are known to be unprocessed. A pack counts with its probable
+    /// number of rows.
     pub(super) fn backlog(&self, consumer: &client::Consumer) -> u64 {
         let of_task = |running: &ActiveTask| {
             let lags = running

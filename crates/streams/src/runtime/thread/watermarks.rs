@@ -7,7 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How soon work is committed if final results may wait for it. Watermarks come from commits, and count from the next one.
+/// How soon work is committed if final results may wait for it. Watermarks come from commits, and
+/// count from the next one.
 const FINAL_RESULT_DELAY: Duration = Duration::from_secs(1);
 
 impl StreamThread {

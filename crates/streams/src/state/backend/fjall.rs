@@ -1,10 +1,12 @@
-//! State on disk, in one keyspace of fjall. Data and offsets of a commit are one batch, so no crash leaves one without the
-//! other.
+//! State on disk, in one keyspace of fjall. Data and offsets of a commit are one batch, so no crash
+//! leaves one without the other.
 //!
-//! The journal reaches the system's page cache with each commit, and is not flushed to the disk. When a program dies,
-//! nothing is lost. After a power cut the state may be that of an earlier commit, and the changelogs bring back the rest.
+//! The journal reaches the system's page cache with each commit, and is not flushed to the disk.
+//! When a program dies, nothing is lost. After a power cut the state may be that of an earlier
+//! commit, and the changelogs bring back the rest.
 //!
-//! Large commits become files at once. That costs less than a journal, a table in memory, and a file made from it later.
+//! Large commits become files at once. That costs less than a journal, a table in memory, and a
+//! file made from it later.
 //!
 //! The memory budget is divided in sixteenths:
 //!
@@ -40,18 +42,21 @@ const MIN_MEMTABLE: u64 = 1 << 20;
 const MAX_MEMTABLE: u64 = 64 << 20;
 /// What an entry takes in a memtable besides its key and value.
 const ENTRY_OVERHEAD: u64 = 128;
-/// fjall's first worker only flushes, and spins while a compaction waits for another worker. So two are too few: one
-/// long compaction would let it spin. With one, a flush would wait for the compaction.
+/// fjall's first worker only flushes, and spins while a compaction waits for another worker. So two
+/// are too few: one long compaction would let it spin. With one, a flush would wait for the
+/// compaction.
 const WORKERS: usize = 3;
-/// Each file of the first level spans all stores, so their compaction writes the whole next level again. It begins with
-/// this many files, and the next level has about as many.
+/// Each file of the first level spans all stores, so their compaction writes the whole next level
+/// again. It begins with this many files, and the next level has about as many.
 const FILES_PER_COMPACTION: u8 = 12;
-/// Files of later levels are as large as a memtable, and at least this large. That keeps the second level in proportion
-/// to the first.
+/// Files of later levels are as large as a memtable, and at least this large. That keeps the second
+/// level in proportion to the first.
 const MIN_FILE_SIZE: u64 = 4 << 20;
-/// Writes wait for the compaction while the first level has this many files. Each scan holds a block of each of them.
+/// Writes wait for the compaction while the first level has this many files. Each scan holds a
+/// block of each of them.
 const MAX_FIRST_LEVEL_FILES: usize = 24;
-/// A write waits this long at most for a flush or a compaction. If those have failed, the write reports it.
+/// A write waits this long at most for a flush or a compaction. If those have failed, the write
+/// reports it.
 const MAX_STALL: Duration = Duration::from_secs(5);
 
 /// A [`Backend`] in a folder.
@@ -60,15 +65,16 @@ pub struct Disk {
     database: Database,
     entries: Keyspace,
     memory: u64,
-    /// Bytes in the memtable. fjall's own limit is stored with the keyspace, so it cannot follow the budget.
+    /// Bytes in the memtable. fjall's own limit is stored with the keyspace, so it cannot follow
+    /// the budget.
     unflushed: AtomicU64,
 }
 
 impl Disk {
     /// Opens the state in a folder, or creates it.
     ///
-    /// `memory` is the budget in bytes of all stores together: for what was read, for changes that wait for a commit or
-    /// are not in files yet, and for restores.
+    /// `memory` is the budget in bytes of all stores together: for what was read, for changes that
+    /// wait for a commit or are not in files yet, and for restores.
     ///
     /// Fails if another instance uses the folder, in this process or another one.
     pub fn open(folder: impl AsRef<Path>, memory: u64) -> Result<Self, BoxError> {
@@ -77,7 +83,8 @@ impl Disk {
             match error {
                 fjall::Error::Locked => {
                     let text = format!(
-                        "the state folder {} is in use; each instance of an application needs its own",
+                        "the state folder {} is in use; each instance of an application needs \
+                         its own",
                         folder.display()
                     );
                     io::Error::new(io::ErrorKind::ResourceBusy, text).into()
@@ -92,7 +99,8 @@ impl Disk {
             .open()
             .map_err(context)?;
 
-        // Partitioned indexes and filters are read piece by piece through the cache, whatever the size of the state.
+        // Partitioned indexes and filters are read piece by piece through the cache, whatever the
+        // size of the state.
         let partitioned = || PartitioningPolicy::new([false, true]);
         let compaction = Leveled::default()
             .with_l0_threshold(FILES_PER_COMPACTION)
@@ -118,7 +126,8 @@ impl Disk {
         })
     }
 
-    /// Counts bytes that went into the memtable. A full one is flushed as soon as the one before it has been.
+    /// Counts bytes that went into the memtable. A full one is flushed as soon as the one before it
+    /// has been.
     fn limit_memtable(&self, added: u64) -> Result<(), BoxError> {
         if self.unflushed.fetch_add(added, Ordering::Relaxed) + added < memtable_size(self.memory) {
             return Ok(());
@@ -229,13 +238,15 @@ impl Disk {
             || entries + self.cleared(batch).take(LARGE).count() >= LARGE
     }
 
-    /// Says which folder a failed write was for. After one that failed in the background, fjall only says `Poisoned`.
+    /// Says which folder a failed write was for. After one that failed in the background, fjall
+    /// only says `Poisoned`.
     fn explain(&self, error: impl Into<BoxError>) -> BoxError {
         let folder = self.folder.display();
         let error = error.into();
         if let Some(fjall::Error::Poisoned) = error.downcast_ref() {
             return format!(
-                "the state in {folder} takes no more changes since a write failed; is the disk full?"
+                "the state in {folder} takes no more changes since a write failed; is the disk \
+                 full?"
             )
             .into();
         }

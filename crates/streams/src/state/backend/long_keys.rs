@@ -1,8 +1,8 @@
 //! Pure: keeps keys of any length in a map whose keys have at most 65,535 bytes, as fjall's do.
 //!
-//! All keys that begin with the same 65,535 bytes share one stored entry, a *bucket*. Its key is those bytes, and its value
-//! lists the rest of each key with its value. So the order of keys stays, and a batch is still one atomic write. Shorter keys
-//! are stored as they are.
+//! All keys that begin with the same 65,535 bytes share one stored entry, a *bucket*. Its key is
+//! those bytes, and its value lists the rest of each key with its value. So the order of keys
+//! stays, and a batch is still one atomic write. Shorter keys are stored as they are.
 
 use super::{Entry, Order, WriteBatch, sort_entries};
 use crate::model::error::BoxError;
@@ -11,7 +11,8 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use std::{collections::BTreeMap, ops::Bound};
 
 const LIMIT: usize = u16::MAX as usize;
-/// Begins the value of a bucket. Earlier versions stored the value of a key of exactly [`LIMIT`] bytes without one.
+/// Begins the value of a bucket. Earlier versions stored the value of a key of exactly [`LIMIT`]
+/// bytes without one.
 const MARKER: &[u8] = b"\xff\0mainstem bucket of long keys 1\0";
 
 /// Values by the rest of their keys.

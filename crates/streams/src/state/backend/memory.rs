@@ -9,8 +9,8 @@ use std::{
     sync::{PoisonError, RwLock},
 };
 
-/// How many entries a scan copies out at once, so that it holds no lock while its user thinks. It begins with few, because
-/// most scans end early.
+/// How many entries a scan copies out at once, so that it holds no lock while its user thinks. It
+/// begins with few, because most scans end early.
 const FIRST_CHUNK: usize = 4;
 const MAX_CHUNK: usize = 256;
 

@@ -1,5 +1,5 @@
-//! What a commit takes out of the stores: changes for the operators behind them, records for the changelogs, and writes for
-//! the backend.
+//! What a commit takes out of the stores: changes for the operators behind them, records for the
+//! changelogs, and writes for the backend.
 
 use super::{
     Cause, DirtyEntry, Store, StoreId, Stores,
@@ -50,7 +50,8 @@ impl Stores {
             .collect()
     }
 
-    /// Takes the changed entries of a cached store, in the order of their last changes, and logs them.
+    /// Takes the changed entries of a cached store, in the order of their last changes, and logs
+    /// them.
     pub(crate) fn flush(&mut self, id: StoreId) -> Result<Vec<FlushedEntry>, Error> {
         let store = &mut self.stores[id.0];
         if store.spec.kind.retention().is_some() {
@@ -106,8 +107,9 @@ impl Stores {
             unsent: UnsentChange { old, cause, .. },
         } in sending
         {
-            // What was too old for the store behind the cache was not there any more. But a session that was merged must be
-            // deleted however old it is, or its records would count in both. Java leaves that tombstone out.
+            // What was too old for the store behind the cache was not there any more. But a session
+            // that was merged must be deleted however old it is, or its records would count in
+            // both. Java leaves that tombstone out.
             let old =
                 old.filter(|_| new.is_none() || suffix.time() >= store.horizon_at(store.flushed));
             if new.is_none() && old.is_none() {

@@ -1,6 +1,7 @@
 //! Reads ranges of any kind of store page by page, for processors and for queries.
 //!
-//! Entries come in the order of their *places*, the keys under which a store has them in the backend:
+//! Entries come in the order of their *places*, the keys under which a store has them in the
+//! backend:
 //!
 //! | kind | place |
 //! |---|---|
@@ -8,8 +9,9 @@
 //! | windows and sessions | `segment u64`, `key`, times |
 //! | versions | `length of the key u32`, `key`, `timestamp` |
 //!
-//! What stands before the key divides a store into *sections*, and a range of keys is looked up in each of them. The next
-//! page begins after a place, so nothing is held between two pages, and another replica of the store can go on.
+//! What stands before the key divides a store into *sections*, and a range of keys is looked up in
+//! each of them. The next page begins after a place, so nothing is held between two pages, and
+//! another replica of the store can go on.
 
 #[cfg(test)]
 mod tests;
@@ -28,7 +30,8 @@ use std::{
     ops::{Bound, RangeInclusive},
 };
 
-/// What an entry counts in a page besides its key and value. It also bounds the work for entries that do not match.
+/// What an entry counts in a page besides its key and value. It also bounds the work for entries
+/// that do not match.
 const ENTRY_OVERHEAD: usize = 128;
 /// A cursor begins with a small page, because most scans end early.
 const FIRST_PAGE_BYTES: usize = 1 << 10;
@@ -66,8 +69,8 @@ pub(crate) struct Page {
     pub(crate) next: Option<Bytes>,
 }
 
-/// Iterates over a store of a task, with its uncommitted writes. The store may be changed between two entries; the cursor
-/// may or may not see such changes.
+/// Iterates over a store of a task, with its uncommitted writes. The store may be changed between
+/// two entries; the cursor may or may not see such changes.
 pub(crate) struct Cursor {
     id: StoreId,
     selection: Selection,
@@ -256,7 +259,8 @@ impl Reader<'_> {
         }
     }
 
-    /// The times in the places of the selected windows or sessions: starts of windows, ends of sessions.
+    /// The times in the places of the selected windows or sessions: starts of windows, ends of
+    /// sessions.
     fn stored_times(&self) -> RangeInclusive<i64> {
         let times = &self.selection.times;
         let last = if let StoreKind::Session { .. } = self.kind {

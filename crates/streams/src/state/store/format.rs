@@ -149,8 +149,8 @@ impl<K: 'static, V: 'static> Format<K, V> {
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the serde of store `{store}` cannot read one of its entries; if the format has changed, let the serde read \
-     the old one too, or reset the application"
+    "the serde of store `{store}` cannot read one of its entries; if the format has changed, let \
+     the serde read the old one too, or reset the application"
 )]
 struct UnreadableEntry {
     store: String,

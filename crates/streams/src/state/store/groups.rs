@@ -1,8 +1,9 @@
-//! Pure: the entries of a windowed store that are in memory: those that have changed since the last commit, and those that
-//! were read since the commit before.
+//! Pure: the entries of a windowed store that are in memory: those that have changed since the last
+//! commit, and those that were read since the commit before.
 //!
-//! The entries of one key in one segment are a group. A group knows from which time on it has all entries. Records mostly come
-//! in the order of time, so most of them are answered from here, also when the response is that there is nothing.
+//! The entries of one key in one segment are a group. A group knows from which time on it has all
+//! entries. Records mostly come in the order of time, so most of them are answered from here, also
+//! when the response is that there is nothing.
 //!
 //! Not here: the backend. The caller reads it, and tells the group what was found.
 
@@ -17,7 +18,8 @@ use std::{
     },
 };
 
-/// What follows the key: start and number of a window, or end and start of a session. The order is that of the bytes.
+/// What follows the key: start and number of a window, or end and start of a session. The order is
+/// that of the bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Suffix(pub(super) u64, pub(super) u64);
 
@@ -317,7 +319,8 @@ impl Groups {
         }
     }
 
-    /// Sets or deletes an entry. A cached store says why, and what the entry was if `get` does not know it.
+    /// Sets or deletes an entry. A cached store says why, and what the entry was if `get` does not
+    /// know it.
     pub(super) fn put(
         &mut self,
         segment: u64,
@@ -429,7 +432,8 @@ impl Groups {
         )
     }
 
-    /// Takes over all entries of a key that the backend has from a time on, if there is room for them.
+    /// Takes over all entries of a key that the backend has from a time on, if there is room for
+    /// them.
     pub(super) fn complete(
         &mut self,
         segment: u64,
@@ -478,7 +482,8 @@ impl Groups {
         group.read_from = group.read_from.min(from);
     }
 
-    /// The entries of a key in a range of times, out of those that the backend has and the changes here.
+    /// The entries of a key in a range of times, out of those that the backend has and the changes
+    /// here.
     pub(super) fn over(
         &self,
         segment: u64,
@@ -537,8 +542,8 @@ impl Groups {
         sending
     }
 
-    /// Gives the changes of all segments from `first` on to the commit, by segment and key, and forgets what nobody has read
-    /// since the last one.
+    /// Gives the changes of all segments from `first` on to the commit, by segment and key, and
+    /// forgets what nobody has read since the last one.
     pub(super) fn take_changes(
         &mut self,
         first: u64,

@@ -1,4 +1,5 @@
-//! A hash map by the bytes of keys. Short keys lie in the table itself, so that a lookup misses the processor's cache only once.
+//! A hash map by the bytes of keys. Short keys lie in the table itself, so that a lookup misses the
+//! processor's cache only once.
 
 use std::{
     borrow::Borrow,

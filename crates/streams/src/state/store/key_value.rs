@@ -8,7 +8,8 @@ use crate::{
 use bytes::Bytes;
 use std::{collections::BTreeMap, iter::Peekable, ops::Bound};
 
-/// What a pending write takes besides its key and value: its share of a tree, and the headers of its allocations.
+/// What a pending write takes besides its key and value: its share of a tree, and the headers of
+/// its allocations.
 const WRITE_OVERHEAD: usize = 200;
 /// The same for the note that a key of a cached store has changed.
 const DIRTY_OVERHEAD: usize = 300;
@@ -104,7 +105,8 @@ impl Stores {
         Ok(())
     }
 
-    /// The entries of a key-value store with `from <= key < to`; without an end where that is `None`.
+    /// The entries of a key-value store with `from <= key < to`; without an end where that is
+    /// `None`.
     pub(crate) fn scan(
         &self,
         id: StoreId,

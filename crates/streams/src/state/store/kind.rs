@@ -56,7 +56,8 @@ impl StoreKind {
         !matches!(self, Self::KeyValue | Self::Plain | Self::Buffer)
     }
 
-    /// The length of a segment. Kafka drops whole segments: half a retention long, and a minute at least.
+    /// The length of a segment. Kafka drops whole segments: half a retention long, and a minute at
+    /// least.
     pub(crate) fn segment_interval(self) -> i64 {
         self.retention()
             .map_or(i64::MAX, |retention| (retention / 2).max(60_000))

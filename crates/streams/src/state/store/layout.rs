@@ -1,8 +1,8 @@
 //! Keys of stores: Kafka's own bytes, and what stands before them in a backend.
 //!
-//! In a backend a key is `[store u32][segment u64][Kafka's key]`; only windowed stores have segments. The number of a
-//! store is found by its name and partition in a table under number 0, so that a topology that changed elsewhere finds
-//! its state again.
+//! In a backend a key is `[store u32][segment u64][Kafka's key]`; only windowed stores have
+//! segments. The number of a store is found by its name and partition in a table under number 0, so
+//! that a topology that changed elsewhere finds its state again.
 
 use crate::state::backend::{WriteBatch, sort_entries};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -20,7 +20,8 @@ pub(crate) enum MetaRow<'a> {
     Input { topic: &'a str, partition: i32 },
     /// Up to where a store has what is in its changelog, and when that was written.
     Changelog { name: &'a str, partition: i32 },
-    /// Which topic the offset in [`Changelog`](Self::Changelog) belongs to, and how long the store's segments are.
+    /// Which topic the offset in [`Changelog`](Self::Changelog) belongs to, and how long the
+    /// store's segments are.
     Identity { name: &'a str, partition: i32 },
     /// The largest time of a windowed store, and which process has written it.
     Observed { name: &'a str, partition: i32 },

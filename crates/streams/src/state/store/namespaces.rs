@@ -14,8 +14,8 @@ use std::sync::{
 };
 
 impl State {
-    /// Returns a part of this state that has stores of its own, and creates it if it is missing. Give one to each
-    /// application of a program. All parts share the folder and the memory budget.
+    /// Returns a part of this state that has stores of its own, and creates it if it is missing.
+    /// Give one to each application of a program. All parts share the folder and the memory budget.
     ///
     /// ```
     /// # use mainstem_streams::{Config, State};
@@ -31,7 +31,8 @@ impl State {
         let number = match self.namespace_number(&row)? {
             Some(number) => number,
             None => {
-                // A number is never used again, so a late write to a removed namespace cannot reach another one.
+                // A number is never used again, so a late write to a removed namespace cannot reach
+                // another one.
                 let next_row = MetaRow::NextNamespace.key();
                 let number = self.namespace_number(&next_row)?.unwrap_or(0);
                 let value = |number: u32| Some(layout::row([number.into()]));
@@ -63,8 +64,8 @@ impl State {
             .collect()
     }
 
-    /// Gives a namespace another name, which no other may have. It takes no time, so the old name is free for a new
-    /// namespace while this one is removed. Returns whether it exists.
+    /// Gives a namespace another name, which no other may have. It takes no time, so the old name
+    /// is free for a new namespace while this one is removed. Returns whether it exists.
     pub fn rename_namespace(&self, name: &str, new_name: &str) -> Result<bool, Error> {
         let _guard = lock(&self.numbering);
         let row = MetaRow::Namespace { name }.key();
@@ -78,8 +79,8 @@ impl State {
         .map(|()| true)
     }
 
-    /// Deletes a namespace with all its stores, if it exists. Nobody may use it any more. It blocks for a time that grows
-    /// with the number of entries.
+    /// Deletes a namespace with all its stores, if it exists. Nobody may use it any more. It blocks
+    /// for a time that grows with the number of entries.
     pub fn remove_namespace(&self, name: &str) -> Result<(), Error> {
         let row = MetaRow::Namespace { name }.key();
         let Some(number) = self.namespace_number(&row)? else {
@@ -95,8 +96,8 @@ impl State {
         })
     }
 
-    /// Returns the ordered map behind this state. A program can keep data of its own in that of a namespace which no
-    /// application uses.
+    /// Returns the ordered map behind this state. A program can keep data of its own in that of a
+    /// namespace which no application uses.
     pub fn backend(&self) -> &dyn Backend {
         &*self.backend
     }
@@ -122,7 +123,8 @@ impl State {
     }
 }
 
-/// One user's share of the memory that all namespaces of a [`State`] have for changes that are not written yet.
+/// One user's share of the memory that all namespaces of a [`State`] have for changes that are not
+/// written yet.
 #[derive(Debug)]
 pub struct ChangeBudget {
     own: AtomicUsize,
@@ -139,7 +141,8 @@ impl ChangeBudget {
         }
     }
 
-    /// Notes how many bytes this user holds. Returns whether it must write them, because all together hold too many.
+    /// Notes how many bytes this user holds. Returns whether it must write them, because all
+    /// together hold too many.
     ///
     /// One that holds very little need not: that would cost a commit, and free nothing.
     pub fn set(&self, bytes: usize) -> bool {

@@ -1,8 +1,9 @@
 //! Pure: which keys the backend may have in the segments of a windowed store.
 //!
-//! Joins and sessions look for the entries of a key in a range of times. The backend's filters do not help with ranges, and
-//! most keys of a busy stream are new. So a store remembers the hashes of the keys that it has written to each segment that
-//! it has begun itself, while there is memory for them.
+//! Joins and sessions look for the entries of a key in a range of times. The backend's filters do
+//! not help with ranges, and most keys of a busy stream are new. So a store remembers the hashes of
+//! the keys that it has written to each segment that it has begun itself, while there is memory for
+//! them.
 
 use super::groups::ReadCacheBudget;
 use foldhash::quality::RandomState;

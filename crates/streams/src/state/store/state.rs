@@ -1,5 +1,5 @@
-//! The state that an application keeps on its machine: a backend, the numbers of the stores in it, and how far they follow
-//! their changelogs.
+//! The state that an application keeps on its machine: a backend, the numbers of the stores in it,
+//! and how far they follow their changelogs.
 
 use super::{
     groups::ReadCacheBudget,
@@ -26,7 +26,8 @@ pub struct State {
     pub(super) backend: Arc<dyn Backend>,
     /// Held while a store gets its number.
     pub(super) numbering: Arc<Mutex<()>>,
-    /// The rows with the numbers of stores that were read from this namespace. Each query needs one, and none ever changes.
+    /// The rows with the numbers of stores that were read from this namespace. Each query needs
+    /// one, and none ever changes.
     pub(super) store_rows: Arc<Mutex<HashMap<Bytes, Bytes>>>,
     /// Bytes of entries that stores have read and keep.
     pub(super) kept: Arc<AtomicU64>,
@@ -36,7 +37,8 @@ pub struct State {
     pub(super) changed: Arc<AtomicUsize>,
     /// Bytes that restores have not written yet.
     pub(super) restored: Arc<AtomicUsize>,
-    /// Tells rows that were written since the backend was opened from those that an older version may have left outdated.
+    /// Tells rows that were written since the backend was opened from those that an older version
+    /// may have left outdated.
     pub(super) session: i64,
 }
 
@@ -56,7 +58,8 @@ impl State {
         }
     }
 
-    /// State in a folder, which is created if it is missing. See [`Disk::open`](crate::backend::Disk::open) for `memory`.
+    /// State in a folder, which is created if it is missing. See
+    /// [`Disk::open`](crate::backend::Disk::open) for `memory`.
     ///
     /// Fails if another instance uses the folder, in this process or another one.
     ///
@@ -151,7 +154,8 @@ impl State {
         Ok(numbers.map(|[offset, written]| Checkpoint { offset, written }))
     }
 
-    /// Which topic that checkpoint belongs to. `None` in the state of a version that did not record it.
+    /// Which topic that checkpoint belongs to. `None` in the state of a version that did not record
+    /// it.
     pub(crate) fn identity(
         &self,
         name: &str,
@@ -222,8 +226,8 @@ impl Default for State {
 pub(crate) struct Checkpoint {
     /// The offset after the last record that the store has.
     pub(crate) offset: i64,
-    /// When the store last had all of its changelog, or began to be rebuilt, in milliseconds since 1970. It has missed no
-    /// deletion from before.
+    /// When the store last had all of its changelog, or began to be rebuilt, in milliseconds
+    /// since 1970. It has missed no deletion from before.
     pub(crate) written: i64,
 }
 

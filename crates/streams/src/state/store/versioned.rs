@@ -1,4 +1,5 @@
-//! Versioned stores: the values that a key had, with their timestamps, as far back as the history of the store.
+//! Versioned stores: the values that a key had, with their timestamps, as far back as the history
+//! of the store.
 
 use super::{StoreId, Stores, detached, kind::StoreKind};
 use crate::{
@@ -21,8 +22,8 @@ pub(crate) struct Version {
 /// The first byte of a version.
 const DELETED: u8 = 0;
 const VALUE: u8 = 1;
-/// A deletion at the very time of the value that it deletes. Kafka keeps no trace of these two, so that an earlier value that
-/// comes late may be the latest again.
+/// A deletion at the very time of the value that it deletes. Kafka keeps no trace of these two, so
+/// that an earlier value that comes late may be the latest again.
 const FORGOTTEN: u8 = 2;
 
 impl Version {
@@ -49,7 +50,8 @@ pub(crate) enum Put {
 }
 
 impl Stores {
-    /// The version of a key that was valid at a time, or the last one. Its value is `None` if the key was deleted.
+    /// The version of a key that was valid at a time, or the last one. Its value is `None` if the
+    /// key was deleted.
     pub(crate) fn version(
         &self,
         id: StoreId,
@@ -136,7 +138,8 @@ impl Stores {
             .collect();
 
         for (index, (place, value)) in old?.into_iter().enumerate() {
-            // The newest of the old ones is still valid at the horizon, unless it says that there is nothing.
+            // The newest of the old ones is still valid at the horizon, unless it says that there
+            // is nothing.
             if index > 0 || value.first() != Some(&VALUE) {
                 self.stores[id.0].write(place, None);
             }

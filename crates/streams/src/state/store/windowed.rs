@@ -1,6 +1,8 @@
-//! Windowed stores: the windows or sessions of each key, in segments that are dropped when their time has passed.
+//! Windowed stores: the windows or sessions of each key, in segments that are dropped when their
+//! time has passed.
 //!
-//! What was read since the last commit stays in memory, because most records read what the one before them has read.
+//! What was read since the last commit stays in memory, because most records read what the one
+//! before them has read.
 
 #[cfg(test)]
 mod tests;
@@ -22,8 +24,8 @@ impl Store {
         self.spec.kind.segment(time)
     }
 
-    /// The first segment that the next commit leaves. Until then everything is kept, as results of windows that have
-    /// closed since the last one may still have to be sent.
+    /// The first segment that the next commit leaves. Until then everything is kept, as results of
+    /// windows that have closed since the last one may still have to be sent.
     pub(super) fn first_kept(&self) -> u64 {
         let retention = self.spec.kind.retention();
         retention.map_or(0, |retention| {
@@ -31,7 +33,8 @@ impl Store {
         })
     }
 
-    /// The earliest time that is still read. Behind a cache Kafka goes on reading what it has not dropped yet.
+    /// The earliest time that is still read. Behind a cache Kafka goes on reading what it has not
+    /// dropped yet.
     pub(super) fn horizon(&self) -> i64 {
         if self.spec.cached {
             i64::MIN
@@ -40,8 +43,8 @@ impl Store {
         }
     }
 
-    /// The earliest time that is still kept at some stream time. Windows that are sent when they close are kept for one
-    /// moment longer.
+    /// The earliest time that is still kept at some stream time. Windows that are sent when they
+    /// close are kept for one moment longer.
     pub(super) fn horizon_at(&self, time: i64) -> i64 {
         let is_sent_late =
             self.by_time.is_some() && matches!(self.spec.kind, StoreKind::Window { .. });
@@ -72,8 +75,8 @@ impl Store {
         state.get(&self.backend_entry(segment, key, suffix))
     }
 
-    /// The entries of a key that the backend has from a time on, by time. Those after `to` may be missing if they are
-    /// many. Returns whether it is all of them.
+    /// The entries of a key that the backend has from a time on, by time. Those after `to` may be
+    /// missing if they are many. Returns whether it is all of them.
     fn read_below(
         &self,
         state: &State,
@@ -278,8 +281,8 @@ impl Stores {
         Ok(())
     }
 
-    /// Keeps the keys of a windowed store by time, so that [`take_until`](Self::take_until) finds them. Comes before the first
-    /// change.
+    /// Keeps the keys of a windowed store by time, so that [`take_until`](Self::take_until) finds
+    /// them. Comes before the first change.
     pub(crate) fn index(&mut self, id: StoreId) -> Result<(), Error> {
         let store = &mut self.stores[id.0];
         let mut index = BTreeSet::new();

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 const ROUNDS: usize = 3;
 
-/// Kills one of two instances after each round, at any moment, and starts it again on the state that it left.
+/// Kills one of two instances after each round, at any moment, and starts it again on the state
+/// that it left.
 async fn check(flow: &str) {
     let place = Place::kafka().await;
     let flow = FLOWS.iter().find(|known| known.name == flow).unwrap();

@@ -1,4 +1,5 @@
-//! One application with instances in Java and in Rust. Both read the changelogs that the other has written, and both lead.
+//! One application with instances in Java and in Rust. Both read the changelogs that the other has
+//! written, and both lead.
 use crate::{Place, instance::Instance, start, table, variable, wait_for};
 use mainstem_streams::{
     Application, Config, GroupProtocol, SessionWindows, Topology, Tumbling,

@@ -1,5 +1,6 @@
-//! Results that Java loses: the windows that are to be sent when they close, but which the store forgets with the very record
-//! that closes them. This library sends them, so they are compared with the changelog.
+//! Results that Java loses: the windows that are to be sent when they close, but which the store
+//! forgets with the very record that closes them. This library sends them, so they are compared
+//! with the changelog.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -8,7 +9,8 @@ pub(crate) struct Forgotten {
     retention: i64,
     /// The largest start of any window.
     latest: i64,
-    /// Windows that were not sent yet, as keys of `out`, with their starts and the times of their last changes.
+    /// Windows that were not sent yet, as keys of `out`, with their starts and the times of their
+    /// last changes.
     waiting: BTreeMap<String, (i64, Value)>,
 }
 

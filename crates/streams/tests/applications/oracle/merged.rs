@@ -1,5 +1,6 @@
-//! Tombstones that Java loses: those of closed sessions that a record merges into an open one, behind a cache. Their records
-//! count twice there. This library deletes such sessions, so the changelog of Java says which tombstones must be added.
+//! Tombstones that Java loses: those of closed sessions that a record merges into an open one,
+//! behind a cache. Their records count twice there. This library deletes such sessions, so the
+//! changelog of Java says which tombstones must be added.
 
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -25,7 +26,8 @@ impl Sessions {
         (has(" = session ") && !has(" = onClose ") && !has(" = suppress")).then(Self::default)
     }
 
-    /// Takes the tombstones that Java has lost out of what was found. Each topic must have all of them.
+    /// Takes the tombstones that Java has lost out of what was found. Each topic must have all of
+    /// them.
     pub(crate) fn take(&mut self, found: &mut Value, expected: &Value) -> Result<(), String> {
         let changes = expected
             .as_object()

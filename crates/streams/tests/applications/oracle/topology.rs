@@ -1,4 +1,5 @@
-//! Builds topologies from the statements that `StreamsOracle.java` also reads, with the same functions.
+//! Builds topologies from the statements that `StreamsOracle.java` also reads, with the same
+//! functions.
 
 use mainstem_streams::{
     BoxError, Clock, Error, GlobalTable, GroupedStream, GroupedTable, Hopping, JoinWindows,

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 pub(super) const STREAMS: [&str; 2] = ["s0", "s1"];
 pub(super) const TABLES: [&str; 2] = ["t0", "t1"];
-/// These two are complete before the first record of a stream, so that a lookup has one right result.
+/// These two are complete before the first record of a stream, so that a lookup has one right
+/// result.
 pub(super) const DIMENSION: &str = "dimension";
 pub(super) const GLOBAL: &str = "global";
 pub(super) const TOPICS: [&str; 6] = [

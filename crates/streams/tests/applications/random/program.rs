@@ -1,4 +1,5 @@
-//! A random topology, and beside each of its operators the same computation on complete lists and maps.
+//! A random topology, and beside each of its operators the same computation on complete lists and
+//! maps.
 use super::{
     Random,
     inputs::{self, Inputs, VALUES, key_of},
@@ -119,7 +120,8 @@ impl Program {
         }
     }
 
-    /// Compares the records of [`OUTPUT`] with the batch computation. An empty value is a tombstone.
+    /// Compares the records of [`OUTPUT`] with the batch computation. An empty value is a
+    /// tombstone.
     pub(super) fn compare(&self, output: &[(String, String)]) -> Result<(), String> {
         for (name, expected) in &self.expected {
             let prefix = format!("{name} ");

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 const WAIT: Duration = Duration::from_millis(100);
 
-/// Lets a new instance without local state process `(key, value, time)`. Returns all values of `out`.
+/// Lets a new instance without local state process `(key, value, time)`. Returns all values of
+/// `out`.
 async fn run(place: &Place, topology: &Topology, records: &[(&str, &str, i64)]) -> Vec<String> {
     let owned = records
         .iter()

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 const MINUTE: i64 = 60_000;
 
-/// Counts by value and minute. Each window must come once from the aggregate, and once from a suppression.
+/// Counts by value and minute. Each window must come once from the aggregate, and once from a
+/// suppression.
 fn counting(place: &Place) -> Topology {
     let builder = StreamsBuilder::new();
     let pages = builder.stream(&place.name("in"), Consumed::with(Str, Str));
@@ -118,7 +119,8 @@ pub(crate) async fn windows_wait_for_a_writer(place: &Place, guarantee: Guarante
     .await;
     reader.stop().await.unwrap();
 
-    // The next one restores windows that are far older than their retention, and the third finds them in its state.
+    // The next one restores windows that are far older than their retention, and the third finds
+    // them in its state.
     let kept = config("app");
     let reader = start_behind(place, &writers, kept.clone(), "300000").await;
     reader.running().await;

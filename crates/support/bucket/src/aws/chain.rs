@@ -36,14 +36,16 @@ pub(super) fn resolve(config: &Config, variable: Environment<'_>) -> Result<Opti
 fn absence(provider: Provider) -> &'static str {
     match provider {
         Provider::DefaultChain | Provider::Keys => {
-            "there are no keys in the settings, in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or in ~/.aws/credentials; \
-             for the role of the machine, unset AWS_EC2_METADATA_DISABLED, and outside AWS name InstanceProfileCredentialsProvider"
+            "there are no keys in the settings, in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, \
+             or in ~/.aws/credentials; for the role of the machine, unset \
+             AWS_EC2_METADATA_DISABLED, and outside AWS name InstanceProfileCredentialsProvider"
         }
         Provider::Environment => "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set",
         Provider::Profile => "~/.aws/credentials has no keys for the profile",
         Provider::WebIdentity => "AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN are not set",
         Provider::Container => {
-            "neither AWS_CONTAINER_CREDENTIALS_RELATIVE_URI nor AWS_CONTAINER_CREDENTIALS_FULL_URI is set"
+            "neither AWS_CONTAINER_CREDENTIALS_RELATIVE_URI nor \
+             AWS_CONTAINER_CREDENTIALS_FULL_URI is set"
         }
         Provider::Instance => "AWS_EC2_METADATA_DISABLED forbids the role of the machine",
         Provider::Anonymous => "a role cannot be assumed without credentials",

@@ -17,7 +17,8 @@ pub struct Signer {
 }
 
 impl Signer {
-    /// Uses the login and the region of `config`, whose endpoint is that of the service. It sends no request yet.
+    /// Uses the login and the region of `config`, whose endpoint is that of the service. It sends
+    /// no request yet.
     pub fn new(config: &Config, service: &str, environment: Environment<'_>) -> Result<Self> {
         let source = chain::resolve(config, environment)?
             .ok_or_else(|| Error::refused("an anonymous login cannot sign requests"))?;

@@ -51,7 +51,8 @@ impl Source {
         let field = |name: &str| {
             let missing = || {
                 Error::refused(format!(
-                    "it has no `{name}`; it must be a file of credentials in JSON, such as the key of a service account"
+                    "it has no `{name}`; it must be a file of credentials in JSON, such as the \
+                     key of a service account"
                 ))
             };
             file[name].as_str().map(str::to_owned).ok_or_else(missing)
@@ -78,7 +79,8 @@ impl Source {
                     || !subject["file"].is_string() && !subject["url"].is_string()
                 {
                     return Err(Error::refused(
-                        "its `credential_source` is not supported; use a token in a `file` or at a `url`",
+                        "its `credential_source` is not supported; use a token in a `file` or at \
+                         a `url`",
                     ));
                 }
                 Self::Federation {
@@ -94,7 +96,8 @@ impl Source {
             }
             other => {
                 return Err(Error::refused(format!(
-                    "its type `{other}` is not supported; use a service account or workload identity"
+                    "its type `{other}` is not supported; use a service account or workload \
+                     identity"
                 )));
             }
         };
@@ -243,7 +246,8 @@ impl Source {
                 error.within("Google's login is unavailable")
             }
             Self::ServiceAccount { email, .. } => Error::refused(format!(
-                "it has a key of {email} that Google refuses: {error}; check the key and this machine's clock"
+                "it has a key of {email} that Google refuses: {error}; check the key and this \
+                 machine's clock"
             )),
             _ => error.within("Google refuses the login"),
         }

@@ -26,7 +26,8 @@ config! {
 }
 
 impl BackupConfig {
-    /// Returns the earliest time to which a restore must be possible. Both are in milliseconds since 1970.
+    /// Returns the earliest time to which a restore must be possible. Both are in milliseconds
+    /// since 1970.
     pub fn retained_since_ms(&self, now_ms: i64) -> i64 {
         now_ms.saturating_sub(
             i64::try_from(self.mainstem_backup_retention_ms.as_millis()).unwrap_or(i64::MAX),

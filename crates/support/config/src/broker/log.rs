@@ -1,4 +1,5 @@
-//! The folders of partition logs and the work on all of them. Settings for the logs of one topic are in `topic.rs`.
+//! The folders of partition logs and the work on all of them. Settings for the logs of one topic
+//! are in `topic.rs`.
 
 use crate::{Scope, config, known};
 use base::ByteCount;

@@ -1,12 +1,14 @@
 //! Finds settings that ask for something that does not exist yet.
 //!
-//! Most settings that have no effect yet do no harm: the server warns about them and starts. A few decide who may do
-//! what, or which cluster a node belongs to. The server does not start without those.
+//! Most settings that have no effect yet do no harm: the server warns about them and starts. A few
+//! decide who may do what, or which cluster a node belongs to. The server does not start without
+//! those.
 
 use super::ServerConfig;
 use crate::{Effect, Scope, lookup, policy::Refusals, unsupported::effect};
 
-/// A feature that the settings ask for and that does not exist yet. The server must not start without it.
+/// A feature that the settings ask for and that does not exist yet. The server must not start
+/// without it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MissingFeature {
     /// The setting, its value, and what is missing.
@@ -37,8 +39,9 @@ impl ServerConfig {
         })
     }
 
-    /// Returns why a node with new folders must not found a cluster: the settings name other controllers, and nothing says that this
-    /// one is among them. `is_here` says whether a host is this machine.
+    /// Returns why a node with new folders must not found a cluster: the settings name other
+    /// controllers, and nothing says that this one is among them. `is_here` says whether a host is
+    /// this machine.
     pub fn other_controllers(&self, is_here: impl Fn(&str) -> bool) -> Option<MissingFeature> {
         // Kafka ignores these if `controller.quorum.voters` is set.
         let servers = &self.quorum.controller_quorum_bootstrap_servers;
@@ -52,11 +55,11 @@ impl ServerConfig {
             .find(|server| !self.is_own_controller(server, &is_here))?;
         Some(MissingFeature {
             what: format!(
-                "`controller.quorum.bootstrap.servers` names {other}, which is another node, but this node was not formatted for a \
-                 quorum with it"
+                "`controller.quorum.bootstrap.servers` names {other}, which is another node, but \
+                 this node was not formatted for a quorum with it"
             ),
-            instead: "format the log directories of all controllers (kafka-storage format --initial-controllers); to run this node alone, \
-                      remove the setting",
+            instead: "format the log directories of all controllers (kafka-storage format \
+                 --initial-controllers); to run this node alone, remove the setting",
         })
     }
 

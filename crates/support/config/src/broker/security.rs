@@ -1,6 +1,7 @@
 //! The security settings of each listener, and those with which a server must not start.
 //!
-//! As in Kafka, `listener.name.NAME.MECHANISM.KEY` is stronger than `listener.name.NAME.KEY`, and that is stronger than `KEY`.
+//! As in Kafka, `listener.name.NAME.MECHANISM.KEY` is stronger than `listener.name.NAME.KEY`, and
+//! that is stronger than `KEY`.
 use super::{
     AuthorizerConfig, DelegationTokenConfig, MissingFeature, OAuthBearerConfig, SaslConfig,
     ServerConfig, SslConfig, access::STANDARD_AUTHORIZER,
@@ -11,7 +12,8 @@ const KAFKA: &str = "org.apache.kafka.common.security.";
 const NO_JAVA: &str =
     "remove the setting; Mainstem has TLS, PLAIN, SCRAM, OAUTHBEARER and ACLs built in";
 
-/// Settings that name Java code, and the classes below [`KAFKA`] or the algorithms whose work is built in.
+/// Settings that name Java code, and the classes below [`KAFKA`] or the algorithms whose work is
+/// built in.
 const JAVA_CODE: [(&str, &[&str]); 12] = [
     ("principal.builder.class", &[]),
     (
@@ -79,7 +81,8 @@ impl ServerConfig {
         )
     }
 
-    /// Returns the security protocol of the listener with this name, which may be one of other nodes.
+    /// Returns the security protocol of the listener with this name, which may be one of other
+    /// nodes.
     pub fn protocol_of(&self, listener: &str) -> Option<SecurityProtocol> {
         self.protocols().get(listener)
     }
@@ -152,7 +155,8 @@ impl ServerConfig {
         section
     }
 
-    /// Returns the names of the listeners that this node serves, and of the one at which it reaches controllers.
+    /// Returns the names of the listeners that this node serves, and of the one at which it reaches
+    /// controllers.
     fn listeners_in_use(&self) -> impl Iterator<Item = &str> {
         let served = self.listeners.iter().map(|listener| listener.name.as_str());
         let is_observer = !self.node.process_roles.controller;
@@ -165,7 +169,8 @@ impl ServerConfig {
         )
     }
 
-    /// Finds Kerberos and Java classes. Without a secure listener or an authorizer they do nothing, as in Kafka.
+    /// Finds Kerberos and Java classes. Without a secure listener or an authorizer they do nothing,
+    /// as in Kafka.
     pub(super) fn missing_security(&self) -> Option<MissingFeature> {
         let missing = |what: String, instead| Some(MissingFeature { what, instead });
         let authorizer = self.authorizer();
@@ -175,7 +180,8 @@ impl ServerConfig {
                     "`authorizer.class.name` is {}, but Mainstem loads no Java classes",
                     authorizer.authorizer_class_name
                 ),
-                "set it to org.apache.kafka.metadata.authorizer.StandardAuthorizer, and create ACLs",
+                "set it to org.apache.kafka.metadata.authorizer.StandardAuthorizer, and create \
+                 ACLs",
             );
         }
 
@@ -190,9 +196,11 @@ impl ServerConfig {
             if is_served && protocol.has_sasl() && mechanisms.iter().any(|name| name == "GSSAPI") {
                 return missing(
                     format!(
-                        "`sasl.enabled.mechanisms` has GSSAPI for the listener {listener}, but Kerberos is not supported"
+                        "`sasl.enabled.mechanisms` has GSSAPI for the listener {listener}, but \
+                         Kerberos is not supported"
                     ),
-                    "set it to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER, and move the clients to these",
+                    "set it to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER, and move the \
+                     clients to these",
                 );
             }
         }

@@ -11,8 +11,9 @@ use std::path::PathBuf;
 
 /// All settings of a server. Each value is checked by itself and against the others.
 ///
-/// Kafka requires `node.id`, `process.roles` and `controller.listener.names`. Here, a server without them is a cluster
-/// of one node: its number is 1, it has both roles, and its controller needs no listener.
+/// Kafka requires `node.id`, `process.roles` and `controller.listener.names`. Here, a server
+/// without them is a cluster of one node: its number is 1, it has both roles, and its controller
+/// needs no listener.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
     /// Identity, roles and cluster-wide defaults.
@@ -33,7 +34,8 @@ pub struct ServerConfig {
     pub replication: ReplicationConfig,
     /// Addresses to listen on, including those for controllers.
     pub listeners: Vec<Listener>,
-    /// Addresses that clients are told to connect to. The caller replaces an empty host with the name of this host.
+    /// Addresses that clients are told to connect to. The caller replaces an empty host with the
+    /// name of this host.
     pub advertised_listeners: Vec<Listener>,
     /// Name of the listener that brokers use among themselves.
     pub inter_broker_listener: String,
@@ -55,7 +57,8 @@ impl Default for ServerConfig {
 }
 
 impl ServerConfig {
-    /// Reads and checks settings. If a key appears more than once, its last value counts, so pass files before overrides.
+    /// Reads and checks settings. If a key appears more than once, its last value counts, so pass
+    /// files before overrides.
     pub fn from_properties<K, V>(
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Self, Error>
@@ -108,8 +111,8 @@ impl ServerConfig {
         }
     }
 
-    /// Returns these settings with the changes that were made at run time: first those for all brokers, then those for
-    /// this one. The `properties` of the result include them.
+    /// Returns these settings with the changes that were made at run time: first those for all
+    /// brokers, then those for this one. The `properties` of the result include them.
     pub fn with_dynamic(&self, cluster: &Properties, broker: &Properties) -> Result<Self, Error> {
         let mut config = self.clone();
         for (key, value) in cluster.iter().chain(broker) {
@@ -141,7 +144,8 @@ impl ServerConfig {
         )
     }
 
-    /// Returns the limits for changes of metadata, and for the metrics of clients. Each call parses them.
+    /// Returns the limits for changes of metadata, and for the metrics of clients. Each call parses
+    /// them.
     pub fn client_quotas(&self) -> ClientQuotaConfig {
         self.section(ClientQuotaConfig::has, ClientQuotaConfig::apply_unchecked)
     }
@@ -192,7 +196,8 @@ impl ServerConfig {
             .any(|listener| listener.eq_ignore_ascii_case(name))
     }
 
-    /// Returns host and port of each controller that the settings name. Like Kafka, it prefers `controller.quorum.voters`.
+    /// Returns host and port of each controller that the settings name. Like Kafka, it prefers
+    /// `controller.quorum.voters`.
     pub fn controller_addresses(&self) -> Vec<(String, u16)> {
         let voters = self.quorum.controller_quorum_voters.0.iter();
         let voters: Vec<_> = voters
@@ -298,8 +303,8 @@ impl ServerConfig {
         Ok(())
     }
 
-    /// Returns `listener.security.protocol.map`. If it is not set, and no listener is called like a protocol with TLS or
-    /// SASL, the listeners for controllers are PLAINTEXT.
+    /// Returns `listener.security.protocol.map`. If it is not set, and no listener is called like a
+    /// protocol with TLS or SASL, the listeners for controllers are PLAINTEXT.
     pub(super) fn protocols(&self) -> ProtocolMap {
         let mut map = self.network.listener_security_protocol_map.clone();
         let is_secure = |name: &str| {

@@ -26,7 +26,8 @@ config! {
 }
 
 impl ServerConfig {
-    /// Returns `mainstem.silence.timeout.ms`, or `None` if only Kafka's timeouts apply. Each call parses it.
+    /// Returns `mainstem.silence.timeout.ms`, or `None` if only Kafka's timeouts apply. Each call
+    /// parses it.
     pub fn silence_timeout(&self) -> Option<Duration> {
         let silence: SilenceConfig =
             self.section(SilenceConfig::has, SilenceConfig::apply_unchecked);

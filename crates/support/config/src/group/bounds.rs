@@ -1,7 +1,7 @@
 //! The bounds that a broker's settings put on those of a group, and on each other.
 //!
-//! A new value outside its bounds is refused. A stored one is moved to the nearest bound, because the broker's settings may have changed
-//! since it was set.
+//! A new value outside its bounds is refused. A stored one is moved to the nearest bound, because
+//! the broker's settings may have changed since it was set.
 
 use super::GroupSettings;
 use crate::{Error, Properties, ServerConfig, Value};
@@ -9,7 +9,8 @@ use crate::{Error, Properties, ServerConfig, Value};
 /// The kinds of groups whose coordinator sets the heartbeat interval and the session timeout.
 const KINDS: [&str; 3] = ["consumer", "share", "streams"];
 
-/// Settings of groups, as kind and name, that lie between `group.KIND.min.NAME` and `group.KIND.max.NAME`.
+/// Settings of groups, as kind and name, that lie between `group.KIND.min.NAME` and
+/// `group.KIND.max.NAME`.
 const BETWEEN: [(&str, &str); 12] = [
     ("consumer", "session.timeout.ms"),
     ("consumer", "heartbeat.interval.ms"),
@@ -27,7 +28,8 @@ const BETWEEN: [(&str, &str); 12] = [
 
 const STREAMS_ASSIGNORS: &[&str] = &["sticky"];
 
-/// The assignors that exist, by the broker setting that lists them. Kafka's own can also be named by their classes.
+/// The assignors that exist, by the broker setting that lists them. Kafka's own can also be named
+/// by their classes.
 pub(crate) const ASSIGNORS: [(&str, &[&str]); 3] = [
     (
         "group.consumer.assignors",
@@ -92,8 +94,9 @@ pub(crate) fn all_bounds() -> impl Iterator<Item = Bounds> {
 }
 
 impl ServerConfig {
-    /// Checks the settings that a group will have after a change against this broker's bounds, except those that are `stored` already.
-    /// Call [`check_changes`](crate::check_changes) first: unknown keys and bad types are not judged here.
+    /// Checks the settings that a group will have after a change against this broker's bounds,
+    /// except those that are `stored` already. Call [`check_changes`](crate::check_changes) first:
+    /// unknown keys and bad types are not judged here.
     pub fn check_group_changes(
         &self,
         properties: &Properties,
@@ -208,7 +211,8 @@ impl ServerConfig {
             .map_or(Ok(()), |tags| check_tags(key, tags))
     }
 
-    /// Moves each setting of a group that is outside its bounds to the nearest one. Returns the keys of those that were moved.
+    /// Moves each setting of a group that is outside its bounds to the nearest one. Returns the
+    /// keys of those that were moved.
     pub fn limit_group_settings(&self, settings: &mut GroupSettings) -> Vec<String> {
         let entries = settings.entries();
         let mut moved = Vec::new();

@@ -7,7 +7,8 @@ pub(super) fn is_literal(value: &str) -> bool {
     cfg!(windows) && is_unescaped_path(value)
 }
 
-/// Adds the lines that continue a list of paths. A path may end with a backslash, so only one behind a comma continues.
+/// Adds the lines that continue a list of paths. A path may end with a backslash, so only one
+/// behind a comma continues.
 pub(super) fn whole_list<'a>(
     first: &str,
     mut later_lines: impl Iterator<Item = &'a str>,

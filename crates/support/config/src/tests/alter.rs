@@ -19,7 +19,8 @@ fn what_may_be_told_while_the_cluster_runs() {
         Target::Topic,
         &[("cleanup.policy", "delete,shred")],
         Some(
-            "`cleanup.policy` cannot be `delete,shred`: expected any of compact, delete, separated by commas",
+            "`cleanup.policy` cannot be `delete,shred`: expected any of compact, delete, \
+             separated by commas",
         ),
     );
     check(
@@ -29,8 +30,8 @@ fn what_may_be_told_while_the_cluster_runs() {
             ("min.compaction.lag.ms", "11"),
         ],
         Some(
-            "`min.compaction.lag.ms` and `max.compaction.lag.ms` contradict each other: the first cannot be larger than the \
-             second",
+            "`min.compaction.lag.ms` and `max.compaction.lag.ms` contradict each other: the \
+             first cannot be larger than the second",
         ),
     );
     check(
@@ -48,7 +49,8 @@ fn what_may_be_told_while_the_cluster_runs() {
         Target::Broker,
         &[("num.partitions", "5")],
         Some(
-            "`num.partitions` cannot be changed while the broker runs; change it in the broker's file and restart the broker",
+            "`num.partitions` cannot be changed while the broker runs; change it in the broker's \
+             file and restart the broker",
         ),
     );
     check(

@@ -3,8 +3,8 @@
 use super::*;
 use std::{collections::BTreeSet, path::Path};
 
-/// Kafka 4.4 has 379, 38, 27 and 3, and three broker settings that only exist at run time. Its authorizer reads two more.
-/// The others are ours.
+/// Kafka 4.4 has 379, 38, 27 and 3, and three broker settings that only exist at run time. Its
+/// authorizer reads two more. The others are ours.
 #[test]
 fn every_setting_of_kafka_is_there() {
     // Kafka leaves the settings `rsm.config.*` to a plug-in.

@@ -1,4 +1,5 @@
-//! Whether settings do what their declarations say: all crates are searched for the code that reads them.
+//! Whether settings do what their declarations say: all crates are searched for the code that reads
+//! them.
 
 use super::*;
 use std::{collections::BTreeSet, path::Path};
@@ -99,8 +100,9 @@ fn reads_field(code: &str, setting: &Setting) -> bool {
         .any(|(at, found)| is_whole(at + found.len()))
 }
 
-/// The mark *not acted on yet* in the reference page is there exactly if no code acts on a setting: none reads its field,
-/// and neither the broker nor the part of this crate that works settings out names its key.
+/// The mark *not acted on yet* in the reference page is there exactly if no code acts on a setting:
+/// none reads its field, and neither the broker nor the part of this crate that works settings out
+/// names its key.
 #[test]
 fn marks_agree_with_the_code() {
     // Share and streams groups have one assignor each, and any other is refused.

@@ -1,4 +1,5 @@
-//! Settings from the file, the cluster, the broker and the topic or group: which one counts, and how all are described.
+//! Settings from the file, the cluster, the broker and the topic or group: which one counts, and
+//! how all are described.
 
 use super::*;
 
@@ -161,8 +162,8 @@ fn a_topic_gets_typed_settings_from_all_layers() {
     assert_eq!(config.segment_bytes, TopicConfig::default().segment_bytes);
 }
 
-/// A folder of another release may have values that would be refused here. None may become the default in silence, and
-/// least of all one that removes records.
+/// A folder of another release may have values that would be refused here. None may become the
+/// default in silence, and least of all one that removes records.
 #[test]
 fn a_stored_value_counts_or_is_told() {
     let none = Properties::new();

@@ -1,8 +1,10 @@
-//! What a server makes of its file: its listeners, its controllers, and what it refuses or warns of.
+//! What a server makes of its file: its listeners, its controllers, and what it refuses or warns
+//! of.
 
 use super::*;
 
-/// Text of the error, or of the listeners: those to listen on, those advertised, and the one between brokers.
+/// Text of the error, or of the listeners: those to listen on, those advertised, and the one
+/// between brokers.
 fn server(pairs: &[(&str, &str)]) -> String {
     match ServerConfig::from_properties(properties(pairs)) {
         Err(error) => error.to_string(),
@@ -54,17 +56,19 @@ fn listeners_are_worked_out() {
         ),
         (
             &[("listeners", "PLAINTEXT://0.0.0.0:9092")],
-            "`advertised.listeners` cannot be `PLAINTEXT://0.0.0.0:9092`: expected an address that clients can connect to; \
-             it was taken from `listeners`, so set `advertised.listeners` as well",
+            "`advertised.listeners` cannot be `PLAINTEXT://0.0.0.0:9092`: expected an address \
+             that clients can connect to; it was taken from `listeners`, so set \
+             `advertised.listeners` as well",
         ),
         (
             &[("advertised.listeners", "PLAINTEXT://[::]:1")],
-            "`advertised.listeners` cannot be `PLAINTEXT://[::]:1`: expected an address that clients can connect to",
+            "`advertised.listeners` cannot be `PLAINTEXT://[::]:1`: expected an address that \
+             clients can connect to",
         ),
         (
             &[("listeners", "OTHER://:9092")],
-            "`listeners` cannot be `OTHER://:9092`: expected a name from `listener.security.protocol.map`, which does not \
-             have `OTHER`",
+            "`listeners` cannot be `OTHER://:9092`: expected a name from \
+             `listener.security.protocol.map`, which does not have `OTHER`",
         ),
         (
             &[("listeners", "PLAINTEXT:9092")],
@@ -84,11 +88,13 @@ fn listeners_are_worked_out() {
         ),
         (
             &[("advertised.listeners", "PLAINTEXT://a:1,SSL://a:2")],
-            "`advertised.listeners` and `listeners` contradict each other: the second does not have `SSL`",
+            "`advertised.listeners` and `listeners` contradict each other: the second does not \
+             have `SSL`",
         ),
         (
             &[("security.inter.broker.protocol", "SSL")],
-            "`inter.broker.listener.name` and `advertised.listeners` contradict each other: the second does not have `SSL`",
+            "`inter.broker.listener.name` and `advertised.listeners` contradict each other: the \
+             second does not have `SSL`",
         ),
     ];
 

@@ -196,17 +196,18 @@ fn an_error_names_key_value_and_what_was_expected() {
         ),
         (
             error(Scope::Broker, "zookeeper.connect", ""),
-            "unknown setting `zookeeper.connect`: ZooKeeper is no longer used, because the server keeps the \
-             cluster's metadata itself",
-        ),
-        (
-            error(Scope::Broker, "zookeeper.connection.timeout.ms", ""),
-            "unknown setting `zookeeper.connection.timeout.ms`: ZooKeeper is no longer used, because the \
+            "unknown setting `zookeeper.connect`: ZooKeeper is no longer used, because the \
              server keeps the cluster's metadata itself",
         ),
         (
+            error(Scope::Broker, "zookeeper.connection.timeout.ms", ""),
+            "unknown setting `zookeeper.connection.timeout.ms`: ZooKeeper is no longer used, \
+             because the server keeps the cluster's metadata itself",
+        ),
+        (
             error(Scope::Broker, "advertised.host.name", ""),
-            "unknown setting `advertised.host.name`: Kafka 3 replaced it with `advertised.listeners`",
+            "unknown setting `advertised.host.name`: Kafka 3 replaced it with \
+             `advertised.listeners`",
         ),
     ];
 

@@ -1,4 +1,5 @@
-//! A file with Linux's fast paths: reads that do not wait, `sendfile`, vectored writes, reserved space, and one sync for many files.
+//! A file with Linux's fast paths: reads that do not wait, `sendfile`, vectored writes, reserved
+//! space, and one sync for many files.
 use super::{LogFile, memory_mark, waiting};
 use crate::system::linux;
 use rustix::{
@@ -15,7 +16,8 @@ use std::{
 };
 
 pub(super) fn sync_all(folder: &Path) -> io::Result<()> {
-    // ext4, XFS and Btrfs. On others, such as those of FUSE, the call can return before anything is durable.
+    // ext4, XFS and Btrfs. On others, such as those of FUSE, the call can return before anything is
+    // durable.
     const RELIABLE: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
     let folder = File::open(folder)?;
     if !RELIABLE.contains(&(rustix::fs::fstatfs(&folder)?.f_type as u32)) {
@@ -164,7 +166,8 @@ mod tests {
     use crate::files::{Access, FileSystem, OsFileSystem};
     use std::fs;
 
-    /// The file system of the folder for temporary files must be one that the system keeps files of in memory, as ext4, XFS and tmpfs are.
+    /// The file system of the folder for temporary files must be one that the system keeps files of
+    /// in memory, as ext4, XFS and tmpfs are.
     #[test]
     fn a_mark_stays_with_the_file_and_not_with_its_content() {
         let folder = std::env::temp_dir().join(format!("mainstem-host-{}", std::process::id()));

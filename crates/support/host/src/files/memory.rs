@@ -11,9 +11,9 @@ use std::{
 
 /// Files in memory, for tests.
 ///
-/// It forgets as disks do: bytes are durable once their file was synced, names once their folder was, and names change
-/// on the disk in the order in which they changed in memory. [`crash`](Self::crash) gives the disk as it may be found
-/// after a loss of power at this point.
+/// It forgets as disks do: bytes are durable once their file was synced, names once their folder
+/// was, and names change on the disk in the order in which they changed in memory.
+/// [`crash`](Self::crash) gives the disk as it may be found after a loss of power at this point.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryFileSystem(Arc<Mutex<State>>);
 
@@ -148,10 +148,11 @@ impl MemoryFileSystem {
         self.0.lock().faults.clear();
     }
 
-    /// Runs `action` once, between two operations: after `skip` more of them, in the thread that asks for the next.
+    /// Runs `action` once, between two operations: after `skip` more of them, in the thread that
+    /// asks for the next.
     ///
-    /// So what two threads do to a log is put in one order after the other, and each can be had again. Not before a
-    /// removal: those are made with locks held that the action may want.
+    /// So what two threads do to a log is put in one order after the other, and each can be had
+    /// again. Not before a removal: those are made with locks held that the action may want.
     pub fn interrupt(&self, skip: usize, action: impl FnOnce() + Send + 'static) {
         self.0.lock().interruption = Some(Interruption {
             skip,
@@ -210,7 +211,8 @@ impl MemoryFileSystem {
         self.0.lock().crash(seed)
     }
 
-    /// Runs `work`, and returns the disk after a loss of power at every `interval`th operation of all threads.
+    /// Runs `work`, and returns the disk after a loss of power at every `interval`th operation of
+    /// all threads.
     pub fn crashes_during(&self, interval: u64, work: impl FnOnce()) -> Vec<Self> {
         self.0.lock().sampling = Some(Sampling {
             interval,
@@ -226,7 +228,8 @@ impl MemoryFileSystem {
             .unwrap_or_default()
     }
 
-    /// The disk as another process finds it after this one was killed: nothing is lost but the locks.
+    /// The disk as another process finds it after this one was killed: nothing is lost but the
+    /// locks.
     #[must_use]
     pub fn kill(&self) -> Self {
         let state = self.0.lock();
@@ -275,7 +278,8 @@ impl Inode {
         self.reserved_end.max(self.data.len() as u64)
     }
 
-    /// What was synced stays; of what was appended since, a part, possibly in a file that has its full length already.
+    /// What was synced stays; of what was appended since, a part, possibly in a file that has its
+    /// full length already.
     fn after_crash(&self, random: &mut SplitMix) -> Vec<u8> {
         if !self.data.starts_with(&self.synced) {
             // Shortened or overwritten since, which may or may not have reached the disk.
@@ -327,7 +331,8 @@ impl State {
         MemoryFileSystem(Arc::new(Mutex::new(after)))
     }
 
-    /// Counts an operation. The caller holds the lock, so no other thread's operation goes uncounted.
+    /// Counts an operation. The caller holds the lock, so no other thread's operation goes
+    /// uncounted.
     fn sample(&mut self) {
         let Some(mut sampling) = self.sampling.take() else {
             return;

@@ -1,8 +1,10 @@
 //! A mark that a file has in the memory of the system, and nowhere else.
 //!
-//! Linux takes hints about how long what is written to a file will live (`F_SET_RW_HINT` in `man 2 fcntl`). It keeps them with the file
-//! in memory, and no file system stores them. So a hint is gone when the system has forgotten the file: after a loss of power, and after
-//! the file system was unmounted. A copy of the file has none. The hint changes nothing about a file that is hardly written to.
+//! Linux takes hints about how long what is written to a file will live (`F_SET_RW_HINT` in
+//! `man 2 fcntl`). It keeps them with the file in memory, and no file system stores them. So a hint
+//! is gone when the system has forgotten the file: after a loss of power, and after the file system
+//! was unmounted. A copy of the file has none. The hint changes nothing about a file that is hardly
+//! written to.
 //!
 //! ZFS can go back to a snapshot without forgetting any file, so nothing is marked there.
 use crate::system::linux;

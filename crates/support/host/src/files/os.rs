@@ -11,7 +11,8 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-/// Whether files are plain and [`tracked`], as Windows needs it. The variable lets tests take these paths on any system.
+/// Whether files are plain and [`tracked`], as Windows needs it. The variable lets tests take these
+/// paths on any system.
 static IS_TRACKED: LazyLock<bool> =
     LazyLock::new(|| cfg!(windows) || env::var_os("MAINSTEM_TEST_PLAIN_FILES").is_some());
 
@@ -177,7 +178,8 @@ impl FileSystem for OsFileSystem {
     }
 }
 
-/// Repeats for two seconds what another program blocks, as virus scanners do on Windows. Then it fails with `ResourceBusy`.
+/// Repeats for two seconds what another program blocks, as virus scanners do on Windows. Then it
+/// fails with `ResourceBusy`.
 pub(super) fn retry<T>(action: &dyn Fn() -> io::Result<T>) -> io::Result<T> {
     let mut pauses = (0..11).map(|attempt| Duration::from_millis(1 << attempt));
     loop {

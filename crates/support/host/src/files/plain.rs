@@ -47,7 +47,8 @@ impl LogFile for PlainFile {
 
     fn reserve(&self, _position: u64, _length: u64) {}
 
-    /// This is `F_FULLFSYNC` on macOS and `FlushFileBuffers` on Windows. Both flush the disk's own cache, too.
+    /// This is `F_FULLFSYNC` on macOS and `FlushFileBuffers` on Windows. Both flush the disk's own
+    /// cache, too.
     fn sync(&self) -> io::Result<()> {
         self.0.sync_data()
     }

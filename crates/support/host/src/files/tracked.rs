@@ -1,8 +1,10 @@
 //! Gives Windows the rule of Unix that an open file never hinders a change of names.
 //!
-//! NTFS renames and removes open files, but does not rename a folder that has one. That is what stops Apache Kafka when a topic is
-//! deleted (KAFKA-1194). So the process keeps the path of each open file. To rename a folder, it closes the files in it and opens them
-//! again, while their users wait. A flush covers what was written before that, because it is for a file and not for a handle.
+//! NTFS renames and removes open files, but does not rename a folder that has one. That is what
+//! stops Apache Kafka when a topic is deleted (KAFKA-1194). So the process keeps the path of each
+//! open file. To rename a folder, it closes the files in it and opens them again, while their users
+//! wait. A flush covers what was written before that, because it is for a file and not for a
+//! handle.
 //!
 //! Callers must spell the path of a folder in the same way each time.
 use super::{Access, LogFile, os::retry, plain::PlainFile, waiting};

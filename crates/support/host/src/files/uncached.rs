@@ -1,4 +1,5 @@
-//! Reading and writing a file past the page cache (`O_DIRECT`), for which memory, position and length must be aligned.
+//! Reading and writing a file past the page cache (`O_DIRECT`), for which memory, position and
+//! length must be aligned.
 use super::LogFile;
 use rustix::{
     fs::{Mode, OFlags},
@@ -97,7 +98,8 @@ impl LogFile for UncachedFile {
             .iter()
             .try_for_each(|buffer| unfilled.write_all(buffer))?;
         match rustix::io::pwrite(&self.descriptor, bytes, position) {
-            // The write is not aligned for this disk. It and all later ones go through the page cache.
+            // The write is not aligned for this disk. It and all later ones go through the page
+            // cache.
             Err(Errno::INVAL | Errno::OPNOTSUPP) => {
                 rustix::fs::fcntl_setfl(&self.descriptor, OFlags::empty())?;
                 self.is_direct_io_refused.store(true, Relaxed);

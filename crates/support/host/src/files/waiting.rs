@@ -1,8 +1,9 @@
 //! Reads that do not wait for the disk.
 //!
-//! A thread that serves many connections must not stand still because one of them reads what only the disk has. It runs
-//! a look at a log in [`cached_only`]: what is not in the page cache ends the look, and the caller repeats it on a thread
-//! that may wait. The mode belongs to the thread, so nothing between the caller and the file has to pass it on.
+//! A thread that serves many connections must not stand still because one of them reads what only
+//! the disk has. It runs a look at a log in [`cached_only`]: what is not in the page cache ends the
+//! look, and the caller repeats it on a thread that may wait. The mode belongs to the thread, so
+//! nothing between the caller and the file has to pass it on.
 use std::{cell::Cell, io};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,8 +18,8 @@ thread_local! {
     static MODE: Cell<Mode> = const { Cell::new(Mode::MayWait) };
 }
 
-/// Runs `look`, whose reads take only what is in memory. Returns `None` if that was not enough: then `look` met errors, and
-/// is to be repeated where waiting is allowed.
+/// Runs `look`, whose reads take only what is in memory. Returns `None` if that was not enough:
+/// then `look` met errors, and is to be repeated where waiting is allowed.
 pub fn cached_only<T>(look: impl FnOnce() -> T) -> Option<T> {
     let before = MODE.replace(Mode::CachedOnly);
     let found = look();

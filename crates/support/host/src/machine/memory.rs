@@ -59,7 +59,8 @@ fn find(read: impl Fn(&Path) -> Option<String>) -> u64 {
         .unwrap_or(ASSUMED)
 }
 
-/// The files with the limits of a group and of those around it, from a line `number:controllers:path`.
+/// The files with the limits of a group and of those around it, from a line
+/// `number:controllers:path`.
 fn limits_of(line: &str) -> Option<Vec<PathBuf>> {
     let mut fields = line.splitn(3, ':').skip(1);
     let controllers = fields.next()?;

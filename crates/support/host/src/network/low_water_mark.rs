@@ -1,12 +1,14 @@
 //! Lets a reader sleep until many bytes have arrived, in place of waking for each packet.
 use super::{BorrowedSocket, Stream, borrow_socket};
 
-/// While it lives, its connection is readable only with enough bytes, at its end, or when its buffer is full.
+/// While it lives, its connection is readable only with enough bytes, at its end, or when its
+/// buffer is full.
 #[derive(Debug)]
 pub struct LowWaterMark<'a>(BorrowedSocket<'a>);
 
 impl Stream {
-    /// Has [`readable`](Self::readable) wait for so many bytes. Returns `None` where the system cannot do that.
+    /// Has [`readable`](Self::readable) wait for so many bytes. Returns `None` where the system
+    /// cannot do that.
     pub fn low_water_mark(&self, bytes: usize) -> Option<LowWaterMark<'_>> {
         let Self::Tcp(stream) = self else { return None };
         set(borrow_socket(stream), bytes).then(|| LowWaterMark(borrow_socket(stream)))

@@ -1,4 +1,5 @@
-//! A Unix socket that serves only this process, for a library that takes nothing but the path of a socket.
+//! A Unix socket that serves only this process, for a library that takes nothing but the path of a
+//! socket.
 use std::{
     io,
     path::{Path, PathBuf},
@@ -17,7 +18,8 @@ pub struct PrivateListener {
 }
 
 impl PrivateListener {
-    /// Listens under a name that nobody else uses. On Windows it fails with [`io::ErrorKind::Unsupported`].
+    /// Listens under a name that nobody else uses. On Windows it fails with
+    /// [`io::ErrorKind::Unsupported`].
     pub fn bind(name: &str) -> io::Result<Self> {
         // Linux has sockets without a file, so that no folder must be writable.
         let path = if cfg!(target_os = "linux") {

@@ -1,9 +1,11 @@
 //! A network in memory, with the faults of real ones.
 //!
-//! It behaves as TCP does between machines: bytes arrive late and in order; while two machines cannot reach each other, bytes are
-//! kept and nobody is told; a process that ends closes its connections, a machine that loses power says nothing.
+//! It behaves as TCP does between machines: bytes arrive late and in order; while two machines
+//! cannot reach each other, bytes are kept and nobody is told; a process that ends closes its
+//! connections, a machine that loses power says nothing.
 //!
-//! Time stands still until [`SimulatedNetwork::advance`] moves it. What happens depends on the calls and the seed alone.
+//! Time stands still until [`SimulatedNetwork::advance`] moves it. What happens depends on the
+//! calls and the seed alone.
 use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -130,7 +132,8 @@ impl SimulatedNetwork {
         self.0.lock().cut.insert((from.ip, to.ip));
     }
 
-    /// From now on, a firewall refuses connections from `from` to one port of `to`. Those that are open end.
+    /// From now on, a firewall refuses connections from `from` to one port of `to`. Those that are
+    /// open end.
     pub fn block(&self, from: &Member, to: &Member, port: u16) {
         let (mut state, server) = (self.0.lock(), SocketAddr::new(to.ip, port));
         state.blocked.insert((from.ip, server));
@@ -179,7 +182,8 @@ impl SimulatedNetwork {
         state.reset(member.ip);
     }
 
-    /// The machine loses its power. Nobody is told: what others send to it is lost, until it [is back](Self::is_back).
+    /// The machine loses its power. Nobody is told: what others send to it is lost, until it [is
+    /// back](Self::is_back).
     ///
     /// To be called before what the process had in memory is dropped.
     pub fn turn_off(&self, member: &Member) {
@@ -203,7 +207,8 @@ impl SimulatedNetwork {
         state.reset(member.ip);
     }
 
-    /// A hash of everything that was sent, with the time at which it arrives. Equal simulations have equal ones.
+    /// A hash of everything that was sent, with the time at which it arrives. Equal simulations
+    /// have equal ones.
     pub fn trace(&self) -> u64 {
         self.0.lock().trace.finish()
     }

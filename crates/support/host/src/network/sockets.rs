@@ -29,14 +29,16 @@ pub fn allow_rebinding(socket: &Socket) -> io::Result<()> {
 
 /// Waits until a client connects to a non-blocking listener, without accepting the connection.
 pub async fn wait_for_client(listener: &TcpListener) -> io::Result<()> {
-    // A listening socket is readable while a connection is pending. Tokio offers that test only for streams.
+    // A listening socket is readable while a connection is pending. Tokio offers that test only for
+    // streams.
     TcpStream::from_std(Socket::from(listener.try_clone()?).into())?
         .readable()
         .await
 }
 
 impl Stream {
-    /// Has the system end the connection if what was written does not arrive in time. Only Linux does that.
+    /// Has the system end the connection if what was written does not arrive in time. Only Linux
+    /// does that.
     pub fn set_delivery_timeout(&self, timeout: Duration) -> io::Result<()> {
         const LONGEST: Duration = Duration::from_millis(i32::MAX as u64);
         match (self, timeout.clamp(Duration::from_millis(1), LONGEST)) {

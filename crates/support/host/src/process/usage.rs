@@ -59,7 +59,8 @@ impl Usage {
     }
 }
 
-/// Returns the field with this number, as `man proc` counts. The second field is the name, which can contain blanks.
+/// Returns the field with this number, as `man proc` counts. The second field is the name, which
+/// can contain blanks.
 fn field_after_name(stat: &str, number: usize) -> Option<u64> {
     let (_, rest) = stat.rsplit_once(')')?;
     rest.split_whitespace().nth(number - 3)?.parse().ok()

@@ -22,13 +22,16 @@ pub(crate) fn write_hint(file: BorrowedFd<'_>) -> io::Result<u64> {
     Ok(hint)
 }
 
-/// Whether all pages of a part of a file are in the page cache. The part must not be empty. Needs Linux 6.5.
+/// Whether all pages of a part of a file are in the page cache. The part must not be empty. Needs
+/// Linux 6.5.
 pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64, length: u64) -> io::Result<bool> {
-    // `struct cachestat_range`, and `struct cachestat`, which begins with the number of cached pages.
+    // `struct cachestat_range`, and `struct cachestat`, which begins with the number of cached
+    // pages.
     let range = [position, length];
     let mut counts = [0_u64; 5];
 
-    // SAFETY: the file is open. The system reads two numbers of eight bytes from `range`, and writes five to `counts`.
+    // SAFETY: the file is open. The system reads two numbers of eight bytes from `range`, and
+    // writes five to `counts`.
     check(unsafe {
         libc::syscall(
             CACHESTAT,
@@ -44,8 +47,8 @@ pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64, length: u64) -> io:
     Ok(counts[0] == (position + length).div_ceil(page) - position / page)
 }
 
-/// Writes the changed pages of a file and waits for that, without a flush of the disk's cache. It reports the same errors of earlier writes as
-/// `fsync` (`man 2 sync_file_range`).
+/// Writes the changed pages of a file and waits for that, without a flush of the disk's cache. It
+/// reports the same errors of earlier writes as `fsync` (`man 2 sync_file_range`).
 pub(crate) fn write_back(file: BorrowedFd<'_>) -> io::Result<()> {
     let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
         | libc::SYNC_FILE_RANGE_WRITE
@@ -54,7 +57,8 @@ pub(crate) fn write_back(file: BorrowedFd<'_>) -> io::Result<()> {
     check(unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, flags) })
 }
 
-/// Sets how many bytes a socket must have before it counts as readable (`SO_RCVLOWAT` in `man 7 socket`).
+/// Sets how many bytes a socket must have before it counts as readable (`SO_RCVLOWAT` in
+/// `man 7 socket`).
 pub(crate) fn set_low_water_mark(socket: BorrowedFd<'_>, bytes: libc::c_int) -> io::Result<()> {
     let value = (&raw const bytes).cast();
     let size = size_of_val(&bytes) as libc::socklen_t;

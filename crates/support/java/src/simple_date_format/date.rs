@@ -1,4 +1,5 @@
-//! The calendar of `java.util.GregorianCalendar`: Julian until 4 October 1582, and Gregorian from the next day on.
+//! The calendar of `java.util.GregorianCalendar`: Julian until 4 October 1582, and Gregorian from
+//! the next day on.
 
 use crate::calendar::{
     date_from_days, days_from_date, days_from_julian_date, julian_date_from_days,

@@ -136,7 +136,8 @@ impl Fields {
     }
 }
 
-/// Reads a number, of `max_length` characters if there is a limit. It fits 32 bits, as Java's fields do.
+/// Reads a number, of `max_length` characters if there is a limit. It fits 32 bits, as Java's
+/// fields do.
 fn number(text: &str, max_length: usize) -> Option<(i64, &str)> {
     if max_length != usize::MAX && text.len() < max_length {
         return None;
@@ -148,7 +149,8 @@ fn number(text: &str, max_length: usize) -> Option<(i64, &str)> {
     Some((value.into(), &text[length..]))
 }
 
-/// Finds a name, or its first three letters, at the beginning of the text. Returns its index in the list.
+/// Finds a name, or its first three letters, at the beginning of the text. Returns its index in the
+/// list.
 fn find<'a>(names: &[&str], text: &'a str) -> Option<(i64, &'a str)> {
     let begins = |name: &str| {
         text.get(..name.len())

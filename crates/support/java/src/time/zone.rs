@@ -42,7 +42,8 @@ pub fn zone(name: &str) -> Result<TimeZone, Error> {
     TimeZone::get(known).map_err(|_| Error::new(format!("Unknown time-zone ID: {name}")))
 }
 
-/// Parses `+01`, `+0100`, `+01:00` or `+01:00:00` at the start of a text. Returns the seconds and the rest of the text.
+/// Parses `+01`, `+0100`, `+01:00` or `+01:00:00` at the start of a text. Returns the seconds and
+/// the rest of the text.
 pub fn parse_offset(text: &str) -> Option<(i32, &str)> {
     let sign = match text.as_bytes().first()? {
         b'+' => 1,

@@ -81,7 +81,8 @@ impl fmt::Display for Verdict<'_> {
 /// A principal without its type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is not a principal; write it with its type, such as `User:{0}`, and put `;` between principals"
+    "`{0}` is not a principal; write it with its type, such as `User:{0}`, and put `;` between \
+     principals"
 )]
 pub struct InvalidPrincipal(pub String);
 
@@ -95,7 +96,8 @@ pub struct Authorizer {
 }
 
 impl Authorizer {
-    /// Takes the values of `super.users`, such as `User:a;User:b`, and `allow.everyone.if.no.acl.found`.
+    /// Takes the values of `super.users`, such as `User:a;User:b`, and
+    /// `allow.everyone.if.no.acl.found`.
     pub fn new(
         super_users: &str,
         allow_everyone_if_no_acl_found: bool,

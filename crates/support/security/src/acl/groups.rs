@@ -1,8 +1,9 @@
 //! Groups of users, which ACLs name as `Group:NAME`. Apache Kafka has none.
 //!
-//! A user is in the groups of the login, which a token or a certificate names, and in those that the cluster keeps. A kept membership
-//! is the ACL that allows the user `READ` on the resource of type `USER` that has the group's name. No request needs that permission,
-//! so it has no other meaning, and memberships are stored, replicated and audited as all ACLs are. Groups do not nest.
+//! A user is in the groups of the login, which a token or a certificate names, and in those that
+//! the cluster keeps. A kept membership is the ACL that allows the user `READ` on the resource of
+//! type `USER` that has the group's name. No request needs that permission, so it has no other
+//! meaning, and memberships are stored, replicated and audited as all ACLs are. Groups do not nest.
 use super::{Acl, Operation, PatternType, Permission, ResourceType};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use std::{collections::BTreeSet, iter};
@@ -12,10 +13,12 @@ pub const GROUP_PREFIX: &str = "Group:";
 
 /// As the host in a filter of DescribeAcls, it asks who the sender is, which needs no permission.
 ///
-/// Mainstem responds with one ACL. Its principal is [`Identity::to_text`], and its host is the sender's address. Apache Kafka finds none.
+/// Mainstem responds with one ACL. Its principal is [`Identity::to_text`], and its host is the
+/// sender's address. Apache Kafka finds none.
 pub const IDENTITY_FILTER: &str = "mainstem/identity";
 
-/// What a user name of PLAIN begins with if a trusted proxy speaks for the holder of a certificate. [`Identity::to_text`] follows.
+/// What a user name of PLAIN begins with if a trusted proxy speaks for the holder of a certificate.
+/// [`Identity::to_text`] follows.
 pub const FORWARDED_USER_PREFIX: &str = "certificate:";
 
 /// The groups of a login, as principals such as `Group:shop`.

@@ -34,7 +34,8 @@ impl Hosts {
         };
 
         let (network, prefix_length): (IpAddr, u32) = (network.parse().ok()?, length.parse().ok()?);
-        // A client with an IPv4 address is never in a range of IPv6 addresses, so a mapped range would be empty.
+        // A client with an IPv4 address is never in a range of IPv6 addresses, so a mapped range
+        // would be empty.
         let is_valid = prefix_length <= width(network) && network == network.to_canonical();
         (is_valid && !length.starts_with('+')).then_some(Self::Range {
             network,

@@ -1,6 +1,7 @@
 //! Finds the ACLs of a principal for a resource, without a look at the others.
 //!
-//! The maps are persistent: a clone shares everything, and a change copies only the path to what it changes.
+//! The maps are persistent: a clone shares everything, and a change copies only the path to what it
+//! changes.
 use super::{
     ANY_PRINCIPAL, Acl, GROUP_PREFIX, Hosts, Member, PatternType, ResourceType, Subject, WILDCARD,
 };
@@ -28,7 +29,8 @@ struct TypeIndex {
 /// Bytes, because a common prefix can end within a character.
 type Name = Arc<[u8]>;
 
-/// The ACLs of one principal and pattern. They are sorted, so that the order of changes makes no difference.
+/// The ACLs of one principal and pattern. They are sorted, so that the order of changes makes no
+/// difference.
 type Entries = Vec<Entry>;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -115,7 +117,8 @@ impl Acls {
         for_address(entries.into_iter(), subject.address).any(Acl::is_membership)
     }
 
-    /// Returns the principal's ACLs on resources of the type `USER`, among which its memberships are.
+    /// Returns the principal's ACLs on resources of the type `USER`, among which its memberships
+    /// are.
     fn on_users(&self, subject: Subject<'_>) -> Option<&OrdMap<Name, Entries>> {
         Some(
             &self
@@ -248,7 +251,8 @@ impl<T: Clone + Default + PartialEq> Patterns<T> {
 
     /// Returns the values of the patterns that match the name, the most specific one first.
     fn matching<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a T> {
-        // The last key that is not greater than the name is a prefix of it, or all its prefixes are prefixes of that key, too.
+        // The last key that is not greater than the name is a prefix of it, or all its prefixes are
+        // prefixes of that key, too.
         let mut rest = Some(name.as_bytes());
         let prefixes = iter::from_fn(move || {
             loop {

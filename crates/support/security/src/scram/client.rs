@@ -26,8 +26,9 @@ pub struct AwaitsSignature {
 }
 
 impl AwaitsChallenge {
-    /// Returns the first message and the next step. `nonce` must be random and printable. `is_token` says that the
-    /// user name and password are the id and the HMAC of a delegation token (KIP-48).
+    /// Returns the first message and the next step. `nonce` must be random and printable.
+    /// `is_token` says that the user name and password are the id and the HMAC of a delegation
+    /// token (KIP-48).
     pub fn start(
         hash: Hash,
         username: &str,
@@ -63,7 +64,8 @@ impl AwaitsChallenge {
         ))
     }
 
-    /// Takes the challenge and returns the proof. This takes as many iterations as the server wants.
+    /// Takes the challenge and returns the proof. This takes as many iterations as the server
+    /// wants.
     pub fn prove(self, challenge: &[u8]) -> Result<(Vec<u8>, AwaitsSignature), Error> {
         let hash = self.hash;
         let mut attributes = Attributes::read(hash, challenge)?;
@@ -114,7 +116,8 @@ impl AwaitsChallenge {
 }
 
 impl AwaitsSignature {
-    /// Checks the last message. Only now the client knows that the server has the keys of the password.
+    /// Checks the last message. Only now the client knows that the server has the keys of the
+    /// password.
     pub fn verify(&self, message: &[u8]) -> Result<(), Error> {
         let mut attributes = Attributes::read(self.hash, message)?;
         if let Some(reason) = attributes.take('e') {

@@ -83,8 +83,8 @@ impl ClientFirst {
         })
     }
 
-    /// Returns the challenge and the next step. `nonce` must be random and printable. For an unknown user, pass
-    /// [`Credential::decoy`].
+    /// Returns the challenge and the next step. `nonce` must be random and printable. For an
+    /// unknown user, pass [`Credential::decoy`].
     pub fn challenge(self, credential: &Credential, nonce: &str) -> (Vec<u8>, AwaitsProof) {
         assert!(
             is_nonce(nonce),

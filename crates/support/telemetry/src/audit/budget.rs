@@ -1,7 +1,8 @@
 //! Pure: decides which events of one kind get a line.
 //!
-//! Within a minute, each source has a limit, so that one client cannot hide the others, and all have a limit together. Only events
-//! that get a line are remembered, so the limits bound the memory, too.
+//! Within a minute, each source has a limit, so that one client cannot hide the others, and all
+//! have a limit together. Only events that get a line are remembered, so the limits bound the
+//! memory, too.
 use std::{
     collections::{BTreeMap, BTreeSet},
     mem,

@@ -1,7 +1,7 @@
 //! Numbers the entries of this process, and keeps them until they are in the topic.
 //!
-//! No request waits for the topic. A full outbox drops new entries, so a flood cannot push out what happened before it. Their
-//! numbers are then missing in the topic, which a reader sees as a gap.
+//! No request waits for the topic. A full outbox drops new entries, so a flood cannot push out what
+//! happened before it. Their numbers are then missing in the topic, which a reader sees as a gap.
 use super::MAX_VALUE_LENGTH;
 use host::clock::now_ms;
 use parking_lot::Mutex;
@@ -52,7 +52,8 @@ pub struct Entry {
     pub fields: Vec<(&'static str, String)>,
 }
 
-/// An entry that repeats the number of the latest event, so that a reader notices a loss at either end of a run.
+/// An entry that repeats the number of the latest event, so that a reader notices a loss at either
+/// end of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Marker {
@@ -147,7 +148,8 @@ pub(super) fn publish(event: &'static str, fields: &[(&'static str, &str)]) -> u
     publisher.sequence
 }
 
-/// Returns how long the oldest entry has waited for the topic. `None` if this process writes no topic.
+/// Returns how long the oldest entry has waited for the topic. `None` if this process writes no
+/// topic.
 pub fn topic_delay() -> Option<Duration> {
     let delay = |queue: Arc<Mutex<Queue>>| {
         queue

@@ -1,4 +1,5 @@
-//! Writes each event as exactly one line, so that no user's text in it can pass for a line of the audit log.
+//! Writes each event as exactly one line, so that no user's text in it can pass for a line of the
+//! audit log.
 use crate::audit;
 use parking_lot::Mutex;
 use std::{

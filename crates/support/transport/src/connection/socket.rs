@@ -1,4 +1,5 @@
-//! The socket of a connection, behind one trait, so that its task is compiled once for all types of streams.
+//! The socket of a connection, behind one trait, so that its task is compiled once for all types of
+//! streams.
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,

@@ -43,8 +43,8 @@ pub(super) async fn run(
     }
 }
 
-/// Reports the end of the connection to all waiting callers. It does so when it is dropped, because the runtime of
-/// the task can end first.
+/// Reports the end of the connection to all waiting callers. It does so when it is dropped, because
+/// the runtime of the task can end first.
 struct ReportClosed(Arc<Shared>);
 
 impl Drop for ReportClosed {
@@ -92,7 +92,8 @@ async fn read_responses(mut socket: impl AsyncRead + Unpin, shared: &Shared) -> 
     }
 }
 
-/// The first bytes of a TLS alert: type 21 and version 3.x. A TLS server sends it if a request is not encrypted.
+/// The first bytes of a TLS alert: type 21 and version 3.x. A TLS server sends it if a request is
+/// not encrypted.
 fn is_tls_alert(length: i64) -> bool {
     length >> 16 == 0x1503
 }
@@ -108,7 +109,8 @@ async fn write_requests(
         segments.push(request.segments);
         let mut writer: Option<Writer> = request.written;
 
-        // A request without a response ends the write. If it failed with a later one, its retry would be a duplicate.
+        // A request without a response ends the write. If it failed with a later one, its retry
+        // would be a duplicate.
         while writer.is_none()
             && let Ok(request) = outgoing.try_recv()
         {
@@ -154,8 +156,8 @@ async fn write_requests(
 }
 
 impl Shared {
-    /// Returns the error for a lost connection. It can also be an error of TLS, because a broker may report that only
-    /// after the handshake.
+    /// Returns the error for a lost connection. It can also be an error of TLS, because a broker
+    /// may report that only after the handshake.
     fn lost(&self, source: std::io::Error) -> Error {
         let address = self.address.clone();
         match tls::Error::of(&address, &self.host, &source) {

@@ -7,7 +7,8 @@ use tokio::{
     time::timeout,
 };
 
-/// A broker that does as it is told: what it was asked (key, version, correlation id) to what it says.
+/// A broker that does as it is told: what it was asked (key, version, correlation id) to what it
+/// says.
 async fn broker(response: impl Fn(i16, i16, i32) -> Vec<u8> + Send + 'static) -> Address {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -197,7 +198,8 @@ async fn what_the_broker_lacks_is_not_sent() {
 
 #[tokio::test]
 async fn nobody_there_is_an_error_with_the_address() {
-    // A socket that does not listen refuses connections, and keeps other tests from getting its port.
+    // A socket that does not listen refuses connections, and keeps other tests from getting its
+    // port.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let port = closed.local_addr().unwrap().port();

@@ -22,11 +22,13 @@ pub enum ErrorKind {
     Connect,
     /// A certificate cannot be read or is not accepted. A retry does not help.
     Tls,
-    /// The connection broke, or the peer does not speak HTTP. The server may have carried out the request.
+    /// The connection broke, or the peer does not speak HTTP. The server may have carried out the
+    /// request.
     NoResponse,
     /// The response was not complete in time. The server may have carried out the request.
     Timeout,
-    /// The response is larger than [`Client::max_response_bytes`](super::Client::max_response_bytes).
+    /// The response is larger than
+    /// [`Client::max_response_bytes`](super::Client::max_response_bytes).
     TooLarge,
     /// The server redirects to another URL, which the message names.
     Redirect,
@@ -43,7 +45,8 @@ impl Error {
         &self.url
     }
 
-    /// Returns what happened, as the rest of a sentence that begins with the URL: "cannot be reached: ...".
+    /// Returns what happened, as the rest of a sentence that begins with the URL: "cannot be
+    /// reached: ...".
     pub fn reason(&self) -> &str {
         &self.reason
     }

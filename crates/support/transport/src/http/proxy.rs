@@ -1,7 +1,8 @@
 //! Chooses the proxy for a request, by a setting or by `HTTPS_PROXY` and `NO_PROXY`.
 //!
-//! Only `https` goes through that of the environment, in a tunnel, so the proxy sees no credentials and no records. `NO_PROXY` often lacks a
-//! company's own servers. If the proxy cannot reach a server and this process can, the proxy is bypassed for a while.
+//! Only `https` goes through that of the environment, in a tunnel, so the proxy sees no credentials
+//! and no records. `NO_PROXY` often lacks a company's own servers. If the proxy cannot reach a
+//! server and this process can, the proxy is bypassed for a while.
 use super::{
     Error, Url,
     url::{percent_encode, without_credentials},
@@ -27,7 +28,8 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Parses `[http[s]://][USER:PASSWORD@]HOST[:PORT]`. A `port` and a user that is not empty replace those of the address.
+    /// Parses `[http[s]://][USER:PASSWORD@]HOST[:PORT]`. A `port` and a user that is not empty
+    /// replace those of the address.
     pub fn parse(address: &str, port: Option<u16>, (user, password): (&str, &str)) -> Option<Self> {
         let scheme = if address.contains("://") {
             ""
@@ -46,7 +48,8 @@ impl Proxy {
         })
     }
 
-    /// Names hosts that are contacted directly, as Java's `http.nonProxyHosts` does: `*.example.com|10.*`.
+    /// Names hosts that are contacted directly, as Java's `http.nonProxyHosts` does:
+    /// `*.example.com|10.*`.
     #[must_use]
     pub fn except(self, hosts: &str) -> Self {
         Self {

@@ -60,7 +60,8 @@ impl StreamingResponse {
         self.response.status()
     }
 
-    /// Returns the next line without trailing white space, or `None` at the end of the body. It is cancel safe.
+    /// Returns the next line without trailing white space, or `None` at the end of the body. It is
+    /// cancel safe.
     pub async fn line(&mut self) -> Result<Option<String>, Error> {
         let mut searched = 0;
         let length = loop {

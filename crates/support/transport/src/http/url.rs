@@ -44,7 +44,8 @@ impl Url {
         Self::from_parts(scheme, rest, 80)
     }
 
-    /// Parses an address as people type it. The default scheme is `http`, and the default port for it is `port`.
+    /// Parses an address as people type it. The default scheme is `http`, and the default port for
+    /// it is `port`.
     pub fn parse_with_default_port(text: &str, port: u16) -> Result<Self, UrlError> {
         let (scheme, rest) = text
             .trim()
@@ -53,7 +54,8 @@ impl Url {
         Self::from_parts(scheme, rest, port)
     }
 
-    /// Parses the URL of a resource. Returns its server, and its path and query as they were written.
+    /// Parses the URL of a resource. Returns its server, and its path and query as they were
+    /// written.
     pub fn parse_resource(text: &str) -> Result<(Self, String), UrlError> {
         let authority = text.find("://").ok_or(WRONG_SCHEME)? + "://".len();
         let end = text[authority..]
@@ -115,7 +117,8 @@ impl Url {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// Returns the prefix of all paths. It is empty or begins with a slash, and does not end with one.
+    /// Returns the prefix of all paths. It is empty or begins with a slash, and does not end with
+    /// one.
     pub fn path(&self) -> &str {
         &self.path
     }

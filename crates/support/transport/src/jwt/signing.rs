@@ -26,7 +26,8 @@ pub enum KeyError {
     Unreadable,
     /// It has another type or size.
     #[error(
-        "is not an RSA key with 2048 to 4096 bits, or it is encrypted and its passphrase is missing"
+        "is not an RSA key with 2048 to 4096 bits, or it is encrypted and its passphrase is \
+         missing"
     )]
     Unsupported,
     /// Its numbers do not fit together.
@@ -35,7 +36,8 @@ pub enum KeyError {
 }
 
 impl SigningKey {
-    /// Reads an RSA key in PEM. The lines with `BEGIN` and `END` may be missing, and line breaks may be blanks or `\n`.
+    /// Reads an RSA key in PEM. The lines with `BEGIN` and `END` may be missing, and line breaks
+    /// may be blanks or `\n`.
     pub fn parse(text: &str, passphrase: Option<&str>) -> Result<Self, KeyError> {
         let text = text.trim_start_matches('\u{feff}').replace("\\n", "\n");
         let (label, content) = match text.split("-----").collect::<Vec<_>>()[..] {
@@ -65,7 +67,8 @@ impl SigningKey {
         ))
     }
 
-    /// Adds `iat` and `exp` to the claims, which must be an object, and signs them. The token is valid from now on.
+    /// Adds `iat` and `exp` to the claims, which must be an object, and signs them. The token is
+    /// valid from now on.
     pub fn sign(&self, mut claims: Value, lifetime: Duration) -> Result<String, KeyError> {
         let now = crate::oauth::now_ms() / 1000;
         claims["iat"] = now.into();

@@ -1,7 +1,8 @@
 //! Pure: validates a JSON Web Token with the public keys of its identity provider.
 //!
-//! Only signatures with public keys count: a token with `none` or an HMAC is refused. The type of a key must fit the algorithm, and
-//! no claim is looked at before the signature. Keys and addresses in a token's header are ignored.
+//! Only signatures with public keys count: a token with `none` or an HMAC is refused. The type of a
+//! key must fit the algorithm, and no claim is looked at before the signature. Keys and addresses
+//! in a token's header are ignored.
 //!
 //! Sources: RFC 7515 (JWS), RFC 7517 (JWK), RFC 7519 (JWT), KIP-768.
 use super::{has_audience, time_ms};
@@ -23,7 +24,8 @@ pub enum Error {
     Malformed,
     /// It is unsigned, or its algorithm is not supported.
     #[error(
-        "the token must be signed with RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or EdDSA"
+        "the token must be signed with RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or \
+         EdDSA"
     )]
     Algorithm,
     /// No key has its id and algorithm.

@@ -1,7 +1,7 @@
 //! Keeps a token, and decides when to fetch the next one.
 //!
-//! There is no background task: the first caller after the refresh time fetches, and those who wait share its result. While the
-//! provider fails, the old token serves until it expires.
+//! There is no background task: the first caller after the refresh time fetches, and those who wait
+//! share its result. While the provider fails, the old token serves until it expires.
 use super::{AccessToken, Error, now_ms};
 use std::{fmt::Display, pin::Pin, time::Duration};
 use tokio::{
@@ -135,7 +135,8 @@ impl Default for RefreshSchedule {
 }
 
 impl RefreshSchedule {
-    /// Returns the time until the refresh. The two bounds count only if the lifetime has room for both.
+    /// Returns the time until the refresh. The two bounds count only if the lifetime has room for
+    /// both.
     pub(super) fn delay_ms(&self, lifetime_ms: i64, random_fraction: f64) -> i64 {
         let share = self.window_factor + self.window_jitter * random_fraction;
         let delay = (lifetime_ms as f64 * share) as i64;

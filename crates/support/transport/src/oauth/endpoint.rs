@@ -35,7 +35,8 @@ enum Location {
 }
 
 impl Endpoint {
-    /// Parses the value of the setting `key`, and opens nothing. As in Kafka, the options `ssl.*` of the login module say whom to trust.
+    /// Parses the value of the setting `key`, and opens nothing. As in Kafka, the options `ssl.*`
+    /// of the login module say whom to trust.
     pub fn parse(
         key: &str,
         text: &str,

@@ -1,4 +1,5 @@
-//! Tokens for OAUTHBEARER: from a file, or from an identity provider by the client credentials grant.
+//! Tokens for OAUTHBEARER: from a file, or from an identity provider by the client credentials
+//! grant.
 use super::{
     AccessToken, Authentication, Client, Endpoint, Error, TokenCache, cache::RefreshSchedule,
     client_grant, now_ms,
@@ -27,7 +28,8 @@ pub struct Settings {
     pub client_secret: Option<String>,
     /// Wins over the option `scope`.
     pub scope: Option<String>,
-    /// The pauses between attempts during an outage. As in Kafka, the maximum is also the time for all attempts together.
+    /// The pauses between attempts during an outage. As in Kafka, the maximum is also the time for
+    /// all attempts together.
     pub retry: Backoff,
     /// The time for one attempt.
     pub timeout: Duration,
@@ -81,7 +83,8 @@ pub struct TokenSource {
 }
 
 impl TokenSource {
-    /// Checks the settings and the options of `OAuthBearerLoginModule`. It opens no file and no socket.
+    /// Checks the settings and the options of `OAuthBearerLoginModule`. It opens no file and no
+    /// socket.
     pub fn new(
         mut settings: Settings,
         options: Option<&BTreeMap<String, String>>,
@@ -99,7 +102,8 @@ impl TokenSource {
             None if endpoint.is_file() => Ok(String::new()),
             None => {
                 let because = format!(
-                    ", or `{name}` in `sasl.jaas.config`, because tokens are fetched only with a client id and a secret"
+                    ", or `{name}` in `sasl.jaas.config`, because tokens are fetched only with a \
+                     client id and a secret"
                 );
                 Err(settings::Error::Missing { key, because })
             }
@@ -138,7 +142,8 @@ impl TokenSource {
         })
     }
 
-    /// Returns a token that is valid now, and blocks meanwhile. The outer error says that no thread could be started.
+    /// Returns a token that is valid now, and blocks meanwhile. The outer error says that no thread
+    /// could be started.
     pub fn token_blocking(&self) -> std::io::Result<Result<String, Error>> {
         crate::http::block_on(Box::pin(
             self.cache.get(Box::pin(self.fetch_with_retries())),
@@ -198,7 +203,8 @@ impl TokenProvider for TokenSource {
         Box::pin(async {
             let value = match self.cache.get(Box::pin(self.fetch_with_retries())).await {
                 Err(Error::Http(error)) if error.kind() == crate::http::ErrorKind::Tls => {
-                    let advice = "for the token endpoint, `ssl.*` counts only as an option in `sasl.jaas.config`; or set `https.ca.location`";
+                    let advice = "for the token endpoint, `ssl.*` counts only as an option in \
+                         `sasl.jaas.config`; or set `https.ca.location`";
                     return Err(format!("{error}; {advice}").into());
                 }
                 value => value?,

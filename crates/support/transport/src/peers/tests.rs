@@ -100,7 +100,8 @@ async fn a_request_that_waits_holds_back_its_own_purpose_only() {
 
 #[tokio::test]
 async fn a_node_that_moved_is_asked_at_its_new_address() {
-    // A socket that does not listen refuses connections, and keeps other tests from getting its port.
+    // A socket that does not listen refuses connections, and keeps other tests from getting its
+    // port.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let nobody = Address {

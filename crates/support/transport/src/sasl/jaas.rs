@@ -37,7 +37,8 @@ impl Jaas {
         }
     }
 
-    /// Parses a JAAS file: sections such as `KafkaServer { MODULE required OPTIONS; };`. Returns the modules of each section.
+    /// Parses a JAAS file: sections such as `KafkaServer { MODULE required OPTIONS; };`. Returns
+    /// the modules of each section.
     pub fn parse_file(text: &str) -> Result<BTreeMap<String, Vec<Self>>, String> {
         let expected = |what: &str| {
             format!("sections such as `KafkaServer {{ MODULE required OPTIONS; }};`, but {what}")
@@ -107,7 +108,8 @@ enum Token {
     Close,
 }
 
-/// Splits the text as Java's `JaasConfig` does, except that a word without quotes can contain any other character.
+/// Splits the text as Java's `JaasConfig` does, except that a word without quotes can contain any
+/// other character.
 fn tokens(text: &str, sign: fn(char) -> Option<Token>) -> Result<Vec<Token>, &'static str> {
     let mut tokens = Vec::new();
     let mut rest = text;
@@ -177,7 +179,8 @@ fn quoted(text: &str, quote: char) -> Option<(String, &str)> {
     }
 }
 
-/// Returns the character that an escape stands for, and the length of the escape. `text` begins after the backslash.
+/// Returns the character that an escape stands for, and the length of the escape. `text` begins
+/// after the backslash.
 fn escaped(text: &str) -> Option<(char, usize)> {
     let digits = text
         .bytes()

@@ -1,9 +1,11 @@
-//! The system properties that start scripts would pass to Java. They name the JAAS file, and the values of its placeholders.
+//! The system properties that start scripts would pass to Java. They name the JAAS file, and the
+//! values of its placeholders.
 use std::env;
 
 /// The variables that Java reads by itself, before its command line.
 const OF_JAVA: [&str; 2] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"];
-/// Those of `ksql-run-class` and `kafka-run-class.sh`, in the order in which they reach the command line.
+/// Those of `ksql-run-class` and `kafka-run-class.sh`, in the order in which they reach the command
+/// line.
 const OF_KSQL: [&str; 5] = [
     "KSQL_HEAP_OPTS",
     "KSQL_JVM_PERFORMANCE_OPTS",
@@ -21,7 +23,8 @@ const OF_KAFKA: [&str; 7] = [
     "EXTRA_ARGS",
 ];
 
-/// Options for Java, such as `-Xmx1g -Dname=value`. Of two values for one property, the last one counts. `Debug` shows none of them.
+/// Options for Java, such as `-Xmx1g -Dname=value`. Of two values for one property, the last one
+/// counts. `Debug` shows none of them.
 #[derive(Clone, Default)]
 pub struct JavaOptions(String);
 

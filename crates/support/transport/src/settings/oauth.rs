@@ -83,10 +83,12 @@ fn fraction(field: &mut f64, value: Value<'_>, range: RangeInclusive<f64>) -> Re
     Ok(())
 }
 
-/// Returns the URLs and paths that a setting makes a client open to get a token. The key can have any prefix.
+/// Returns the URLs and paths that a setting makes a client open to get a token. The key can have
+/// any prefix.
 ///
-/// A server that takes client settings from its callers must refuse those that its operator has not allowed. Otherwise a caller
-/// could have any file sent to a broker as a token, or the server's secret to any URL.
+/// A server that takes client settings from its callers must refuse those that its operator has not
+/// allowed. Otherwise a caller could have any file sent to a broker as a token, or the server's
+/// secret to any URL.
 pub fn oauth_locations(key: &str, value: &str) -> Vec<String> {
     let mut locations = Vec::new();
     if key.ends_with(ENDPOINT_URL) || key.ends_with(CA_LOCATION) {

@@ -1,4 +1,5 @@
-//! The settings of TLS and SASL. They depend on each other, so they are first collected and then checked together.
+//! The settings of TLS and SASL. They depend on each other, so they are first collected and then
+//! checked together.
 use super::{
     Error,
     table::{Setting, Value, secret, setting},
@@ -133,7 +134,8 @@ pub(super) const TLS_SETTINGS: &[Setting<Draft>] = &[
         )
         .map_err(|_| "`https`, or `none` to accept a certificate with any host name".to_owned())
     }),
-    // TLS 1.2 and 1.3 are always offered. So a list is refused if it forbids 1.2, and named if it only lacks 1.3.
+    // TLS 1.2 and 1.3 are always offered. So a list is refused if it forbids 1.2, and named if it
+    // only lacks 1.3.
     setting("ssl.enabled.protocols", &[], |d, v| {
         let has = |version: &str| v.list().any(|listed| listed.eq_ignore_ascii_case(version));
         if v.list().next().is_none() {
@@ -141,8 +143,8 @@ pub(super) const TLS_SETTINGS: &[Setting<Draft>] = &[
         }
         if !has("TLSv1.2") {
             return Err(
-                "a list with `TLSv1.2`, because the client always offers TLS 1.2 and 1.3; restrict the \
-                        versions on the server instead"
+                "a list with `TLSv1.2`, because the client always offers TLS 1.2 and 1.3; \
+                 restrict the versions on the server instead"
                     .to_owned(),
             );
         }
@@ -163,14 +165,16 @@ pub(super) const TLS_SETTINGS: &[Setting<Draft>] = &[
     }),
     setting("enable.ssl.certificate.verification", &[], |_, v| {
         v.choice(&mut (), &[("true", ())]).map_err(|_| {
-            "`true`, because certificates are always checked; set `ssl.ca.location` to the certificate of their issuer"
+            "`true`, because certificates are always checked; set `ssl.ca.location` to the \
+             certificate of their issuer"
                 .to_owned()
         })
     }),
 ];
 
 pub(super) fn file(field: &mut Option<Pem>, value: Value<'_>) -> Result<(), String> {
-    // In librdkafka, `probe` means the certificates of the operating system. They are the default here.
+    // In librdkafka, `probe` means the certificates of the operating system. They are the default
+    // here.
     if !matches!(value.as_str(), "" | "probe") {
         *field = Some(Pem::File(PathBuf::from(value.as_str())));
     }
@@ -197,8 +201,8 @@ fn form(opening: &mut StoreOptions, value: Value<'_>) -> Result<(), String> {
         ("PEM", Some(Form::Pem)),
     ];
     value.choice(&mut opening.form, &forms).map_err(|_| {
-        "`JKS`, `PKCS12` or `PEM`; to convert another store, run `keytool -importkeystore -srckeystore STORE \
-         -destkeystore store.p12 -deststoretype PKCS12`"
+        "`JKS`, `PKCS12` or `PEM`; to convert another store, run `keytool -importkeystore \
+         -srckeystore STORE -destkeystore store.p12 -deststoretype PKCS12`"
             .to_owned()
     })
 }
@@ -246,7 +250,8 @@ impl Draft {
         Ok(())
     }
 
-    /// Fails if other settings need `security.protocol`. Without it, Kafka's default PLAINTEXT would ignore them.
+    /// Fails if other settings need `security.protocol`. Without it, Kafka's default PLAINTEXT
+    /// would ignore them.
     fn check_without_protocol(&self, is_encrypted: bool, has_sasl: bool) -> Result<(), Error> {
         let ignored = [
             ("sasl.mechanism", !has_sasl && self.mechanism.is_some()),
@@ -267,7 +272,8 @@ impl Draft {
             return Ok(());
         };
         let because = format!(
-            ", because its default PLAINTEXT ignores `{first}`; set it to `SSL`, `SASL_SSL` or `SASL_PLAINTEXT`"
+            ", because its default PLAINTEXT ignores `{first}`; set it to `SSL`, `SASL_SSL` or \
+             `SASL_PLAINTEXT`"
         );
         Err(Error::Missing {
             key: "security.protocol",
@@ -328,10 +334,9 @@ impl Draft {
 
     fn sasl(&self, in_code: Option<Sasl>) -> Result<Sasl, Error> {
         let Some(mechanism) = self.mechanism.or(in_code.as_ref().map(Sasl::mechanism)) else {
-            let because =
-                ", because its default GSSAPI is not supported; set it to `PLAIN`, `SCRAM-SHA-256`, \
-                           `SCRAM-SHA-512` or `OAUTHBEARER`"
-                    .to_owned();
+            let because = ", because its default GSSAPI is not supported; set it to `PLAIN`, \
+                 `SCRAM-SHA-256`, `SCRAM-SHA-512` or `OAUTHBEARER`"
+                .to_owned();
             return Err(Error::Missing {
                 key: "sasl.mechanism",
                 because,
@@ -388,8 +393,8 @@ impl Draft {
         }
     }
 
-    /// Returns the user, the password, and whether they belong to a delegation token. `None` is possible only with
-    /// `may_miss`.
+    /// Returns the user, the password, and whether they belong to a delegation token. `None` is
+    /// possible only with `may_miss`.
     fn user(
         &self,
         module: &'static str,
@@ -449,8 +454,10 @@ impl Draft {
             (Some(_), _) => {
                 return Err(Error::Missing {
                     key: "enable.sasl.oauthbearer.unsecure.jwt",
-                    because: ", because `sasl.oauthbearer.config` creates unsigned tokens; set it to `true`"
-                        .to_owned(),
+                    because:
+                        ", because `sasl.oauthbearer.config` creates unsigned tokens; set it to \
+                         `true`"
+                            .to_owned(),
                 });
             }
             (None, Some(jaas)) => match of_java(jaas)? {

@@ -1,7 +1,7 @@
 //! Tables of settings, and the text forms of their values.
 //!
-//! Each struct of settings has a table in its module. A row names a key and the code that reads it, so the
-//! [`keys`] of a table are exactly the settings that are obeyed.
+//! Each struct of settings has a table in its module. A row names a key and the code that reads it,
+//! so the [`keys`] of a table are exactly the settings that are obeyed.
 use super::Error;
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
 

@@ -40,7 +40,8 @@ impl Default for Algorithms {
 }
 
 impl Algorithms {
-    /// Keeps those that `ssl.enabled.protocols` and `ssl.cipher.suites` name. An empty list keeps all.
+    /// Keeps those that `ssl.enabled.protocols` and `ssl.cipher.suites` name. An empty list keeps
+    /// all.
     pub fn only(protocols: &[String], cipher_suites: &[String]) -> Result<Self, NoAlgorithm> {
         let has = |list: &[String], name: &str| {
             list.is_empty() || list.iter().any(|listed| listed.eq_ignore_ascii_case(name))

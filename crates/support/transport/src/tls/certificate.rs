@@ -1,4 +1,5 @@
-//! Reads an X.509 certificate (RFC 5280), and checks its signatures. Whom to trust is for the caller to decide.
+//! Reads an X.509 certificate (RFC 5280), and checks its signatures. Whom to trust is for the
+//! caller to decide.
 use super::{
     constraints::{Constraints, SUBJECT_ALTERNATIVE_NAME},
     der::{BOOLEAN, Der, EXPLICIT_0, INTEGER, OCTETS, OID, SEQUENCE, SET},
@@ -37,7 +38,8 @@ pub struct Certificate {
     pub subject: String,
     /// The most specific `CN` of the subject.
     pub common_name: Option<String>,
-    /// The attributes of the subject that have a keyword, such as `("OU", "shop")`, without escapes.
+    /// The attributes of the subject that have a keyword, such as `("OU", "shop")`, without
+    /// escapes.
     pub attributes: Vec<(&'static str, String)>,
     /// The host names among the subject's alternative names.
     pub dns_names: Vec<String>,
@@ -56,11 +58,13 @@ impl Certificate {
         CertificateFields::parse(der)?.describe().ok()
     }
 
-    /// Fails if its `keyUsage` forbids the signature with which a client proves that it has the key.
+    /// Fails if its `keyUsage` forbids the signature with which a client proves that it has the
+    /// key.
     pub fn check_key_usage(&self) -> Result<(), String> {
         let refusal = || {
             format!(
-                "the `keyUsage` of the certificate for `{}` lacks `digitalSignature`; issue a new one",
+                "the `keyUsage` of the certificate for `{}` lacks `digitalSignature`; issue a \
+                 new one",
                 self.subject
             )
         };
@@ -68,7 +72,8 @@ impl Certificate {
     }
 }
 
-/// The parts of a certificate, still encoded. It is for verifiers that accept more than rustls does, such as X.509 version 1.
+/// The parts of a certificate, still encoded. It is for verifiers that accept more than rustls
+/// does, such as X.509 version 1.
 #[derive(Debug)]
 pub struct CertificateFields<'a> {
     /// Whether it is of version 1, which has no extensions.
@@ -103,7 +108,8 @@ impl<'a> CertificateFields<'a> {
         }
     }
 
-    /// Whether it has the name and the signature of this issuer. The issuer's name constraints are not looked at.
+    /// Whether it has the name and the signature of this issuer. The issuer's name constraints are
+    /// not looked at.
     pub fn is_issued_by(
         &self,
         issuer: &TrustAnchor<'_>,

@@ -22,7 +22,8 @@ pub(super) struct Constraints<'a> {
     max_path_length: Option<u32>,
     key_usage: Option<u8>,
     purposes: Option<Der<'a>>,
-    /// Whether it has name constraints or an unknown critical extension, which nothing here enforces.
+    /// Whether it has name constraints or an unknown critical extension, which nothing here
+    /// enforces.
     pub has_others: bool,
 }
 

@@ -1,7 +1,8 @@
 //! A cursor over the values of a key store or a certificate, on the crate `der`.
 //!
-//! The typed decoders of `x509-cert` and `pkcs12` refuse files that are in use: those with padded lengths, or with dates before 1970.
-//! So values stay encoded until they are needed, and a value of an unknown type can be skipped.
+//! The typed decoders of `x509-cert` and `pkcs12` refuse files that are in use: those with padded
+//! lengths, or with dates before 1970. So values stay encoded until they are needed, and a value of
+//! an unknown type can be skipped.
 use super::store::Error;
 use ::der::{DateTime, Decode, Encode, Length, Reader, SliceReader};
 

@@ -59,8 +59,8 @@ pub enum Error {
     },
     /// The private key is encrypted in an old format.
     #[error(
-        "the private key in {0} is encrypted in a format that is not supported; decrypt it with `openssl pkey -in {0} \
-         -out key.pem`"
+        "the private key in {0} is encrypted in a format that is not supported; decrypt it with \
+         `openssl pkey -in {0} -out key.pem`"
     )]
     EncryptedKey(String),
     /// The private key cannot be decrypted.
@@ -85,8 +85,8 @@ pub enum Error {
     },
     /// The operating system has no trusted certificates.
     #[error(
-        "the operating system has no trusted certificates; set `ssl.ca.location` or `ssl.truststore.location` to a file \
-         with the certificate of the brokers' issuer"
+        "the operating system has no trusted certificates; set `ssl.ca.location` or \
+         `ssl.truststore.location` to a file with the certificate of the brokers' issuer"
     )]
     NoSystemRoots,
     /// The host name of a broker has the wrong form.
@@ -94,8 +94,8 @@ pub enum Error {
     HostName(String),
     /// The broker's certificate is for other host names.
     #[error(
-        "the certificate of {address} is for {}, not for `{host}`; connect to a name that it has, or turn the check off \
-         with an empty `ssl.endpoint.identification.algorithm`",
+        "the certificate of {address} is for {}, not for `{host}`; connect to a name that it \
+         has, or turn the check off with an empty `ssl.endpoint.identification.algorithm`",
         list(names)
     )]
     OtherName {
@@ -108,7 +108,8 @@ pub enum Error {
     },
     /// The broker's certificate has expired.
     #[error(
-        "the certificate of {address} expired; the broker needs a new one, or this machine's clock is wrong"
+        "the certificate of {address} expired; the broker needs a new one, or this machine's \
+         clock is wrong"
     )]
     Expired {
         /// The address of the other side, as `HOST:PORT`.
@@ -122,8 +123,8 @@ pub enum Error {
     },
     /// The issuer of the broker's certificate is not trusted.
     #[error(
-        "the issuer of the certificate of {address} is not trusted; set `ssl.ca.location` or `ssl.truststore.location` to \
-         a file with the issuer's certificate"
+        "the issuer of the certificate of {address} is not trusted; set `ssl.ca.location` or \
+         `ssl.truststore.location` to a file with the issuer's certificate"
     )]
     UnknownIssuer {
         /// The address of the other side, as `HOST:PORT`.
@@ -139,8 +140,8 @@ pub enum Error {
     },
     /// The broker requires a certificate of the client.
     #[error(
-        "{address} requires a client certificate; set `ssl.keystore.location`, or `ssl.certificate.location` and \
-         `ssl.key.location`"
+        "{address} requires a client certificate; set `ssl.keystore.location`, or \
+         `ssl.certificate.location` and `ssl.key.location`"
     )]
     WantsCertificate {
         /// The address of the other side, as `HOST:PORT`.
@@ -204,7 +205,8 @@ impl Error {
                 CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
                     Self::NotYetValid { address }
                 }
-                // `BadSignature` means that the issuer has the name of a trusted one, but is another one.
+                // `BadSignature` means that the issuer has the name of a trusted one, but is
+                // another one.
                 CertificateError::UnknownIssuer | CertificateError::BadSignature => {
                     Self::UnknownIssuer { address }
                 }
@@ -248,7 +250,8 @@ impl Error {
     }
 }
 
-/// Returns the plain name in texts such as `DnsName("a")`, which is how rustls shows the names of a certificate.
+/// Returns the plain name in texts such as `DnsName("a")`, which is how rustls shows the names of a
+/// certificate.
 fn plain(name: &str) -> String {
     let inner = name
         .split_once('(')

@@ -25,7 +25,8 @@ pub struct Server {
 }
 
 impl Tls {
-    /// Reads the files that this names. The server shows `identity`, and checks its clients against `roots`.
+    /// Reads the files that this names. The server shows `identity`, and checks its clients against
+    /// `roots`.
     pub fn server(
         &self,
         client_auth: ClientAuth,
@@ -51,7 +52,8 @@ impl Tls {
         };
 
         let mut config = builder.with_cert_resolver(key);
-        // A resumed session would skip the check of the client's certificate, which may have expired since.
+        // A resumed session would skip the check of the client's certificate, which may have
+        // expired since.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok(Server {

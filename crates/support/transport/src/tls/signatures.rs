@@ -1,4 +1,5 @@
-//! The signatures that Java verifies and rustls does not: ECDSA with SHA-512 or on P-521, and those of keys for RSA-PSS only.
+//! The signatures that Java verifies and rustls does not: ECDSA with SHA-512 or on P-521, and those
+//! of keys for RSA-PSS only.
 use p521::ecdsa::{Error, signature::hazmat::PrehashVerifier};
 use ring::{digest, signature};
 use rustls::{
@@ -28,7 +29,8 @@ pub(super) static EXTENDED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(
         algorithm
     };
 
-    // In TLS 1.2 a scheme names only the hash, and any curve fits. TLS 1.3 takes only the first algorithm of a scheme.
+    // In TLS 1.2 a scheme names only the hash, and any curve fits. TLS 1.3 takes only the first
+    // algorithm of a scheme.
     for (scheme, algorithms) in &mut mapping {
         let (id, hash) = match scheme {
             SignatureScheme::ECDSA_NISTP256_SHA256 => (alg_id::ECDSA_SHA256, &digest::SHA256),

@@ -26,7 +26,8 @@ pub enum Error {
     EntryType(u32),
     /// The store uses an algorithm or a structure that is not supported.
     #[error(
-        "uses {0}, which is not supported; convert it with `keytool -importkeystore` or `openssl pkcs12`"
+        "uses {0}, which is not supported; convert it with `keytool -importkeystore` or `openssl \
+         pkcs12`"
     )]
     Unknown(&'static str),
     /// The number of iterations for hashing the password is outside the limits.
@@ -93,7 +94,8 @@ impl Store {
         }
     }
 
-    /// Returns the issuers that Java would trust: all trusted certificates, and the certificate of each key.
+    /// Returns the issuers that Java would trust: all trusted certificates, and the certificate of
+    /// each key.
     pub(super) fn issuers(self) -> Vec<Certificate> {
         let own = self
             .keys

@@ -265,7 +265,8 @@ async fn the_wrong_protocol_is_told_apart() {
     let plaintext = said(open(&encrypted, None).await);
     assert!(plaintext.contains("uses TLS"), "{plaintext}");
 
-    // A broker that takes the beginning of TLS for the length of a frame says something, or nothing and hangs up.
+    // A broker that takes the beginning of TLS for the length of a frame says something, or nothing
+    // and hangs up.
     let talkative = fake::listen("localhost", |socket| async move {
         use tokio::io::AsyncWriteExt as _;
         let mut socket = socket;

@@ -1,7 +1,8 @@
 //! Decides whether the certificate of the other side is trusted.
 //!
-//! rustls decides, except for some things that Java accepts and that Kafka clusters therefore have. They count only with a trust
-//! store of the user's own, never with the issuers of the operating system:
+//! rustls decides, except for some things that Java accepts and that Kafka clusters therefore have.
+//! They count only with a trust store of the user's own, never with the issuers of the operating
+//! system:
 //!
 //! - a certificate that is in the trust store itself
 //! - a certificate of X.509 version 1, as `openssl x509 -req` made them before OpenSSL 3.2
@@ -76,7 +77,8 @@ impl TrustAnchors {
         }
     }
 
-    /// Follows the names of issuers to a trusted one. Signatures are checked from there down, so a stranger causes little work.
+    /// Follows the names of issuers to a trusted one. Signatures are checked from there down, so a
+    /// stranger causes little work.
     fn verify_path<'a>(
         &self,
         own: CertificateFields<'a>,

@@ -1,4 +1,5 @@
-//! Pure: decides for a user who is not logged in to the cluster, with the authorizer that the brokers use.
+//! Pure: decides for a user who is not logged in to the cluster, with the authorizer that the
+//! brokers use.
 
 use super::{Operation, Operations, Owner, Resource, Right};
 use security::acl::{
@@ -19,7 +20,8 @@ pub enum Judgement {
     Denied(String),
     /// The cluster does not respond. What was allowed goes on, and anything new waits.
     Unavailable(String),
-    /// The server cannot tell until an operator does what the text says. Only what the cluster has confirmed may go on.
+    /// The server cannot tell until an operator does what the text says. Only what the cluster has
+    /// confirmed may go on.
     Unknown(String),
 }
 
@@ -105,14 +107,16 @@ impl AccessRules {
         {
             Some(right) if snapshot.settings.authorizer_class.is_none() => {
                 Judgement::Denied(format!(
-                    "the owner {owner} lacks the right {right}; if the brokers allow it, give this server's user `describe-configs` on the cluster"
+                    "the owner {owner} lacks the right {right}; if the brokers allow it, give \
+                     this server's user `describe-configs` on the cluster"
                 ))
             }
             missing => missing.map_or(Judgement::Allowed, denied),
         }
     }
 
-    /// Returns the groups of the owner's login and those that the cluster keeps, such as `Group:shop`.
+    /// Returns the groups of the owner's login and those that the cluster keeps, such as
+    /// `Group:shop`.
     pub fn groups_of(&self, owner: &Owner) -> Vec<String> {
         let mut groups = owner.identity.groups.clone();
         if let Some(snapshot) = self.snapshot() {
@@ -162,7 +166,8 @@ impl AccessRules {
     }
 
     /// Notes in the owner what the cluster allows on itself and on [`PROBE_TOPIC`] beyond its ACLs.
-    /// While those cannot be read, all counts as beyond them, so that the work goes on once they can.
+    /// While those cannot be read, all counts as beyond them, so that the work goes on once they
+    /// can.
     pub(super) fn infer_settings(
         &self,
         owner: &mut Owner,
@@ -181,7 +186,8 @@ impl AccessRules {
             .into_iter()
             .all(|it| on_probe.contains(it));
 
-        // An administrator by ACLs lacks some right, at least that of brokers. Their work must stop when the ACLs go.
+        // An administrator by ACLs lacks some right, at least that of brokers. Their work must stop
+        // when the ACLs go.
         let of_super_user = [
             acl::Operation::Alter,
             acl::Operation::AlterConfigs,

@@ -17,7 +17,8 @@ use wire::Text;
 
 /// Maximum time to connect to a broker, and for each of its responses.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// It is a little longer than rights are remembered, so that the connection of a busy user stays open.
+/// It is a little longer than rights are remembered, so that the connection of a busy user stays
+/// open.
 const MAX_IDLE: Duration = Duration::from_secs(15);
 /// In a filter of ACLs, the number that matches every value.
 const ANY: i8 = 1;
@@ -134,7 +135,8 @@ pub(super) fn all_acls() -> DescribeAclsRequest {
     }
 }
 
-/// Returns whom the broker takes this connection for, and its address. `None` if the broker has no groups, as Apache Kafka.
+/// Returns whom the broker takes this connection for, and its address. `None` if the broker has no
+/// groups, as Apache Kafka.
 pub(super) async fn identify(broker: &Connection) -> Result<Option<(Identity, IpAddr)>, Error> {
     let request = DescribeAclsRequest {
         host_filter: Some(Text::from_static(IDENTITY_FILTER)),

@@ -22,7 +22,8 @@ use telemetry::audit::{self, Actor};
 /// How many checks of an open stream in a row may find the authenticator unavailable.
 const MAX_MISSED_CHECKS: usize = 6;
 
-/// The sender of a request. A handler gets it as an argument. On a port without a login, it has every right.
+/// The sender of a request. A handler gets it as an argument. On a port without a login, it has
+/// every right.
 #[derive(Clone)]
 pub struct Caller(Option<Arc<Request>>);
 
@@ -189,7 +190,8 @@ impl Caller {
             .map(|request| request.audit_name())
     }
 
-    /// Returns the owner for work that outlives this request. `None` if no ACLs limit the caller: without a login, or with users from a file.
+    /// Returns the owner for work that outlives this request. `None` if no ACLs limit the caller:
+    /// without a login, or with users from a file.
     pub async fn owner(&self) -> Result<Option<Owner>, Denial> {
         let Some(request) = &self.0 else {
             return Ok(None);
@@ -212,7 +214,8 @@ impl Caller {
         request.note(owner.map_err(Denial::from))
     }
 
-    /// Shares the credentials with this user's other requests of the same stream, if the login has been checked.
+    /// Shares the credentials with this user's other requests of the same stream, if the login has
+    /// been checked.
     pub(crate) fn join_stream(&self, id: &str) {
         if let (Some(request), Some(principal), Some(credentials)) =
             (&self.0, self.principal(), self.credentials())
@@ -226,8 +229,8 @@ impl Caller {
 
     /// Checks that the caller has logged in and has all these rights.
     ///
-    /// If this fails, the denial becomes the response, whatever error the handler returns. If it succeeds, a streaming
-    /// response or a web socket ends when the caller loses one of the rights.
+    /// If this fails, the denial becomes the response, whatever error the handler returns. If it
+    /// succeeds, a streaming response or a web socket ends when the caller loses one of the rights.
     pub async fn require(&self, rights: &[Right]) -> Result<(), Denial> {
         let Some(request) = &self.0 else {
             return Ok(());
@@ -238,8 +241,9 @@ impl Caller {
         Ok(())
     }
 
-    /// Tells the audit log that the step is done for which rights were [required](Self::require) last. It gets a line if it `is_change`
-    /// or one of them allows a change, also if the request fails later. `detail` says what the step was, and must have no secret.
+    /// Tells the audit log that the step is done for which rights were [required](Self::require)
+    /// last. It gets a line if it `is_change` or one of them allows a change, also if the request
+    /// fails later. `detail` says what the step was, and must have no secret.
     ///
     /// A request without such steps gets one line with all its rights, if it succeeds.
     pub fn audit_step(&self, is_change: bool, detail: impl FnOnce() -> String) {
@@ -252,7 +256,8 @@ impl Caller {
         }
     }
 
-    /// Gives the request a line in the audit log unless it fails, whatever rights it requires. `detail` must have no secret.
+    /// Gives the request a line in the audit log unless it fails, whatever rights it requires.
+    /// `detail` must have no secret.
     pub fn describe_change(&self, detail: String) {
         if let Some(request) = &self.0 {
             request.changes.lock().detail = Some(detail);
@@ -266,19 +271,22 @@ impl Caller {
         }
     }
 
-    /// Tells the audit log that a login has failed which the handler itself carries out. `reason` must have no secret.
+    /// Tells the audit log that a login has failed which the handler itself carries out. `reason`
+    /// must have no secret.
     pub fn audit_failed_login(&self, mechanism: &str, reason: &str) {
         if let Some(request) = &self.0 {
             audit::failed_login(request.actor(""), mechanism, reason);
         }
     }
 
-    /// Returns the address of the client, also behind trusted proxies. `None` on a port without a login.
+    /// Returns the address of the client, also behind trusted proxies. `None` on a port without a
+    /// login.
     pub fn address(&self) -> Option<IpAddr> {
         self.0.as_ref().map(|request| request.origin.address)
     }
 
-    /// Returns for each right whether the caller has it, so that a list can leave out what the caller may not see.
+    /// Returns for each right whether the caller has it, so that a list can leave out what the
+    /// caller may not see.
     pub async fn has(&self, rights: &[Right]) -> Result<Vec<bool>, Denial> {
         let Some(request) = &self.0 else {
             return Ok(vec![true; rights.len()]);

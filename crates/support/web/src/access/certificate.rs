@@ -16,8 +16,9 @@ pub struct CertificateUsers {
 }
 
 impl CertificateUsers {
-    /// Takes rules as in `ssl.principal.mapping.rules`, the attribute of the subject that names groups or an empty text, and the
-    /// principals that may speak for others, with `;` between them.
+    /// Takes rules as in `ssl.principal.mapping.rules`, the attribute of the subject that names
+    /// groups or an empty text, and the principals that may speak for others, with `;` between
+    /// them.
     pub fn new(rules: &str, groups_attribute: &str, proxies: &str) -> Result<Self, String> {
         if !["", "OU", "O", "DC"].contains(&groups_attribute) {
             return Err(format!(
@@ -35,7 +36,8 @@ impl CertificateUsers {
             .find(|name| !name.starts_with("User:") || *name == "User:*")
         {
             return Err(format!(
-                "`proxy.principals` cannot have `{name}`: expected one user, such as `User:CN=console`"
+                "`proxy.principals` cannot have `{name}`: expected one user, such as \
+                 `User:CN=console`"
             ));
         }
 
@@ -79,7 +81,8 @@ impl CertificateUsers {
             (Some(forwarded), true) => Identity::parse(forwarded),
             (Some(_), false) => {
                 return Err(format!(
-                    "{} may not speak for other users; add it to `mainstem.http.certificate.proxy.principals`",
+                    "{} may not speak for other users; add it to \
+                     `mainstem.http.certificate.proxy.principals`",
                     holder.principal
                 ));
             }

@@ -1,8 +1,10 @@
-//! Lets a Kafka cluster decide: logs in to it with the caller's credentials, and asks what the caller may do.
+//! Lets a Kafka cluster decide: logs in to it with the caller's credentials, and asks what the
+//! caller may do.
 //!
-//! Kafka tells every user their own rights in the field `authorized_operations` (KIP-430), also for topics and groups that do
-//! not exist. So super users, deny rules and authorizers of other vendors count, and the server needs no right to read ACLs.
-//! A user without Describe on a resource is told nothing, and so has no right on it here.
+//! Kafka tells every user their own rights in the field `authorized_operations` (KIP-430), also for
+//! topics and groups that do not exist. So super users, deny rules and authorizers of other vendors
+//! count, and the server needs no right to read ACLs. A user without Describe on a resource is told
+//! nothing, and so has no right on it here.
 //!
 //! The holder of a certificate cannot be logged in to the cluster, and is judged as [`Owners`] are.
 
@@ -53,8 +55,8 @@ struct CertificateAccount {
 }
 
 impl ClusterUsers {
-    /// Takes the addresses of a listener with SASL, and the server's own way to connect to it. The credentials of `sasl` are used
-    /// only to read the rules for owners.
+    /// Takes the addresses of a listener with SASL, and the server's own way to connect to it. The
+    /// credentials of `sasl` are used only to read the rules for owners.
     pub fn new(bootstrap: Vec<Address>, tls: Option<Tls>, sasl: &Sasl) -> Self {
         Self::of_listener(bootstrap, tls, Some(sasl))
     }
@@ -87,7 +89,8 @@ impl ClusterUsers {
             }
         };
 
-        // The broker has verified the token. A console need not have a login of its own, and then cannot read the rules.
+        // The broker has verified the token. A console need not have a login of its own, and then
+        // cannot read the rules.
         if let (None, Credentials::BearerToken(token)) = (&identity, credentials)
             && let Ok(rules) = self.owners.rules().await
         {

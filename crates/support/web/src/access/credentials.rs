@@ -32,7 +32,8 @@ pub enum Credentials {
     },
     /// `Bearer` with any other token, usually a JWT.
     BearerToken(String),
-    /// A client certificate that this port or a trusted proxy has verified. [`Self::parse`] never returns it.
+    /// A client certificate that this port or a trusted proxy has verified. [`Self::parse`] never
+    /// returns it.
     Certificate(Identity),
 }
 
@@ -60,7 +61,8 @@ impl Credentials {
         }
     }
 
-    /// Returns the name and the scheme for the audit log. Only the cluster knows which principal a token stands for.
+    /// Returns the name and the scheme for the audit log. Only the cluster knows which principal a
+    /// token stands for.
     pub(crate) fn audit_names(&self) -> (String, &'static str) {
         match self {
             Self::Password { user, .. } => (format!("User:{}", excerpt(user)), "Basic"),
@@ -73,7 +75,8 @@ impl Credentials {
         }
     }
 
-    /// Returns each way to log in to a broker, the preferred one first. A user may have a password for only one mechanism.
+    /// Returns each way to log in to a broker, the preferred one first. A user may have a password
+    /// for only one mechanism.
     pub fn sasl_logins(&self, preferred: Option<Mechanism>) -> Vec<Sasl> {
         let scram = |username: &String, password: &String, is_delegation_token| {
             let scram = Scram {

@@ -1,8 +1,9 @@
 //! Pure: limits the rate of wrong passwords.
 //!
-//! The cluster sees only the address of the HTTP server, so this is the only place that can tell callers apart. Each address
-//! has a limit for each user, and a higher one for all users together. So one client with an old password locks out no
-//! other user behind the same proxy, and nobody can lock a user out from another address.
+//! The cluster sees only the address of the HTTP server, so this is the only place that can tell
+//! callers apart. Each address has a limit for each user, and a higher one for all users together.
+//! So one client with an old password locks out no other user behind the same proxy, and nobody can
+//! lock a user out from another address.
 
 use std::{
     collections::HashMap,

@@ -20,7 +20,8 @@ use tokio::{sync::Mutex as AsyncMutex, time::timeout};
 use transport::tls::Certificate;
 
 const MAX_SESSIONS: usize = 256;
-/// Maximum number of resources whose operations a session remembers, and the longest name among them.
+/// Maximum number of resources whose operations a session remembers, and the longest name among
+/// them.
 const MAX_RESOURCES: usize = 1000;
 const MAX_NAME_BYTES: usize = 256;
 /// Maximum number of logins in progress.
@@ -34,12 +35,13 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 pub struct Login {
     /// How long a login is remembered. A deleted user loses access after it. Default: 60 seconds.
     pub login_lifetime: Duration,
-    /// How long rights are remembered, and how often those of an open stream are checked. Default: 10 seconds.
+    /// How long rights are remembered, and how often those of an open stream are checked. Default:
+    /// 10 seconds.
     pub rights_lifetime: Duration,
     /// Paths that everybody may use with all rights. `*` stands for any text.
     pub open_paths: Vec<String>,
-    /// Where a request without `Authorization` gets its credentials. The part then has a page to log in, so browsers are
-    /// not asked for a password.
+    /// Where a request without `Authorization` gets its credentials. The part then has a page to
+    /// log in, so browsers are not asked for a password.
     pub browser_sessions: Option<Arc<dyn Sessions>>,
     /// `None` if certificates are no users.
     pub(crate) certificates: Option<Arc<CertificateUsers>>,
@@ -48,7 +50,8 @@ pub struct Login {
 
 struct Shared {
     authenticator: Box<dyn Authenticator>,
-    /// Credentials are looked up by a keyed hash, so that the time of a lookup says nothing about them.
+    /// Credentials are looked up by a keyed hash, so that the time of a lookup says nothing about
+    /// them.
     key: hmac::Key,
     sessions: Mutex<HashMap<Vec<u8>, Arc<Session>>>,
     failures: Mutex<Failures>,
@@ -101,7 +104,8 @@ impl Login {
         }
     }
 
-    /// Returns the credentials of a request. A password or a token wins over the certificate of the connection.
+    /// Returns the credentials of a request. A password or a token wins over the certificate of the
+    /// connection.
     pub(crate) fn credentials(
         &self,
         header: Option<&str>,

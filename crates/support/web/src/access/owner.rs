@@ -9,9 +9,11 @@ pub struct Owner {
     pub(super) identity: Identity,
     /// Whether the cluster had a SCRAM user of this name. Its deletion then ends all rights.
     pub(super) is_scram_user: bool,
-    /// Whether the cluster treated the user as a super user. It counts while the brokers hide `super.users`.
+    /// Whether the cluster treated the user as a super user. It counts while the brokers hide
+    /// `super.users`.
     pub(super) is_super_user: bool,
-    /// Whether the user could use a topic without ACLs. It counts while the brokers hide `allow.everyone.if.no.acl.found`.
+    /// Whether the user could use a topic without ACLs. It counts while the brokers hide
+    /// `allow.everyone.if.no.acl.found`.
     pub(super) needs_no_acl: bool,
 }
 
@@ -30,7 +32,8 @@ impl Owner {
         &self.identity.principal
     }
 
-    /// Returns one line of ASCII to store. Whoever can choose this text can have any rights, so it must never come from a user.
+    /// Returns one line of ASCII to store. Whoever can choose this text can have any rights, so it
+    /// must never come from a user.
     pub fn to_text(&self) -> String {
         let flags = u8::from(self.is_scram_user)
             | u8::from(self.is_super_user) << 1

@@ -1,7 +1,8 @@
 //! Judges the owners of connectors and queries while their work runs.
 //!
-//! A server keeps no password of an owner, and Kafka tells users only their own rights. So the server reads the ACLs and the
-//! settings of the authorizer with its own login, and decides as a broker does.
+//! A server keeps no password of an owner, and Kafka tells users only their own rights. So the
+//! server reads the ACLs and the settings of the authorizer with its own login, and decides as a
+//! broker does.
 
 use super::{
     AccessRules, Judgement, LoginError, Owner, Right,
@@ -27,7 +28,8 @@ use std::{
 use tokio::sync::{Mutex, OnceCell};
 use transport::{Address, Chain, Connection, Error, Sasl, Tls};
 
-const NO_DESCRIBE: &str = "this server may not read the ACLs; allow its user `describe` and `describe-configs` on the cluster";
+const NO_DESCRIBE: &str = "this server may not read the ACLs; allow its user `describe` and `describe-configs` on the \
+     cluster";
 /// The type of a broker in DescribeConfigs.
 const BROKER: i8 = 4;
 /// How long a failure is remembered, so that callers do not wait for one timeout after another.
@@ -72,7 +74,8 @@ impl Owners {
         }))
     }
 
-    /// Checks that the owner has all these rights. Only the present rules deny, so a right that was just given counts.
+    /// Checks that the owner has all these rights. Only the present rules deny, so a right that was
+    /// just given counts.
     pub async fn check(&self, owner: &Owner, rights: &[Right]) -> Judgement {
         let judge = |rules: Result<Arc<AccessRules>, LoginError>| {
             rules.map_or_else(
@@ -96,7 +99,8 @@ impl Owners {
         self.rules_within(Duration::ZERO).await
     }
 
-    /// Returns the owner to hand work over to: `User:bob`, `bob` or `Group:shop`. It has no groups of a token or a certificate.
+    /// Returns the owner to hand work over to: `User:bob`, `bob` or `Group:shop`. It has no groups
+    /// of a token or a certificate.
     pub async fn named(&self, principal: &str) -> Result<Owner, LoginError> {
         let (kind, name) = principal.split_once(':').unwrap_or(("User", principal));
         if !matches!(kind, "User" | "Group") || matches!(name, "" | "*") || excerpt(name) != name {
@@ -315,7 +319,8 @@ async fn settings_of(broker: &Connection, id: String) -> Result<BrokerSettings, 
         ),
     };
 
-    // A listener can have a claim of its own, and the server does not know the name of its listener.
+    // A listener can have a claim of its own, and the server does not know the name of its
+    // listener.
     let mut claims = configs
         .iter()
         .filter(|entry| entry.name.ends_with("sasl.oauthbearer.sub.claim.name"));

@@ -1,7 +1,9 @@
-//! Pure: turns the distinguished name of a certificate into the name of a principal (`ssl.principal.mapping.rules`, KIP-371).
+//! Pure: turns the distinguished name of a certificate into the name of a principal
+//! (`ssl.principal.mapping.rules`, KIP-371).
 use java::regex::{AnchoredPattern, Pattern};
 
-/// Rules such as `RULE:^CN=(.*?),.*$/$1/L, DEFAULT`. The first one that matches the whole name counts.
+/// Rules such as `RULE:^CN=(.*?),.*$/$1/L, DEFAULT`. The first one that matches the whole name
+/// counts.
 #[derive(Debug)]
 pub(super) struct MappingRules(Vec<Rule>);
 
@@ -60,7 +62,8 @@ impl MappingRules {
     }
 }
 
-const FORM: &str = "expected `DEFAULT` or `RULE:PATTERN/REPLACEMENT/`, which `L` or `U` may follow, with commas between them";
+const FORM: &str = "expected `DEFAULT` or `RULE:PATTERN/REPLACEMENT/`, which `L` or `U` may follow, with commas \
+     between them";
 
 impl Rule {
     /// Returns the first rule, and the text after it.

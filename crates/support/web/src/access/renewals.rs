@@ -7,7 +7,8 @@ use std::{
     sync::{Arc, Weak},
 };
 
-/// A header with a random text. A later request of the same user with the same text gives its credentials to the first one.
+/// A header with a random text. A later request of the same user with the same text gives its
+/// credentials to the first one.
 pub const STREAM_ID_HEADER: &str = "mainstem-stream-id";
 
 pub(super) type SharedCredentials = Arc<Mutex<Credentials>>;
@@ -17,7 +18,8 @@ pub(super) type SharedCredentials = Arc<Mutex<Credentials>>;
 pub(super) struct Renewals(HashMap<(String, String), Weak<Mutex<Credentials>>>);
 
 impl Renewals {
-    /// Gives verified credentials to the stream, which is remembered while somebody holds the result.
+    /// Gives verified credentials to the stream, which is remembered while somebody holds the
+    /// result.
     pub(super) fn renew(
         &mut self,
         principal: String,

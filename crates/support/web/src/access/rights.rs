@@ -102,7 +102,8 @@ impl Operations {
     /// Every operation.
     pub const ALL: Self = Self(i32::MAX);
 
-    /// Reads a field `authorized_operations` of a response (KIP-430). A field that was not filled in allows nothing.
+    /// Reads a field `authorized_operations` of a response (KIP-430). A field that was not filled
+    /// in allows nothing.
     pub fn from_bits(bits: i32) -> Self {
         Self(bits.max(0))
     }

@@ -12,8 +12,10 @@ pub trait Sessions: Send + Sync {
 
 /// The login of one browser.
 pub trait Session: Send + Sync {
-    /// Returns credentials that are valid now, or [`LoginError::Refused`](super::LoginError::Refused) if the session has ended.
+    /// Returns credentials that are valid now, or
+    /// [`LoginError::Refused`](super::LoginError::Refused) if the session has ended.
     ///
-    /// It is called for each check of rights, so an open stream outlives a token, and ends with the session.
+    /// It is called for each check of rights, so an open stream outlives a token, and ends with the
+    /// session.
     fn credentials(&self) -> LoginFuture<'_, Credentials>;
 }

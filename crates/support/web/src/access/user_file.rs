@@ -1,7 +1,9 @@
-//! Users in a `.properties` file, as the class `PropertyFileLoginModule` of Kafka Connect or of Jetty has them.
+//! Users in a `.properties` file, as the class `PropertyFileLoginModule` of Kafka Connect or of
+//! Jetty has them.
 //!
-//! Kafka's has lines `USER=PASSWORD`. Jetty's, which ksqlDB uses, has `USER: PASSWORD,ROLE,...`, and the password may be
-//! `MD5:` and its digest, or `OBF:` and Jetty's obfuscation. As in both originals, a user who may log in has every right.
+//! Kafka's has lines `USER=PASSWORD`. Jetty's, which ksqlDB uses, has `USER: PASSWORD,ROLE,...`,
+//! and the password may be `MD5:` and its digest, or `OBF:` and Jetty's obfuscation. As in both
+//! originals, a user who may log in has every right.
 
 use super::{Account, Authenticator, Credentials, LoginError, LoginFuture, Operations, Resource};
 use base::CollectOrdered;
@@ -43,7 +45,8 @@ struct User {
 struct AllRights;
 
 impl UserFile {
-    /// Opens the file of users that an entry of a JAAS file names. With `roles`, only users with one of them may log in.
+    /// Opens the file of users that an entry of a JAAS file names. With `roles`, only users with
+    /// one of them may log in.
     pub fn from_jaas(
         jaas_file: &Path,
         entry: &str,
@@ -186,8 +189,8 @@ impl User {
     }
 }
 
-/// Each byte is four digits in base 36, which hold its sum with and its difference from another byte. `U` marks a byte that
-/// is stored as it is.
+/// Each byte is four digits in base 36, which hold its sum with and its difference from another
+/// byte. `U` marks a byte that is stored as it is.
 fn deobfuscate(mut text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     while !text.is_empty() {

@@ -1,6 +1,8 @@
-//! Pure: reads the settings of TLS and of the login, under Mainstem's names and under those of Kafka Connect and ksqlDB.
+//! Pure: reads the settings of TLS and of the login, under Mainstem's names and under those of
+//! Kafka Connect and ksqlDB.
 //!
-//! Sources: KIP-208 (`listeners.https.*`), KIP-285 (Connect's Basic authentication), ksqlDB's `KsqlRestConfig`.
+//! Sources: KIP-208 (`listeners.https.*`), KIP-285 (Connect's Basic authentication), ksqlDB's
+//! `KsqlRestConfig`.
 
 use crate::{CertificateUsers, Listener, server::TrustedProxies};
 use config::{
@@ -48,7 +50,8 @@ pub enum Dialect {
     Mainstem,
     /// Kafka Connect's. `listeners` says whether the port has TLS.
     Connect,
-    /// ksqlDB's, which are also those of Confluent's schema registry. `listeners` says whether the port has TLS.
+    /// ksqlDB's, which are also those of Confluent's schema registry. `listeners` says whether the
+    /// port has TLS.
     Ksql,
 }
 
@@ -87,7 +90,8 @@ pub(super) enum Users {
 }
 
 impl Dialect {
-    /// Returns the policy for the settings of the port alone. [`SecuritySettings::read`] judges their values.
+    /// Returns the policy for the settings of the port alone. [`SecuritySettings::read`] judges
+    /// their values.
     pub fn policy(self) -> Policy {
         let server_keys = SERVER_KEYS.map(|key| format!("ssl.{key}"));
         let tls = tls::policy().clone().obey(server_keys);
@@ -123,7 +127,8 @@ impl Dialect {
         }
     }
 
-    /// Whether a setting `ssl.*` belongs to the port, and the clients of Kafka must not get it because they use no TLS.
+    /// Whether a setting `ssl.*` belongs to the port, and the clients of Kafka must not get it
+    /// because they use no TLS.
     pub fn is_only_for_port(self, key: &str, settings: &Properties) -> bool {
         let is_encrypted = |(key, value): (&String, &String)| {
             key.ends_with("security.protocol") && value.trim().to_ascii_uppercase().ends_with("SSL")
@@ -147,7 +152,8 @@ impl Dialect {
         Some(Listener::parse(text).ok()?.0)
     }
 
-    /// As in Kafka Connect, the settings of one prefix count, and those of the others do not fill its gaps.
+    /// As in Kafka Connect, the settings of one prefix count, and those of the others do not fill
+    /// its gaps.
     fn tls_prefix(self, settings: &Properties) -> &'static str {
         let has = |prefix: &str| first_with_prefix(settings, prefix).is_some();
         match self {
@@ -167,7 +173,8 @@ impl SecuritySettings {
         let certificates = read_certificates(settings, tls.as_ref(), &mut notices)?;
         let is_behind_proxy = choice(settings, BEHIND_PROXY, &[("false", false), ("true", true)])?;
 
-        // Kafka Connect and ksqlDB take passwords without TLS, so their settings must go on working.
+        // Kafka Connect and ksqlDB take passwords without TLS, so their settings must go on
+        // working.
         let allows_plain_text = is_behind_proxy || matches!(users, Users::Jaas { .. });
         let is_on_network = dialect.listener(settings).is_some_and(|listener| {
             listener.host.is_empty()
@@ -239,7 +246,8 @@ impl SecuritySettings {
 
 pub(super) fn needs_tls() -> Refusal {
     let reason = format!(
-        "passwords would cross the network in plain text; give the port TLS, or set `{BEHIND_PROXY}=true` if a proxy has it"
+        "passwords would cross the network in plain text; give the port TLS, or set \
+         `{BEHIND_PROXY}=true` if a proxy has it"
     );
     Refusal::new(AUTHENTICATION, "cluster", reason)
 }
@@ -392,7 +400,8 @@ fn read_certificates(
     if tls.is_none_or(|tls| tls.client_auth == ClientAuth::None) {
         let prefix = tls.map_or(OWN_PREFIX, |tls| tls.prefix);
         return Err(refusal(format!(
-            "the port asks for no certificate; set `{prefix}client.auth` to `requested` or `required`"
+            "the port asks for no certificate; set `{prefix}client.auth` to `requested` or \
+             `required`"
         )));
     }
 

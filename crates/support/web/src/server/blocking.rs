@@ -1,4 +1,5 @@
-//! A connection of another protocol than HTTP, with the TLS and the login of an HTTP port. One thread reads and writes it.
+//! A connection of another protocol than HTTP, with the TLS and the login of an HTTP port. One
+//! thread reads and writes it.
 use super::socket::KEEPALIVE;
 use crate::{Caller, Credentials, Denial, Security, StatusCode, access::Origin};
 use parking_lot::Mutex;
@@ -139,7 +140,8 @@ impl BlockingConnection {
         tls.complete_io(&mut &*self.socket).map(drop)
     }
 
-    /// Waits for bytes, and returns their number. That is 0 after the timeout or a signal. The end of the input is an error.
+    /// Waits for bytes, and returns their number. That is 0 after the timeout or a signal. The end
+    /// of the input is an error.
     pub fn receive(&mut self, buffer: &mut [u8], timeout: Option<Duration>) -> io::Result<usize> {
         if std::mem::replace(&mut self.read_timeout, timeout) != timeout {
             self.socket.stream.set_read_timeout(timeout)?;
@@ -220,7 +222,8 @@ impl Caller {
         })
     }
 
-    /// Tells the audit log that the request was interrupted, so that its change may or may not have happened.
+    /// Tells the audit log that the request was interrupted, so that its change may or may not have
+    /// happened.
     pub fn report_interruption(&self) {
         self.audit_end(false);
     }

@@ -1,13 +1,16 @@
 //! The connections and the memory for request bodies that all ports share.
 //!
-//! A connection is *busy* while a handler runs, a response is sent, or a web socket is open. Otherwise it is *waiting* for
-//! its client: for a request, or for the rest of a body. These rules keep a port usable under overload:
+//! A connection is *busy* while a handler runs, a response is sent, or a web socket is open.
+//! Otherwise it is *waiting* for its client: for a request, or for the rest of a body. These rules
+//! keep a port usable under overload:
 //!
-//! - At the limit, a new connection replaces the one that has been waiting longest. Silent connections lock out nobody.
-//! - The last eighth of the connections becomes busy only for plain `GET` and `HEAD`. Push queries lock out no health probe.
+//! - At the limit, a new connection replaces the one that has been waiting longest. Silent
+//!   connections lock out nobody.
+//! - The last eighth of the connections becomes busy only for plain `GET` and `HEAD`. Push queries
+//!   lock out no health probe.
 //! - The last eighth of the memory is only for small bodies. Uploads lock out no ordinary request.
-//! - On a port with a login, users who hold little have a reserve: that eighth of the connections, and half as much memory again.
-//!   No user locks out the others.
+//! - On a port with a login, users who hold little have a reserve: that eighth of the connections,
+//!   and half as much memory again. No user locks out the others.
 
 use super::shares::{Holder, Shares};
 use parking_lot::Mutex;
@@ -29,7 +32,8 @@ const MIN_CONNECTIONS: usize = 2;
 const MAX_CONNECTIONS: usize = 4096;
 const MAX_BODY_BYTES: usize = 64 << 20;
 
-/// A connection that has waited less than this is not evicted. It gives a new client the time to send its request.
+/// A connection that has waited less than this is not evicted. It gives a new client the time to
+/// send its request.
 const EVICTION_GRACE: Duration = Duration::from_millis(250);
 
 /// A limit on connections, and a memory budget for request bodies. Clones share both.
@@ -80,8 +84,8 @@ impl fmt::Debug for Capacity {
 impl Capacity {
     /// Returns the capacity that all ports of this process share by default.
     ///
-    /// It allows 64 MiB of bodies, and as many connections as a quarter of the limit of open files, at most 4,096. The other
-    /// files remain for a broker's logs and clients.
+    /// It allows 64 MiB of bodies, and as many connections as a quarter of the limit of open files,
+    /// at most 4,096. The other files remain for a broker's logs and clients.
     pub fn process() -> Self {
         static PROCESS: LazyLock<Capacity> =
             LazyLock::new(|| Capacity::with_limits(None, MAX_BODY_BYTES));
@@ -167,8 +171,8 @@ impl Capacity {
 }
 
 impl Table {
-    /// Evicts the connection that has been waiting longest. It stays the longest until it has closed, so repeated calls
-    /// evict only one.
+    /// Evicts the connection that has been waiting longest. It stays the longest until it has
+    /// closed, so repeated calls evict only one.
     fn evict_one(&mut self) {
         let waiting = self
             .connections
@@ -274,7 +278,8 @@ impl ActiveRequest {
             .waiting_since = Instant::now();
     }
 
-    /// Protects the connection from eviction until this request ends. Returns `false` if too many are busy.
+    /// Protects the connection from eviction until this request ends. Returns `false` if too many
+    /// are busy.
     pub(super) fn try_become_busy(&self, holder: &Holder, priority: Priority) -> bool {
         let all = self.slot.capacity.max_connections();
         let max_busy = match (holder, priority) {
@@ -333,7 +338,8 @@ impl Reservation {
         self.bytes
     }
 
-    /// Grows to `bytes`, or returns `false`. It never waits: bodies that wait for each other's memory would deadlock.
+    /// Grows to `bytes`, or returns `false`. It never waits: bodies that wait for each other's
+    /// memory would deadlock.
     pub(super) fn try_grow_to(&mut self, bytes: usize, priority: Priority) -> bool {
         let Shared {
             body_bytes,

@@ -38,7 +38,8 @@ use std::{
 };
 use tokio::{net::TcpStream, select, sync::watch, time};
 
-/// Maximum size of a request's headers, and of each buffer of a connection. The longest URL has 64 KiB.
+/// Maximum size of a request's headers, and of each buffer of a connection. The longest URL has 64
+/// KiB.
 const MAX_BUFFER_BYTES: usize = 72 << 10;
 
 /// What a client of HTTP/2 may send on a connection before anybody reads it.
@@ -58,11 +59,13 @@ pub(super) struct Connection {
     pub(super) certificate: std::sync::OnceLock<transport::tls::Certificate>,
     /// Whether a request was refused while its client may still be sending the body.
     pub(super) has_unread_body: Arc<AtomicBool>,
-    /// The memory for the bodies of all streams that wait for their login. It is released with the last of them.
+    /// The memory for the bodies of all streams that wait for their login. It is released with the
+    /// last of them.
     pub(super) buffered: Arc<Mutex<Weak<Mutex<Reservation>>>>,
 }
 
-/// The request that opened a web socket, and its caller. It keeps the connection busy after HTTP has ended.
+/// The request that opened a web socket, and its caller. It keeps the connection busy after HTTP
+/// has ended.
 type Upgrade = Mutex<Option<(Arc<ActiveRequest>, Option<Caller>)>>;
 
 pub(super) async fn serve(
@@ -140,7 +143,8 @@ async fn speak_http(
         .max_send_buf_size(MAX_BUFFER_BYTES)
         .initial_connection_window_size(WINDOW_BYTES);
 
-    // Browsers speak HTTP/2 only inside TLS. Without this, they open their web sockets with HTTP/1, which the routes expect.
+    // Browsers speak HTTP/2 only inside TLS. Without this, they open their web sockets with HTTP/1,
+    // which the routes expect.
     if connection.port.options.security.tls.is_none() {
         builder.http2().enable_connect_protocol();
     }
@@ -156,7 +160,8 @@ async fn speak_http(
     }
     http.as_mut().graceful_shutdown();
 
-    // A client can delay a graceful shutdown for ever, with half a request or by ignoring HTTP/2's GOAWAY.
+    // A client can delay a graceful shutdown for ever, with half a request or by ignoring HTTP/2's
+    // GOAWAY.
     loop {
         match time::timeout(CLOSE_GRACE, &mut http).await {
             Ok(result) => return connection.report(result),
@@ -263,7 +268,8 @@ impl Connection {
         Ok(response)
     }
 
-    /// Accounts for a body while its login is checked, because HTTP/2 buffers it unasked. Returns only if there is no room.
+    /// Accounts for a body while its login is checked, because HTTP/2 buffers it unasked. Returns
+    /// only if there is no room.
     pub(super) async fn hold_unread_body(&self, framing: Framing) -> Refusal {
         if !framing.has_body || framing.version < Version::HTTP_2 {
             return pending().await;

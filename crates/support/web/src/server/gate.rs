@@ -1,4 +1,5 @@
-//! Checks the caller of each request against what its route needs. Only a port with a login has a gate.
+//! Checks the caller of each request against what its route needs. Only a port with a login has a
+//! gate.
 //!
 //! The body is read only after that, so a refused request takes no memory.
 
@@ -32,7 +33,8 @@ pub(super) struct Arrival {
     pub(super) active: Arc<ActiveRequest>,
 }
 
-/// A request that may change something. If its client leaves, the handler is dropped, but the change may still happen.
+/// A request that may change something. If its client leaves, the handler is dropped, but the
+/// change may still happen.
 struct PendingChange<'a>(Option<&'a Caller>);
 
 impl Drop for PendingChange<'_> {
@@ -107,7 +109,8 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
     let rights = needed(&port.routes, &method, pattern, &path);
     let sessions = login.browser_sessions.as_ref();
 
-    // A browser would answer a challenge with its own dialog, and then send that password until it is closed.
+    // A browser would answer a challenge with its own dialog, and then send that password until it
+    // is closed.
     let has_login_page = sessions.is_some() && request.headers().contains_key("sec-fetch-site");
     let refuse = |caller: &Caller, denial: &Denial| {
         let mut response = refuse(&connection, caller, (&method, &path), denial);
@@ -206,7 +209,8 @@ fn refuse(
     let status = denial.status();
     let call = excerpt(&format!("{method} {path}"));
     match status {
-        // A wrong password is in the audit log already. Many clients send credentials only after they were asked for them.
+        // A wrong password is in the audit log already. Many clients send credentials only after
+        // they were asked for them.
         StatusCode::UNAUTHORIZED => {}
         StatusCode::FORBIDDEN => caller.audit_denial(denial.cause()),
         _ => connection.warn(
@@ -228,7 +232,8 @@ fn refuse(
     response
 }
 
-/// Returns the rights that a request needs, or `None` if it needs not even a login. `pattern` is the path of its route.
+/// Returns the rights that a request needs, or `None` if it needs not even a login. `pattern` is
+/// the path of its route.
 fn needed(
     routes: &[Route],
     method: &Method,

@@ -1,12 +1,14 @@
 //! Pure: refuses the requests that a page of another site can make a browser send.
 //!
-//! - **DNS rebinding.** Another site can point its own name at 127.0.0.1. So a port on loopback responds only to names that
-//!   no other site controls. Other ports respond to any name, because probes, scrapers and proxies use names that the server
-//!   cannot know.
-//! - **Cross-site requests.** Browsers say in `Origin` and `Sec-Fetch-Site` which page sends a request. Programs send neither
-//!   header, and are not affected. The origins in `access.control.allow.origin` are allowed, and get CORS headers.
+//! - **DNS rebinding.** Another site can point its own name at 127.0.0.1. So a port on loopback
+//!   responds only to names that no other site controls. Other ports respond to any name, because
+//!   probes, scrapers and proxies use names that the server cannot know.
+//! - **Cross-site requests.** Browsers say in `Origin` and `Sec-Fetch-Site` which page sends a
+//!   request. Programs send neither header, and are not affected. The origins in
+//!   `access.control.allow.origin` are allowed, and get CORS headers.
 //!
-//! Sources: the Fetch standard (CORS protocol), Fetch Metadata Request Headers, RFC 6761 (`localhost`).
+//! Sources: the Fetch standard (CORS protocol), Fetch Metadata Request Headers, RFC 6761
+//! (`localhost`).
 
 use super::{ServerOptions, connection::Refusal};
 use crate::{
@@ -16,7 +18,8 @@ use crate::{
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use core::net::IpAddr;
 
-/// Names of this machine that public DNS does not resolve. Containers on a desktop reach its loopback by the last two.
+/// Names of this machine that public DNS does not resolve. Containers on a desktop reach its
+/// loopback by the last two.
 const LOCAL_NAMES: &[&str] = &[
     "localhost",
     "localhost.localdomain",
@@ -111,7 +114,8 @@ impl Guard {
             }));
         }
 
-        // A reverse proxy may replace `Host`. A page of another site can set neither of the other two headers.
+        // A reverse proxy may replace `Host`. A page of another site can set neither of the other
+        // two headers.
         let forwarded_host = text("x-forwarded-host").and_then(|hosts| hosts.split(',').next());
         let is_own = |origin: &str| {
             [host, forwarded_host]

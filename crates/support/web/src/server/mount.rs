@@ -18,8 +18,9 @@ pub(crate) struct Mount {
 pub(super) struct FullUri(pub(super) Uri);
 
 impl Routes {
-    /// Gives all requests below `prefix`, such as `/clusters/a`, to `routes`. The login of `security` judges them instead of
-    /// the port's. TLS, limits and the audit topic stay those of the port. Mounts do not nest.
+    /// Gives all requests below `prefix`, such as `/clusters/a`, to `routes`. The login of
+    /// `security` judges them instead of the port's. TLS, limits and the audit topic stay those of
+    /// the port. Mounts do not nest.
     pub fn mount(mut self, prefix: String, security: Security, routes: Self) -> Self {
         self.mounts.push(Mount {
             prefix,
@@ -31,7 +32,8 @@ impl Routes {
 }
 
 impl Connection {
-    /// Returns the connection as the request's mount sees it, and removes the prefix from the request.
+    /// Returns the connection as the request's mount sees it, and removes the prefix from the
+    /// request.
     pub(super) fn enter_mount<B>(self: &Arc<Self>, request: &mut Request<B>) -> Arc<Self> {
         let below = |(prefix, port): &(String, Arc<Port>)| {
             Some((strip(request.uri(), prefix)?, port.clone()))

@@ -1,12 +1,13 @@
 //! Pure: finds the address of a client behind proxies.
 //!
-//! Each proxy appends the address of its own client to `X-Forwarded-For`. So the list is read from its end, as long as the sender
-//! is trusted. What lies before that is the client's own text.
+//! Each proxy appends the address of its own client to `X-Forwarded-For`. So the list is read from
+//! its end, as long as the sender is trusted. What lies before that is the client's own text.
 
 use core::net::{IpAddr, SocketAddr};
 use security::acl::Hosts;
 
-/// The header in which a server that passes a request on names its [caller's address](crate::Caller::address).
+/// The header in which a server that passes a request on names its [caller's
+/// address](crate::Caller::address).
 pub const FORWARDED_FOR: &str = "x-forwarded-for";
 
 #[derive(Clone, Debug, Default)]
@@ -22,7 +23,8 @@ impl TrustedProxies {
             .map(Self)
     }
 
-    /// Returns the first address that is not trusted. `headers` are the values of [`FORWARDED_FOR`], in their order.
+    /// Returns the first address that is not trusted. `headers` are the values of
+    /// [`FORWARDED_FOR`], in their order.
     pub(crate) fn client<'a>(
         &self,
         peer: IpAddr,

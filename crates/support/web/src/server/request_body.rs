@@ -1,7 +1,7 @@
 //! Reads request bodies within a size limit, a timeout, and the memory budget.
 //!
-//! Memory is reserved as the bytes arrive, so a large `Content-Length` alone costs nothing. It is given back when the
-//! handler drops the body.
+//! Memory is reserved as the bytes arrive, so a large `Content-Length` alone costs nothing. It is
+//! given back when the handler drops the body.
 
 use super::{
     ServerOptions,
@@ -28,7 +28,8 @@ use tokio::time::{self, Instant};
 /// The body timeout starts again after each step of this size.
 const STEP_BYTES: usize = 256 << 10;
 
-/// Maximum size of a body that may use the end of the budget, and of an unfinished line that has no timeout.
+/// Maximum size of a body that may use the end of the budget, and of an unfinished line that has no
+/// timeout.
 const SMALL_BYTES: usize = 64 << 10;
 
 /// Why the body of a request cannot be read.
@@ -179,10 +180,12 @@ impl AsRef<[u8]> for Buffer {
     }
 }
 
-/// The lines of an endless request body: an extractor for the handlers of [`ServerOptions::streaming_paths`].
+/// The lines of an endless request body: an extractor for the handlers of
+/// [`ServerOptions::streaming_paths`].
 ///
-/// The client may pause for any time, also in the middle of a line, as buffered writers do. An unfinished line counts
-/// against the memory budget, and has the body timeout once it is longer than 64 KiB.
+/// The client may pause for any time, also in the middle of a line, as buffered writers do. An
+/// unfinished line counts against the memory budget, and has the body timeout once it is longer
+/// than 64 KiB.
 pub struct BodyLines {
     body: Body,
     connection: Arc<Connection>,
@@ -222,7 +225,8 @@ impl<S: Sync> FromRequest<S> for BodyLines {
 }
 
 impl BodyLines {
-    /// Returns the next line without its `\n`, or `None` at the end of the body and after an error. It is cancel safe.
+    /// Returns the next line without its `\n`, or `None` at the end of the body and after an error.
+    /// It is cancel safe.
     pub async fn next(&mut self, max_line_bytes: usize) -> Result<Option<Vec<u8>>, BodyError> {
         if self.has_ended {
             return Ok(None);

@@ -1,7 +1,8 @@
 //! The body of a response, and the write timeout of an HTTP/2 stream.
 //!
-//! An HTTP/2 client that stops reading one stream blocks it through flow control, while the socket stays writable. hyper
-//! then stops polling the body. So the body records when it last handed over a chunk, and the stream's task watches that.
+//! An HTTP/2 client that stops reading one stream blocks it through flow control, while the socket
+//! stays writable. hyper then stops polling the body. So the body records when it last handed over
+//! a chunk, and the stream's task watches that.
 
 use super::{BoxFuture, capacity::ActiveRequest, connection::Connection, log::Event};
 use axum::body::Body;
@@ -18,8 +19,8 @@ use tokio::{
     time::{self, Instant},
 };
 
-/// A large body is handed over in chunks of this size. Otherwise it would seem to have ended, or to be blocked, while a slow
-/// client is still reading it.
+/// A large body is handed over in chunks of this size. Otherwise it would seem to have ended, or to
+/// be blocked, while a slow client is still reading it.
 const MAX_CHUNK_BYTES: usize = 16 << 10;
 
 tokio::task_local! {
@@ -105,7 +106,8 @@ impl HttpBody for ResponseBody {
     }
 }
 
-/// Runs each HTTP/2 stream of a connection in a task, and resets a stream whose client stops reading.
+/// Runs each HTTP/2 stream of a connection in a task, and resets a stream whose client stops
+/// reading.
 #[derive(Clone)]
 pub(super) struct StreamExecutor(pub(super) Arc<Connection>);
 

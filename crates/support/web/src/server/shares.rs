@@ -1,7 +1,8 @@
 //! Pure: divides a resource among callers, so that none can lock the others out.
 //!
-//! Up to the limit, users get what they ask for, so a server with one user serves as much as one without a login. Above it lies a
-//! reserve, for users who hold no more than they leave free. All strangers together get at most half of the limit.
+//! Up to the limit, users get what they ask for, so a server with one user serves as much as one
+//! without a login. Above it lies a reserve, for users who hold no more than they leave free. All
+//! strangers together get at most half of the limit.
 
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
@@ -11,7 +12,8 @@ const MAX_HELD_PER_FREE: usize = 3;
 /// Whose share a request uses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Holder {
-    /// A caller of a port without a login, or of a path that the operator has opened. They cannot be told apart, so only the limit applies.
+    /// A caller of a port without a login, or of a path that the operator has opened. They cannot
+    /// be told apart, so only the limit applies.
     Anybody,
     /// A caller of a route that needs no login, on a port that has one.
     Stranger(IpAddr),

@@ -17,7 +17,8 @@ use tokio::{
     time::{self, Sleep},
 };
 
-/// Silence after which the kernel asks whether the client still exists, and the interval of further probes.
+/// Silence after which the kernel asks whether the client still exists, and the interval of further
+/// probes.
 pub(super) const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
     .with_time(Duration::from_secs(60))
     .with_interval(Duration::from_secs(15));
@@ -36,7 +37,8 @@ pub(super) struct Socket {
     _alive: oneshot::Sender<()>,
 }
 
-/// Controls a socket that a handler may have taken over as a web socket. Dropping it shuts the socket down.
+/// Controls a socket that a handler may have taken over as a web socket. Dropping it shuts the
+/// socket down.
 pub(super) struct SocketHandle {
     stream: Weak<TcpStream>,
     alive: oneshot::Receiver<()>,
@@ -89,7 +91,8 @@ impl Socket {
             let mut count = 0;
             let result = self.stream.try_io(Interest::READABLE, || {
                 count = self.stream.try_read_buf(buffer)?;
-                // A short read has emptied the socket. Saying so saves each request a system call that finds nothing.
+                // A short read has emptied the socket. Saying so saves each request a system call
+                // that finds nothing.
                 if host::network::SIGNALS_AFTER_SHORT_READ && count > 0 && buffer.remaining() > 0 {
                     Err(io::ErrorKind::WouldBlock.into())
                 } else {
@@ -127,7 +130,8 @@ impl Socket {
                 .poll(context)
         );
 
-        // The kernel reports a socket as writable only when much of its buffer is free. A slow client frees less.
+        // The kernel reports a socket as writable only when much of its buffer is free. A slow
+        // client frees less.
         Poll::Ready(match SockRef::from(&*self.stream).send_vectored(buffers) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 self.connection.warn(
@@ -178,8 +182,8 @@ impl AsyncWrite for Socket {
         Poll::Ready(Ok(()))
     }
 
-    /// Discards the rest of a refused body. Closing with unread data would reset the connection, and a client that is still
-    /// sending would never see the response (RFC 9112, section 9.6).
+    /// Discards the rest of a refused body. Closing with unread data would reset the connection,
+    /// and a client that is still sending would never see the response (RFC 9112, section 9.6).
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.linger_timer.is_none() {
             SockRef::from(&*self.stream).shutdown(Shutdown::Write)?;

@@ -32,8 +32,9 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// The certificate of a port, and what it asks of clients. Clones are the same.
 ///
-/// When a client connects, the files are checked for changes, at most once a second. Open connections stay as they are. If the
-/// new files cannot be used, an error is logged and the old certificate stays.
+/// When a client connects, the files are checked for changes, at most once a second. Open
+/// connections stay as they are. If the new files cannot be used, an error is logged and the old
+/// certificate stays.
 #[derive(Clone)]
 pub struct ServerTls(Arc<Shared>);
 
@@ -62,7 +63,8 @@ impl fmt::Debug for ServerTls {
 }
 
 impl ServerTls {
-    /// Reads the files. The port shows the identity of `files`, and checks the certificates of clients against its roots.
+    /// Reads the files. The port shows the identity of `files`, and checks the certificates of
+    /// clients against its roots.
     pub fn new(
         files: Tls,
         client_auth: ClientAuth,

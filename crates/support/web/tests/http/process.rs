@@ -1,4 +1,5 @@
-//! Tests that change the whole process: its limit of open files, and its environment. Each runs itself in a child process.
+//! Tests that change the whole process: its limit of open files, and its environment. Each runs
+//! itself in a child process.
 
 use crate::support::{SHORT, Server, options};
 use mainstem_web::{Capacity, Method};
@@ -101,7 +102,8 @@ async fn the_server_outlives_a_lack_of_files() {
     }
     set_open_file_limit(64);
     let server = Server::start(options()).await;
-    // This thread does not yield until the files are gone, so the server cannot accept the connection before.
+    // This thread does not yield until the files are gone, so the server cannot accept the
+    // connection before.
     let _pending = TcpStream::connect(server.address).unwrap();
     let files = open_all_files();
     tokio::time::sleep(SHORT).await;

@@ -38,7 +38,8 @@ pub(crate) fn options() -> ServerOptions {
     options
 }
 
-/// Returns options whose timeouts for waiting on a client are all [`SHORT`], except the one for the first request.
+/// Returns options whose timeouts for waiting on a client are all [`SHORT`], except the one for the
+/// first request.
 pub(crate) fn short_timeouts() -> ServerOptions {
     let mut options = options();
     (
@@ -66,7 +67,8 @@ pub(crate) async fn eventually(mut condition: impl AsyncFnMut() -> bool) {
 
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
-    /// `/push` sends these lines until an empty one, and `/hold` waits for one. Each such request is a receiver.
+    /// `/push` sends these lines until an empty one, and `/hold` waits for one. Each such request
+    /// is a receiver.
     pub(crate) events: broadcast::Sender<&'static str>,
     pub(crate) task: JoinHandle<io::Result<()>>,
     stop: Option<oneshot::Sender<()>>,

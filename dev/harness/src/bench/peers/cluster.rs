@@ -1,5 +1,5 @@
-//! Three nodes of each, with three replicas and `acks=all`. Apache Kafka needs so long here that there are half as many rounds, with a
-//! quarter of the data.
+//! Three nodes of each, with three replicas and `acks=all`. Apache Kafka needs so long here that
+//! there are half as many rounds, with a quarter of the data.
 
 use super::{Bench, Server, latency, throughput};
 use crate::{

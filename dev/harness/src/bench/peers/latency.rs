@@ -1,6 +1,7 @@
 //! The time from a producer to a consumer, at a steady rate.
 //!
-//! It counts from when a record was due, not from when it was sent. So a broker that holds the producer up pays for all records that waited.
+//! It counts from when a record was due, not from when it was sent. So a broker that holds the
+//! producer up pays for all records that waited.
 
 use super::{
     Bench, Cost, Server,
@@ -101,7 +102,8 @@ pub(super) fn steady(
     })
 }
 
-/// Creates the topic. A JVM also gets so many produce and fetch requests that it compiles their paths, which rows with few requests would not make it do.
+/// Creates the topic. A JVM also gets so many produce and fetch requests that it compiles their
+/// paths, which rows with few requests would not make it do.
 pub(super) fn prepare(server: &Server, round_time: Duration) -> Result<()> {
     let leader = server.create(TOPIC, 1)?.remove(0);
     if server.kind == Kind::Kafka {
@@ -175,7 +177,8 @@ impl Schedule {
     }
 }
 
-/// Sends all records that are due in one batch, whenever a request may be sent. Returns how many were acknowledged.
+/// Sends all records that are due in one batch, whenever a request may be sent. Returns how many
+/// were acknowledged.
 fn produce(
     mut connection: Connection,
     schedule: Schedule,

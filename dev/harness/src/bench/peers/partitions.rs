@@ -1,4 +1,5 @@
-//! One node with many partitions: to create them, to write to all in turn, to stop, and to start again. Each is measured once.
+//! One node with many partitions: to create them, to write to all in turn, to stop, and to start
+//! again. Each is measured once.
 
 use super::{
     Bench, Server,

@@ -1,4 +1,5 @@
-//! Small requests: 64 connections, each with one request at a time, of single records, committed offsets or transactions.
+//! Small requests: 64 connections, each with one request at a time, of single records, committed
+//! offsets or transactions.
 
 use super::{
     Bench, Server,
@@ -85,7 +86,8 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
     )
 }
 
-/// Keeps one request of each client under way. Returns the number of operations, and their rate and processor time in microseconds.
+/// Keeps one request of each client under way. Returns the number of operations, and their rate and
+/// processor time in microseconds.
 pub(super) fn drive(
     server: &Server,
     clients: &mut [impl Client],
@@ -252,7 +254,8 @@ fn commits(server: &Server, time: Duration) -> Result<Vec<f64>> {
     Ok(values)
 }
 
-/// Writes one record and commits it, as clients do since KIP-890: Produce v12 adds the partition, and EndTxn v5 gives the next epoch.
+/// Writes one record and commits it, as clients do since KIP-890: Produce v12 adds the partition,
+/// and EndTxn v5 gives the next epoch.
 struct Transactor {
     id: Vec<u8>,
     partition: u32,

@@ -1,4 +1,5 @@
-//! A client on raw sockets that costs less than any broker: its requests are made once, and records are counted but not read.
+//! A client on raw sockets that costs less than any broker: its requests are made once, and records
+//! are counted but not read.
 
 use crate::bench::probe::{crc32c, text};
 use anyhow::{Context, Result, ensure};
@@ -13,12 +14,14 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 /// `max.partition.fetch.bytes` of the usual clients.
 const FETCH_BYTES: i32 = 1 << 20;
 const VALUE_BYTES: usize = 100;
-/// Where a batch has its length and the delta of its last offset, and how much lies before what the length counts.
+/// Where a batch has its length and the delta of its last offset, and how much lies before what the
+/// length counts.
 const LENGTH_AT: usize = 8;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const BATCH_PREFIX: usize = 12;
 
-/// Joins the fields of a message: numbers as they are, and `[...]` for bytes that are encoded already.
+/// Joins the fields of a message: numbers as they are, and `[...]` for bytes that are encoded
+/// already.
 macro_rules! fields {
     (@one [$bytes:expr]) => { &$bytes[..] };
     (@one $number:tt) => { &$number.to_be_bytes()[..] };
@@ -78,7 +81,8 @@ impl Connection {
         response.skip_to_partition()?.no_error()?.skip(8)?.number(8)
     }
 
-    /// Fetches from partition 0, and returns the offset after the last whole batch and the number of bytes.
+    /// Fetches from partition 0, and returns the offset after the last whole batch and the number
+    /// of bytes.
     pub(super) fn fetch(&mut self, topic: &str, offset: i64) -> Result<(i64, usize)> {
         let body = fields![
             (-1_i32),
@@ -92,7 +96,8 @@ impl Connection {
         ];
 
         let mut response = self.ask(&request((1, 4), &body))?;
-        // High watermark, last stable offset, no aborted transactions, and the length of the records.
+        // High watermark, last stable offset, no aborted transactions, and the length of the
+        // records.
         let records = response
             .skip(4)?
             .skip_to_partition()?
@@ -154,7 +159,8 @@ impl Response<'_> {
     }
 }
 
-/// A request with its length. In a flexible version, the body must begin with the header's empty tagged fields.
+/// A request with its length. In a flexible version, the body must begin with the header's empty
+/// tagged fields.
 pub(super) fn request((key, version): (i16, i16), body: &[u8]) -> Vec<u8> {
     let message = fields![key, version, 1_i32, [text("bench")], [body]];
     fields![(message.len() as u32), [message]]
@@ -181,11 +187,13 @@ pub(super) fn produce(topic: &str, partitions: &[u32], batch: &[u8]) -> Vec<u8> 
     request((0, 7), &body)
 }
 
-/// A batch of so many records of 100 bytes. With the id and epoch of a producer, it is the first of a transaction.
+/// A batch of so many records of 100 bytes. With the id and epoch of a producer, it is the first of
+/// a transaction.
 pub(super) fn batch(count: i32, producer: Option<(i64, i16)>) -> Vec<u8> {
     let mut records = Vec::new();
     for index in 0..count as usize {
-        // Attributes and timestamp delta, offset delta, no key, the value, no headers. Signed varints are doubled.
+        // Attributes and timestamp delta, offset delta, no key, the value, no headers. Signed
+        // varints are doubled.
         let record = fields![
             0_u16,
             [varint(2 * index)],
@@ -238,7 +246,8 @@ pub(super) fn varint(mut number: usize) -> Vec<u8> {
     bytes
 }
 
-/// Writes a record to each partition, as soon as one of the brokers takes it. Returns the address of each partition's leader.
+/// Writes a record to each partition, as soon as one of the brokers takes it. Returns the address
+/// of each partition's leader.
 pub(super) fn write_to_each(
     addresses: &[String],
     topic: &str,
@@ -276,7 +285,8 @@ pub(super) fn write_to_each(
     Ok(leaders)
 }
 
-/// Tries until it works. The pauses grow with the wait, so that they neither distort it nor burden the broker.
+/// Tries until it works. The pauses grow with the wait, so that they neither distort it nor burden
+/// the broker.
 pub(super) fn retry<T>(failure: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     let begun = Instant::now();
     loop {

@@ -1,4 +1,5 @@
-//! Records of 1 KiB to one partition and back with librdkafka, and once more with a reader that is not the bottleneck.
+//! Records of 1 KiB to one partition and back with librdkafka, and once more with a reader that is
+//! not the bottleneck.
 
 use super::{Bench, Cost, FLUSHED, Server, plain_copy, thin::Connection};
 use crate::{
@@ -10,12 +11,14 @@ use crate::{
 };
 use anyhow::{Result, ensure};
 
-/// The name of a size of batches, and `batch.size`. The first is librdkafka's default, and the second Java's.
+/// The name of a size of batches, and `batch.size`. The first is librdkafka's default, and the
+/// second Java's.
 pub(super) const BATCHES: [(&str, u32); 2] = [
     ("batches of 1 MB", 1_000_000),
     ("batches of 16 KiB", 16 << 10),
 ];
-/// One pass of a reader takes a quarter of a second. That varies by a fifth, and is too short for the kernel's count of processor time.
+/// One pass of a reader takes a quarter of a second. That varies by a fifth, and is too short for
+/// the kernel's count of processor time.
 const PASSES: u64 = 4;
 
 /// The rate and the processor time of one kind of work.

@@ -1,7 +1,8 @@
 //! Repeats work until the JVM has compiled what it needs for it.
 //!
-//! That takes as long as it takes: on two cores, about 250,000 produce requests. Until then Apache Kafka is less than half as fast. So the
-//! end of a warm-up is not a time, but the moment when the compiler threads come to rest.
+//! That takes as long as it takes: on two cores, about 250,000 produce requests. Until then Apache
+//! Kafka is less than half as fast. So the end of a warm-up is not a time, but the moment when the
+//! compiler threads come to rest.
 
 use super::Server;
 use crate::{bench::jit, interop::broker::Kind};

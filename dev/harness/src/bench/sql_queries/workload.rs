@@ -1,4 +1,5 @@
-//! The bids of an auction house, after the benchmark Nexmark, with queries in three dialects and their right results.
+//! The bids of an auction house, after the benchmark Nexmark, with queries in three dialects and
+//! their right results.
 
 use std::{
     collections::HashMap,
@@ -18,10 +19,12 @@ const HOP: u64 = 2000;
 /// All columns of a row are checked if its price is a multiple of this.
 const SAMPLE: u64 = 16;
 
-/// A query. Each dialect reads `bids`, `auctions`, and their stream `openings`. `{closed}` is [`closed_until`].
+/// A query. Each dialect reads `bids`, `auctions`, and their stream `openings`. `{closed}` is
+/// [`closed_until`].
 pub(super) struct Query {
     pub(super) name: &'static str,
-    /// Whether the result is a table of counts in the column `n`. Otherwise it is a stream with the column `price`.
+    /// Whether the result is a table of counts in the column `n`. Otherwise it is a stream with the
+    /// column `price`.
     pub(super) is_table: bool,
     pub(super) mainstem: &'static str,
     /// The columns of Flink's result, and its query.
@@ -34,16 +37,17 @@ pub(super) const BID_COLUMNS: &str =
 pub(super) const AUCTION_COLUMNS: &str = "seller BIGINT, category INT, item STRING, ts BIGINT";
 const COUNTS: &str = "auction STRING, window_start TIMESTAMP(3), n BIGINT";
 
-const TOP_THREE: &str = "SELECT auction, place, price AS n FROM ( \
-            SELECT *, ROW_NUMBER() OVER (PARTITION BY auction ORDER BY price DESC) AS place FROM bids) WHERE place <= 3";
-const BUSIEST_CHANNEL: &str = "SELECT auction, MAX(offers) AS n FROM ( \
-            SELECT auction, channel, COUNT(*) AS offers FROM bids GROUP BY auction, channel) GROUP BY auction";
-const LAST_BID: &str = "SELECT auction, bidder, ts AS n FROM ( \
-            SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, auction ORDER BY ts DESC) AS place FROM bids) WHERE place = 1";
-const FIRST_BID: &str = "SELECT auction, ts AS price FROM ( \
-            SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, auction ORDER BY ts) AS place FROM bids) WHERE place = 1";
+const TOP_THREE: &str = "SELECT auction, place, price AS n FROM ( SELECT *, ROW_NUMBER() OVER (PARTITION BY auction \
+     ORDER BY price DESC) AS place FROM bids) WHERE place <= 3";
+const BUSIEST_CHANNEL: &str = "SELECT auction, MAX(offers) AS n FROM ( SELECT auction, channel, COUNT(*) AS offers FROM \
+     bids GROUP BY auction, channel) GROUP BY auction";
+const LAST_BID: &str = "SELECT auction, bidder, ts AS n FROM ( SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, \
+     auction ORDER BY ts DESC) AS place FROM bids) WHERE place = 1";
+const FIRST_BID: &str = "SELECT auction, ts AS price FROM ( SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, \
+     auction ORDER BY ts) AS place FROM bids) WHERE place = 1";
 /// Flink's LAG gives rows of equal time one value, unlike that of SQL.
-const PREVIOUS_TIME: &str = "SELECT auction, MIN(ts) OVER (PARTITION BY auction ORDER BY ts ROWS BETWEEN 1 PRECEDING AND CURRENT ROW) AS price FROM bids";
+const PREVIOUS_TIME: &str = "SELECT auction, MIN(ts) OVER (PARTITION BY auction ORDER BY ts ROWS BETWEEN 1 PRECEDING AND \
+     CURRENT ROW) AS price FROM bids";
 const MOVING_SUM: &str = "SELECT auction, SUM(price) OVER (PARTITION BY auction ORDER BY ts \
             RANGE BETWEEN 2000 PRECEDING AND CURRENT ROW) AS price FROM bids";
 const EARLY_BIDS: &str = "SELECT auction, bidder, price, seller, category FROM bids b JOIN openings a \
@@ -55,7 +59,8 @@ pub(super) const QUERIES: [Query; 15] = [
         is_table: false,
         mainstem: "SELECT * FROM bids",
         flink: (
-            "auction STRING, bidder BIGINT, price BIGINT, channel STRING, url STRING, ts BIGINT, extra STRING",
+            "auction STRING, bidder BIGINT, price BIGINT, channel STRING, url STRING, ts BIGINT, \
+             extra STRING",
             "SELECT auction, bidder, price, channel, url, ts, extra FROM bids",
         ),
         duckdb: "SELECT * FROM bids",
@@ -73,25 +78,29 @@ pub(super) const QUERIES: [Query; 15] = [
     Query {
         name: "tumbling count",
         is_table: true,
-        mainstem: "SELECT auction, COUNT(*) AS n FROM bids WINDOW TUMBLING (SIZE 10 SECONDS) GROUP BY auction",
+        mainstem: "SELECT auction, COUNT(*) AS n FROM bids WINDOW TUMBLING (SIZE 10 SECONDS) GROUP BY \
+             auction",
         flink: (
             COUNTS,
-            "SELECT auction, window_start, COUNT(*) FROM TABLE(TUMBLE(TABLE bids, DESCRIPTOR(rowtime), INTERVAL '10' SECOND)) \
-             GROUP BY auction, window_start, window_end",
+            "SELECT auction, window_start, COUNT(*) FROM TABLE(TUMBLE(TABLE bids, \
+             DESCRIPTOR(rowtime), INTERVAL '10' SECOND)) GROUP BY auction, window_start, \
+             window_end",
         ),
         duckdb: "SELECT auction, ts // 10000 * 10000 AS start, COUNT(*) AS n FROM bids GROUP BY ALL",
     },
     Query {
         name: "hopping count",
         is_table: true,
-        mainstem: "SELECT auction, COUNT(*) AS n FROM bids WINDOW HOPPING (SIZE 10 SECONDS, ADVANCE BY 2 SECONDS) GROUP BY auction",
+        mainstem: "SELECT auction, COUNT(*) AS n FROM bids WINDOW HOPPING (SIZE 10 SECONDS, ADVANCE BY \
+             2 SECONDS) GROUP BY auction",
         flink: (
             COUNTS,
-            "SELECT auction, window_start, COUNT(*) \
-             FROM TABLE(HOP(TABLE bids, DESCRIPTOR(rowtime), INTERVAL '2' SECOND, INTERVAL '10' SECOND)) \
-             GROUP BY auction, window_start, window_end",
+            "SELECT auction, window_start, COUNT(*) FROM TABLE(HOP(TABLE bids, \
+             DESCRIPTOR(rowtime), INTERVAL '2' SECOND, INTERVAL '10' SECOND)) GROUP BY auction, \
+             window_start, window_end",
         ),
-        duckdb: "SELECT auction, (ts // 2000 - hop) * 2000 AS start, COUNT(*) AS n FROM bids, range(5) hops(hop) GROUP BY ALL",
+        duckdb: "SELECT auction, (ts // 2000 - hop) * 2000 AS start, COUNT(*) AS n FROM bids, \
+             range(5) hops(hop) GROUP BY ALL",
     },
     Query {
         name: "session count, repartitioned",
@@ -102,21 +111,23 @@ pub(super) const QUERIES: [Query; 15] = [
             "SELECT bidder, SESSION_START(rowtime, INTERVAL '10' SECOND), COUNT(*) FROM bids \
              GROUP BY bidder, SESSION(rowtime, INTERVAL '10' SECOND)",
         ),
-        duckdb: "SELECT bidder, MIN(ts) AS start, COUNT(*) AS n FROM (\
-                 SELECT *, SUM(is_first) OVER (PARTITION BY bidder ORDER BY ts) AS session FROM (\
-                 SELECT bidder, ts, COALESCE(ts - LAG(ts) OVER (PARTITION BY bidder ORDER BY ts) > 10000, true)::INT AS is_first \
-                 FROM bids)) GROUP BY bidder, session",
+        duckdb: "SELECT bidder, MIN(ts) AS start, COUNT(*) AS n FROM (SELECT *, SUM(is_first) OVER \
+             (PARTITION BY bidder ORDER BY ts) AS session FROM (SELECT bidder, ts, COALESCE(ts - \
+             LAG(ts) OVER (PARTITION BY bidder ORDER BY ts) > 10000, true)::INT AS is_first FROM \
+             bids)) GROUP BY bidder, session",
     },
     Query {
         name: "stream-table join",
         is_table: false,
-        mainstem: "SELECT b.auction, bidder, price, seller, category FROM bids b JOIN auctions a ON b.auction = a.id",
+        mainstem: "SELECT b.auction, bidder, price, seller, category FROM bids b JOIN auctions a ON \
+             b.auction = a.id",
         flink: (
             "auction STRING, bidder BIGINT, price BIGINT, seller BIGINT, category INT",
             "SELECT auction, bidder, price, seller, category FROM bids b \
              JOIN auctions FOR SYSTEM_TIME AS OF b.rowtime AS a ON b.auction = a.id",
         ),
-        duckdb: "SELECT auction, bidder, price, seller, category FROM bids JOIN auctions ON auction = id",
+        duckdb: "SELECT auction, bidder, price, seller, category FROM bids JOIN auctions ON auction \
+             = id",
     },
     Query {
         name: "Top-N",
@@ -134,8 +145,8 @@ pub(super) const QUERIES: [Query; 15] = [
         mainstem: LAST_BID,
         flink: (
             "auction STRING, bidder BIGINT, n BIGINT, PRIMARY KEY (auction, bidder) NOT ENFORCED",
-            "SELECT auction, bidder, ts AS n FROM ( \
-            SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, auction ORDER BY rowtime DESC) AS place FROM bids) WHERE place = 1",
+            "SELECT auction, bidder, ts AS n FROM ( SELECT *, ROW_NUMBER() OVER (PARTITION BY \
+             bidder, auction ORDER BY rowtime DESC) AS place FROM bids) WHERE place = 1",
         ),
         duckdb: LAST_BID,
     },
@@ -145,8 +156,8 @@ pub(super) const QUERIES: [Query; 15] = [
         mainstem: FIRST_BID,
         flink: (
             "auction STRING, price BIGINT",
-            "SELECT auction, ts AS price FROM ( \
-            SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, auction ORDER BY rowtime) AS place FROM bids) WHERE place = 1",
+            "SELECT auction, ts AS price FROM ( SELECT *, ROW_NUMBER() OVER (PARTITION BY \
+             bidder, auction ORDER BY rowtime) AS place FROM bids) WHERE place = 1",
         ),
         duckdb: FIRST_BID,
     },
@@ -156,7 +167,8 @@ pub(super) const QUERIES: [Query; 15] = [
         mainstem: PREVIOUS_TIME,
         flink: (
             "auction STRING, price BIGINT",
-            "SELECT auction, MIN(ts) OVER (PARTITION BY auction ORDER BY rowtime ROWS BETWEEN 1 PRECEDING AND CURRENT ROW) AS price FROM bids",
+            "SELECT auction, MIN(ts) OVER (PARTITION BY auction ORDER BY rowtime ROWS BETWEEN 1 \
+             PRECEDING AND CURRENT ROW) AS price FROM bids",
         ),
         duckdb: PREVIOUS_TIME,
     },
@@ -184,14 +196,16 @@ pub(super) const QUERIES: [Query; 15] = [
     Query {
         name: "window table function",
         is_table: false,
-        mainstem: "SELECT auction, SUM(price) AS price FROM TABLE(TUMBLE(TABLE bids, DESCRIPTOR(ts), INTERVAL '2' SECOND)) \
-            WHERE ts < {closed} GROUP BY auction, window_start, window_end",
+        mainstem: "SELECT auction, SUM(price) AS price FROM TABLE(TUMBLE(TABLE bids, DESCRIPTOR(ts), \
+             INTERVAL '2' SECOND)) WHERE ts < {closed} GROUP BY auction, window_start, window_end",
         flink: (
             "auction STRING, price BIGINT",
-            "SELECT auction, SUM(price) AS price FROM TABLE(TUMBLE(TABLE bids, DESCRIPTOR(rowtime), INTERVAL '2' SECOND)) \
-            WHERE ts < {closed} GROUP BY auction, window_start, window_end",
+            "SELECT auction, SUM(price) AS price FROM TABLE(TUMBLE(TABLE bids, \
+             DESCRIPTOR(rowtime), INTERVAL '2' SECOND)) WHERE ts < {closed} GROUP BY auction, \
+             window_start, window_end",
         ),
-        duckdb: "SELECT auction, SUM(price) AS price FROM bids WHERE ts < {closed} GROUP BY auction, ts // 2000",
+        duckdb: "SELECT auction, SUM(price) AS price FROM bids WHERE ts < {closed} GROUP BY auction, \
+             ts // 2000",
     },
     Query {
         name: "interval join",
@@ -199,8 +213,8 @@ pub(super) const QUERIES: [Query; 15] = [
         mainstem: EARLY_BIDS,
         flink: (
             "auction STRING, bidder BIGINT, price BIGINT, seller BIGINT, category INT",
-            "SELECT auction, bidder, price, seller, category FROM bids b JOIN openings a \
-            ON b.auction = a.id AND b.rowtime BETWEEN a.rowtime AND a.rowtime + INTERVAL '2' SECOND",
+            "SELECT auction, bidder, price, seller, category FROM bids b JOIN openings a ON \
+             b.auction = a.id AND b.rowtime BETWEEN a.rowtime AND a.rowtime + INTERVAL '2' SECOND",
         ),
         duckdb: EARLY_BIDS,
     },
@@ -214,7 +228,8 @@ pub(super) const QUERIES: [Query; 15] = [
             "SELECT auction, bidder, price, seller, category FROM bids b \
             JOIN auctions FOR SYSTEM_TIME AS OF b.rowtime AS a ON b.auction = a.id",
         ),
-        duckdb: "SELECT auction, bidder, price, seller, category FROM bids b ASOF JOIN auctions a ON auction = id AND b.ts >= a.ts",
+        duckdb: "SELECT auction, bidder, price, seller, category FROM bids b ASOF JOIN auctions a ON \
+             auction = id AND b.ts >= a.ts",
     },
 ];
 
@@ -224,7 +239,8 @@ pub(super) struct Digest {
     rows: u64,
     /// The sum of the prices or of the counts.
     sum: u64,
-    /// Changes with any column of a sampled row, and when a bid is counted for another key or window.
+    /// Changes with any column of a sampled row, and when a bid is counted for another key or
+    /// window.
     checksum: u64,
 }
 
@@ -238,7 +254,8 @@ impl Digest {
         self.add(count, hash(&count.to_string()));
     }
 
-    /// The row is a JSON object without nesting, and without commas in its texts. Its numbers may be in quotes.
+    /// The row is a JSON object without nesting, and without commas in its texts. Its numbers may
+    /// be in quotes.
     fn add_row(&mut self, price: u64, row: impl FnOnce() -> String) {
         let checksum = price.is_multiple_of(SAMPLE).then(|| {
             let row = row().to_ascii_lowercase().replace('"', "");
@@ -272,7 +289,8 @@ fn with_key(hex: &str, json: &str) -> String {
 }
 
 impl Query {
-    /// Sums up lines of JSON. A line may begin with a key in hex and a blank. In a table, a later row replaces that of the same key.
+    /// Sums up lines of JSON. A line may begin with a key in hex and a blank. In a table, a later
+    /// row replaces that of the same key.
     pub(super) fn digest(&self, lines: &str) -> Digest {
         let names = if self.is_table {
             ["\"N\"", "\"n\""]
@@ -316,7 +334,8 @@ impl Query {
     }
 }
 
-/// Writes bids and auctions as lines of a key, a blank and JSON. Returns the right result of each of the [`QUERIES`].
+/// Writes bids and auctions as lines of a key, a blank and JSON. Returns the right result of each
+/// of the [`QUERIES`].
 pub(super) fn generate(
     events: u64,
     start_ms: u64,

@@ -1,4 +1,5 @@
-//! Listeners with TLS and SASL for the tests of the Rust client, with certificates made on the spot.
+//! Listeners with TLS and SASL for the tests of the Rust client, with certificates made on the
+//! spot.
 
 use super::super::{
     broker::{self, Kind},
@@ -140,13 +141,15 @@ fn login_module(mechanism: &str) -> String {
     match mechanism {
         "plain" => format!("{package}.plain.PlainLoginModule required user_{USER}=\"{PASSWORD}\";"),
         "oauthbearer" => format!(
-            "{package}.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=\"broker\";"
+            "{package}.oauthbearer.OAuthBearerLoginModule required \
+             unsecuredLoginStringClaim_sub=\"broker\";"
         ),
         _ => format!("{package}.scram.ScramLoginModule required;"),
     }
 }
 
-/// `ca` and `stranger-ca` are issuers; the others are a key and its certificate in one file, as Kafka wants it.
+/// `ca` and `stranger-ca` are issuers; the others are a key and its certificate in one file, as
+/// Kafka wants it.
 fn write_certificates(folder: &Path) -> Result<()> {
     let write = |name: &str, text: String| fs::write(folder.join(format!("{name}.pem")), text);
     let (authority, stranger) = (authority("the issuer")?, authority("a stranger")?);

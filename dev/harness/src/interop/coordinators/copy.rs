@@ -1,6 +1,8 @@
-//! Three of Java's `TransactionalMessageCopier` copy a topic while they and the nodes are killed. The copy has each record once.
+//! Three of Java's `TransactionalMessageCopier` copy a topic while they and the nodes are killed.
+//! The copy has each record once.
 //!
-//! The workers abort a third of their transactions on purpose. A worker that ends, for whatever reason, is started again.
+//! The workers abort a third of their transactions on purpose. A worker that ends, for whatever
+//! reason, is started again.
 
 use super::{PROGRAM_TIMEOUT, each_once, lines, mainstem};
 use crate::interop::{
@@ -70,7 +72,8 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
 struct Job<'a> {
     /// The name of its input topic and of its group.
     name: &'static str,
-    /// Whether the workers subscribe, and the group fences their offsets (KIP-447). Otherwise each has its partition.
+    /// Whether the workers subscribe, and the group fences their offsets (KIP-447). Otherwise each
+    /// has its partition.
     is_group: bool,
     java: Java<'a>,
     libraries: PathBuf,

@@ -1,11 +1,13 @@
-//! The tests of the Go client franz-go that use transactions, consumer groups of both protocols, and share groups.
+//! The tests of the Go client franz-go that use transactions, consumer groups of both protocols,
+//! and share groups.
 
 use super::{PROGRAM_TIMEOUT, SETTINGS};
 use crate::interop::{process, session::Session};
 use anyhow::{Result, ensure};
 use std::fs;
 
-/// Those that end in `ETL` or `Etl` copy records through chains of groups whose members come and go.
+/// Those that end in `ETL` or `Etl` copy records through chains of groups whose members come and
+/// go.
 const TESTS: &[&str] = &[
     "TestTxnEtl",
     "TestGroupETL",

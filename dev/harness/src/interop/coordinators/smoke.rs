@@ -1,4 +1,5 @@
-//! The smoke test of Kafka Streams with `exactly_once_v2`, in a classic group and in a streams group.
+//! The smoke test of Kafka Streams with `exactly_once_v2`, in a classic group and in a streams
+//! group.
 
 use super::{PROGRAM_TIMEOUT, SETTINGS, program, source};
 use crate::interop::{

@@ -1,4 +1,5 @@
-//! `kafka-topics`, `kafka-configs`, `kafka-log-dirs`, `kafka-cluster`, `kafka-metadata-quorum`, `kafka-features`.
+//! `kafka-topics`, `kafka-configs`, `kafka-log-dirs`, `kafka-cluster`, `kafka-metadata-quorum`,
+//! `kafka-features`.
 
 use super::{
     super::session::{Session, contains, same},
@@ -105,7 +106,8 @@ fn refuses(java: Java<'_>) -> Result<()> {
 }
 
 fn describes(java: Java<'_>) -> Result<()> {
-    let arguments = "--create --topic described --partitions 2 --config retention.ms=1000000 --config cleanup.policy=compact";
+    let arguments = "--create --topic described --partitions 2 --config retention.ms=1000000 --config \
+         cleanup.policy=compact";
     java.topics(arguments)?.ok()?;
     contains("--list", &java.topics("--list")?.ok()?, "described\n")?;
     let described = java.topics("--describe --topic described")?.ok()?;
@@ -238,7 +240,8 @@ fn broker_configs(java: Java<'_>) -> Result<()> {
     java.configs("--alter --broker 1 --add-config log.cleaner.threads=2")?
         .ok()?;
     let described = java.configs("--describe --broker 1")?.ok()?;
-    let line = "log.cleaner.threads=2 sensitive=false synonyms={DYNAMIC_BROKER_CONFIG:log.cleaner.threads=2";
+    let line = "log.cleaner.threads=2 sensitive=false \
+         synonyms={DYNAMIC_BROKER_CONFIG:log.cleaner.threads=2";
     contains("--describe", &described, line)?;
     java.configs("--alter --broker 1 --delete-config log.cleaner.threads")?
         .ok()?;

@@ -114,7 +114,8 @@ impl Dump {
         Self { data, libraries }
     }
 
-    /// Returns all records of one of the coordinators' topics, each of which the tool must be able to decode.
+    /// Returns all records of one of the coordinators' topics, each of which the tool must be able
+    /// to decode.
     pub(in crate::interop) fn internal_topic(&self, topic: &str) -> Result<String> {
         let decoder = match topic {
             "__transaction_state" => "--transaction-log-decoder",

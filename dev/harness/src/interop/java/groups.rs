@@ -71,7 +71,8 @@ fn describes(java: Java<'_>) -> Result<()> {
 pub(in crate::interop) fn lag_of(java: Java<'_>, group: &str) -> Result<i64> {
     let table = java.groups(&format!("--describe --group {group}"))?.ok()?;
     let rows = table.lines().filter(|line| line.starts_with(group));
-    // An assigned partition without a committed offset has a dash. All that is in its log is still to be committed.
+    // An assigned partition without a committed offset has a dash. All that is in its log is still
+    // to be committed.
     let lag = |row: &str| match row.split_whitespace().collect::<Vec<_>>()[..] {
         [_, _, _, _, lag, "-", ..] | [_, _, _, _, _, lag, ..] => Some(lag.parse()),
         _ => None,
@@ -81,7 +82,8 @@ pub(in crate::interop) fn lag_of(java: Java<'_>, group: &str) -> Result<i64> {
     Ok(lags.iter().sum())
 }
 
-/// Waits until the members of a group have committed all that there is. They print a record before they commit it.
+/// Waits until the members of a group have committed all that there is. They print a record before
+/// they commit it.
 pub(in crate::interop) fn wait_until_committed(java: Java<'_>, group: &str) -> Result<()> {
     let mut lag = 0;
     process::until("commit of the last records", CLIENT_TIMEOUT, || {

@@ -1,4 +1,5 @@
-//! `kafka-console-producer` and `-consumer`, `kafka-get-offsets`, `kafka-delete-records`, the perf programs.
+//! `kafka-console-producer` and `-consumer`, `kafka-get-offsets`, `kafka-delete-records`, the perf
+//! programs.
 
 use super::{
     super::{
@@ -49,7 +50,7 @@ fn console(java: Java<'_>) -> Result<()> {
     java.produce(&format!("--topic console {reader}"), &input)?;
 
     let printed = "--formatter-property print.key=true --formatter-property print.headers=true \
-                   --formatter-property print.offset=true --formatter-property print.partition=true";
+         --formatter-property print.offset=true --formatter-property print.partition=true";
     let found = java.consume(&format!(
         "--topic console --from-beginning --max-messages 500 {printed}"
     ))?;

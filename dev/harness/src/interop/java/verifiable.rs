@@ -170,8 +170,9 @@ fn loses_one(java: Java<'_>, logs: &Path, strategy: &str) -> Result<()> {
         producer.wait(CLIENT_TIMEOUT)?.success(),
         "the producer failed"
     );
-    // A cooperative member reads on during a rebalance, but cannot commit then, and this program commits only after it has read.
-    // So each partition gets some more records now that the group is stable. Keys spread them.
+    // A cooperative member reads on during a rebalance, but cannot commit then, and this program
+    // commits only after it has read. So each partition gets some more records now that the group
+    // is stable. Keys spread them.
     let last = [
         "--topic",
         &topic,
@@ -193,7 +194,8 @@ fn loses_one(java: Java<'_>, logs: &Path, strategy: &str) -> Result<()> {
     })
     .with_context(|| format!("produced {ends:?}, consumed {:?}", seen(&members)))?;
     for member in &members[1..] {
-        // Any number of commits may meet the rebalance that the loss caused. Few others may be refused.
+        // Any number of commits may meet the rebalance that the loss caused. Few others may be
+        // refused.
         let met_rebalance = |event: &Value| {
             event["error"]
                 .as_str()

@@ -1,7 +1,8 @@
 //! Transactions and the newer kinds of groups in a cluster of both products.
 //!
-//! The internal topics are spread over both brokers. Each check uses ids that fall on all their partitions, so every coordinator works with
-//! partitions and with coordinators of the other product.
+//! The internal topics are spread over both brokers. Each check uses ids that fall on all their
+//! partitions, so every coordinator works with partitions and with coordinators of the other
+//! product.
 use crate::interop::{
     broker::binary,
     kcat::Kcat,
@@ -33,24 +34,39 @@ pub(super) fn run(session: &mut Session<'_>, address: &str, assignment: &str) {
         same("records", &lines.join(" "), &expected.join(" "))
     };
     session.check("commits transactions across both products", || {
-        tool(&format!("kafka-topics --create --topic {TOPIC} --replica-assignment {assignment}"))?;
+        tool(&format!(
+            "kafka-topics --create --topic {TOPIC} --replica-assignment {assignment}"
+        ))?;
         for (id, partition) in IDS.iter().flat_map(|id| [(id, "0"), (id, "1")]) {
             let setting = format!("transactional.id={id}");
-            Kcat { address }.produce(&["-t", TOPIC, "-p", partition, "-X", &setting], &format!("{id}\n"))?;
+            Kcat { address }.produce(
+                &["-t", TOPIC, "-p", partition, "-X", &setting],
+                &format!("{id}\n"),
+            )?;
         }
 
-        let read = format!("kafka-console-consumer --topic {TOPIC} --from-beginning --max-messages {RECORDS}");
+        let read = format!(
+            "kafka-console-consumer --topic {TOPIC} --from-beginning --max-messages {RECORDS}"
+        );
         has_all(tool(&format!("{read} --isolation-level read_committed"))?)?;
 
         // librdkafka uses the first protocol of transactions, and our client the second.
-        tool(&format!("kafka-topics --create --topic second --replica-assignment {assignment}"))?;
+        tool(&format!(
+            "kafka-topics --create --topic second --replica-assignment {assignment}"
+        ))?;
         for id in IDS {
             let load = "--num-records 100 --record-size 20000 --throughput -1";
-            tool(&format!("kafka-producer-perf-test --topic second {load} --transactional-id {id}"))?;
+            tool(&format!(
+                "kafka-producer-perf-test --topic second {load} --transactional-id {id}"
+            ))?;
         }
 
-        let read = "kafka-console-consumer --topic second --from-beginning --isolation-level read_committed";
-        let offsets = tool(&format!("{read} --max-messages 400 --formatter-property print.value=false --formatter-property print.offset=true"))?;
+        let read = "kafka-console-consumer --topic second --from-beginning --isolation-level \
+             read_committed";
+        let offsets = tool(&format!(
+            "{read} --max-messages 400 --formatter-property print.value=false \
+             --formatter-property print.offset=true"
+        ))?;
         same("records", &offsets.lines().count().to_string(), "400")
     });
     session.check(

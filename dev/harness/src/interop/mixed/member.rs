@@ -1,6 +1,7 @@
 //! A broker of Apache Kafka in a cluster of three nodes under test, whose controllers decide.
 //!
-//! Kafka's broker ends itself when it sees metadata that it does not believe, so that it lives on says a lot.
+//! Kafka's broker ends itself when it sees metadata that it does not believe, so that it lives on
+//! says a lot.
 
 use super::KAFKA;
 use crate::interop::{

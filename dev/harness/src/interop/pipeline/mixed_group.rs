@@ -1,4 +1,5 @@
-//! An exactly-once source in a group with one worker of ours and one of Apache Kafka Connect, which fence for each other.
+//! An exactly-once source in a group with one worker of ours and one of Apache Kafka Connect, which
+//! fence for each other.
 
 use super::{RECOVERY_TIMEOUT, line, write_lines};
 use crate::interop::{

@@ -14,7 +14,8 @@ const PASSWORD: &str = "changeit";
 /// The subject of `alice`, as Java writes it.
 pub(super) const ALICE: &str = r"1.2.840.113549.1.9.1=#1603614062,CN=Alice,O=Shop\, Inc.,C=DE";
 
-/// A folder with the issuer as `ca.pem` and `trust.jks`, and for each certificate `NAME.key`, `NAME.pem` and `NAME.p12`.
+/// A folder with the issuer as `ca.pem` and `trust.jks`, and for each certificate `NAME.key`,
+/// `NAME.pem` and `NAME.p12`.
 #[derive(Debug)]
 pub(crate) struct Credentials(PathBuf);
 
@@ -32,7 +33,8 @@ impl Credentials {
             &[],
         )?;
         made.run(
-            "keytool -importcert -file ca.pem -keystore trust.jks -storetype JKS -noprompt -storepass",
+            "keytool -importcert -file ca.pem -keystore trust.jks -storetype JKS -noprompt \
+             -storepass",
             &[PASSWORD],
         )?;
         fs::write(
@@ -43,12 +45,13 @@ impl Credentials {
         Ok(made)
     }
 
-    /// Adds `alice`, `old-broker` with its host name in the CN, and `keys.json` for tokens. Before OpenSSL 3.2, both certificates
-    /// are of X.509 version 1.
+    /// Adds `alice`, `old-broker` with its host name in the CN, and `keys.json` for tokens. Before
+    /// OpenSSL 3.2, both certificates are of X.509 version 1.
     pub(super) fn add_others(&self) -> Result<()> {
         self.issue("alice", "/C=DE/O=Shop, Inc./CN=Alice/emailAddress=a@b", &[])?;
         self.issue("old-broker", "/CN=localhost", &[])?;
-        let convert = "keytool -importkeystore -srckeystore old-broker.p12 -destkeystore old-broker.jks -deststoretype JKS";
+        let convert = "keytool -importkeystore -srckeystore old-broker.p12 -destkeystore old-broker.jks \
+             -deststoretype JKS";
         self.run(
             convert,
             &["-srcstorepass", PASSWORD, "-deststorepass", PASSWORD],
@@ -63,7 +66,8 @@ impl Credentials {
         Ok(fs::write(self.0.join("keys.json"), keys.to_string())?)
     }
 
-    /// Returns a token for `alice`, signed with `SIGNER.key`. Only the key of `ca` is in `keys.json`.
+    /// Returns a token for `alice`, signed with `SIGNER.key`. Only the key of `ca` is in
+    /// `keys.json`.
     pub(super) fn token(&self, signer: &str) -> Result<String> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
         let claims =
@@ -103,12 +107,14 @@ impl Credentials {
         )?;
         self.run(
             &format!(
-                "openssl x509 -req -in request -CA ca.pem -CAkey ca.key -CAcreateserial -out {name}.pem"
+                "openssl x509 -req -in request -CA ca.pem -CAkey ca.key -CAcreateserial -out \
+                 {name}.pem"
             ),
             options,
         )?;
         let export = format!(
-            "openssl pkcs12 -export -in {name}.pem -inkey {name}.key -certfile ca.pem -out {name}.p12"
+            "openssl pkcs12 -export -in {name}.pem -inkey {name}.key -certfile ca.pem -out \
+             {name}.p12"
         );
         self.run(&export, &["-passout", &format!("pass:{PASSWORD}")])
             .map(drop)

@@ -1,7 +1,9 @@
-//! A running cluster goes from plaintext to TLS with SCRAM in three rolling restarts, as docs/security/sasl.md describes it.
+//! A running cluster goes from plaintext to TLS with SCRAM in three rolling restarts, as
+//! docs/security/sasl.md describes it.
 //!
-//! Nodes 1 to 3 are brokers and controllers, and node 4 is only a broker. A producer writes all the time: one without TLS until its
-//! listener is about to go, and one with TLS from when its listener exists.
+//! Nodes 1 to 3 are brokers and controllers, and node 4 is only a broker. A producer writes all the
+//! time: one without TLS until its listener is about to go, and one with TLS from when its listener
+//! exists.
 
 use super::{PACKAGE, add_user, credentials::Credentials};
 use crate::interop::{

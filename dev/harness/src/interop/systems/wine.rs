@@ -77,7 +77,8 @@ impl Wine {
             .env("WINEPREFIX", &self.prefix)
             .env("WINEPATH", r"C:\kafka\bin")
             .env("WINEDEBUG", "-all");
-        // Otherwise Wine offers to download .NET and a browser, and adds entries to the desktop's menu.
+        // Otherwise Wine offers to download .NET and a browser, and adds entries to the desktop's
+        // menu.
         command.env("WINEDLLOVERRIDES", "mscoree,mshtml,winemenubuilder.exe=")
     }
 
@@ -88,7 +89,8 @@ impl Wine {
         command
     }
 
-    /// Returns a command that has `cmd` run a line. It goes through a file, so that its quotes stay as they are.
+    /// Returns a command that has `cmd` run a line. It goes through a file, so that its quotes stay
+    /// as they are.
     fn shell(&self, file: &str, line: &str) -> Result<Command> {
         fs::write(
             self.path("kafka").join(file),

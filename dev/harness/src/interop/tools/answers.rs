@@ -6,7 +6,8 @@
 //!   orders
 //! ```
 //!
-//! `exit 1, error` says that there was a message on standard error, too. Answers stand in the order of their commands.
+//! `exit 1, error` says that there was a message on standard error, too. Answers stand in the order
+//! of their commands.
 
 use super::lines::Stderr;
 use crate::workspace;
@@ -95,12 +96,14 @@ impl Answers {
         self.0.push((line.to_owned(), answer));
     }
 
-    /// Returns the answer to the line that is the `nth` of its file. A file whose lines changed has none.
+    /// Returns the answer to the line that is the `nth` of its file. A file whose lines changed has
+    /// none.
     pub(super) fn get(&self, nth: usize, line: &str) -> Result<&Answer> {
         match self.0.get(nth) {
             Some((recorded, answer)) if recorded == line => Ok(answer),
             _ => bail!(
-                "the lines changed since Kafka's answers were recorded; run `cargo xtask interop tools --against-kafka`"
+                "the lines changed since Kafka's answers were recorded; run `cargo xtask interop \
+                 tools --against-kafka`"
             ),
         }
     }

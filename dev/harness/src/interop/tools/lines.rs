@@ -97,7 +97,8 @@ impl<'a> Command<'a> {
         }
     }
 
-    /// Returns what of an outcome is compared. `names` are texts that differ from run to run, each with a constant name.
+    /// Returns what of an outcome is compared. `names` are texts that differ from run to run, each
+    /// with a constant name.
     pub(super) fn answer(&self, outcome: &Outcome, names: &[(String, &str)]) -> Answer {
         let mut lines: Vec<String> = match self.any_text {
             true if outcome.stdout.trim().is_empty() => Vec::new(),
@@ -167,7 +168,8 @@ pub(super) fn unescaped(text: &str) -> Vec<u8> {
     escape.replace_all(text.as_bytes(), byte).into_owned()
 }
 
-/// Replaces what differs from run to run: addresses and folders by their names, ids, times and what is computed from them.
+/// Replaces what differs from run to run: addresses and folders by their names, ids, times and what
+/// is computed from them.
 fn neutral(line: &str, names: &[(String, &str)]) -> String {
     static ID: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(^|[^A-Za-z0-9_-])([A-Za-z0-9_-]{22})($|[^A-Za-z0-9_-])").expect("it is fixed")
@@ -216,7 +218,8 @@ fn neutral(line: &str, names: &[(String, &str)]) -> String {
         )
     };
 
-    // First, because a part of a token's secret can look like an id. The keys of SCRAM are as long, and are the same in each run.
+    // First, because a part of a token's secret can look like an id. The keys of SCRAM are as long,
+    // and are the same in each run.
     let secret = if line.contains("storedKey") {
         "$0"
     } else {
@@ -243,7 +246,8 @@ fn sorted(value: Value) -> Value {
     }
 }
 
-/// Writes `N` for each run of digits with its fraction and exponent, and for what a rate is when no time has passed.
+/// Writes `N` for each run of digits with its fraction and exponent, and for what a rate is when no
+/// time has passed.
 fn without_numbers(line: &str) -> String {
     let number = Regex::new(r"-?(\d+(\.(\d+|TIME))?(E-?\d+)?|\b(Infinity|NaN|TIME)\b)")
         .expect("the expression is fixed");

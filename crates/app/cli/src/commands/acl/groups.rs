@@ -80,11 +80,13 @@ pub(super) async fn warn_if_unmatched(admin: &Admin, acl: &AclBinding) {
     // If the brokers cannot be asked, the change fails, too, and says why.
     match has_groups(admin).await {
         Ok(false) => note!(
-            "warning: with Kafka's own authorizer, `{principal}` matches nobody; groups need Mainstem's broker"
+            "warning: with Kafka's own authorizer, `{principal}` matches nobody; groups need \
+             Mainstem's broker"
         ),
         Ok(true) if !principal.starts_with(GROUP_PREFIX) || principal.ends_with('*') => {
             note!(
-                "warning: `{principal}` matches nobody; write `User:NAME`, `User:*` or `Group:NAME`"
+                "warning: `{principal}` matches nobody; write `User:NAME`, `User:*` or \
+                 `Group:NAME`"
             );
         }
         Ok(true) if !is_membership(acl) => {
@@ -93,7 +95,8 @@ pub(super) async fn warn_if_unmatched(admin: &Admin, acl: &AclBinding) {
                 .is_ok_and(|all| all.iter().all(|it| it.pattern.name != *principal));
             if is_empty && lacks_login_groups(admin).await {
                 note!(
-                    "warning: `{principal}` has no members until `mainstem acl join` adds some, because {NO_LOGIN_GROUPS}"
+                    "warning: `{principal}` has no members until `mainstem acl join` adds some, \
+                     because {NO_LOGIN_GROUPS}"
                 );
             }
         }

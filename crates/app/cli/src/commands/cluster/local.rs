@@ -22,8 +22,8 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// Run a cluster of several nodes on this machine.
 ///
-/// Each node is a process of its own, a broker and a controller. Kill one to see how the others go on. Only programs on this
-/// machine can connect.
+/// Each node is a process of its own, a broker and a controller. Kill one to see how the others go
+/// on. Only programs on this machine can connect.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem cluster local
@@ -38,7 +38,8 @@ pub(crate) struct Arguments {
         allow_negative_numbers = true
     )]
     count: Option<i32>,
-    /// Data directory, which the next start opens again. Default: a temporary directory, which is deleted at the end.
+    /// Data directory, which the next start opens again. Default: a temporary directory, which is
+    /// deleted at the end.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// Print only one line of JSON, with all nodes, as soon as they are ready.
@@ -192,7 +193,8 @@ impl Cluster {
         }
     }
 
-    /// Stops all nodes, also those that somebody else started again, and returns when they have closed their logs.
+    /// Stops all nodes, also those that somebody else started again, and returns when they have
+    /// closed their logs.
     async fn stop(&mut self) {
         self.signal(process::terminate);
         while !self.processes.is_empty() {

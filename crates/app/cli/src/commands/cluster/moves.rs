@@ -1,4 +1,5 @@
-//! `mainstem cluster balance`, `decommission`, `maintenance` and `replicate`: show a plan of [`inspect::moves`], and carry it out.
+//! `mainstem cluster balance`, `decommission`, `maintenance` and `replicate`: show a plan of
+//! [`inspect::moves`], and carry it out.
 mod view;
 
 use crate::{
@@ -21,7 +22,8 @@ use view::{Bar, PlanDocument};
 
 /// Spread replicas and leaders evenly over the brokers.
 ///
-/// It shows the plan and asks before it moves anything. If it is interrupted, the same command continues.
+/// It shows the plan and asks before it moves anything. If it is interrupted, the same command
+/// continues.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem cluster balance
@@ -78,7 +80,8 @@ pub(crate) struct Replicate {
 
 /// Move the leaders off a node, and wait until it is safe to stop it.
 ///
-/// It exits with 0 when the node can be stopped without harm to clients. The leaders stay away until you use --end.
+/// It exits with 0 when the node can be stopped without harm to clients. The leaders stay away
+/// until you use --end.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem cluster maintenance 2
@@ -111,13 +114,15 @@ struct MoveArguments {
     /// Only show the plan.
     #[arg(long, conflicts_with = "execute")]
     dry_run: bool,
-    /// Bytes that each broker sends and receives per second for the moves, such as 500KiB or 1GB, or `none`.
+    /// Bytes that each broker sends and receives per second for the moves, such as 500KiB or 1GB,
+    /// or `none`.
     #[arg(long, value_name = "RATE", default_value = "50MiB", value_parser = throttle, allow_hyphen_values = true)]
     throttle: Throttle,
     /// Maximum number of partitions that one broker copies at once.
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..))]
     batch_size: u16,
-    /// Disk space that the moves leave free, such as 20GiB. Default: 5 % of each disk, and at most 1 GiB.
+    /// Disk space that the moves leave free, such as 20GiB. Default: 5 % of each disk, and at most
+    /// 1 GiB.
     #[arg(long, value_name = "SIZE", value_parser = size)]
     min_free: Option<u64>,
     /// Give up when nothing has moved for this long, such as 30s or 1h.
@@ -331,8 +336,10 @@ pub(super) async fn decommission(arguments: Decommission) -> Result<(), Failure>
 fn after_removal(proposal: &Proposal, id: NodeId) -> String {
     let next = match (proposal.is_controller(id), proposal.cluster().is_alive(id)) {
         (true, _) => format!(
-            "; it is still a controller, and votes: either restart it with process.roles=controller, or take it out of the quorum \
-             with `mainstem kafka-metadata-quorum remove-controller --controller-id {id} ...` before you stop it for good"
+            "; it is still a controller, and votes: either restart it with \
+             process.roles=controller, or take it out of the quorum with `mainstem \
+             kafka-metadata-quorum remove-controller --controller-id {id} ...` before you stop it \
+             for good"
         ),
         (false, true) => {
             "; stop its process now: if it is started again, it joins as an empty broker".to_owned()
@@ -378,7 +385,8 @@ pub(super) async fn maintenance(arguments: Maintenance) -> Result<(), Failure> {
         (false, false) => {
             execute(proposal).await?;
             note!(
-                "it is safe to stop node {node}; when it runs again, use `mainstem cluster maintenance {node} --end`"
+                "it is safe to stop node {node}; when it runs again, use `mainstem cluster \
+                 maintenance {node} --end`"
             );
         }
     }
@@ -408,7 +416,8 @@ async fn execute(proposal: Proposal) -> Result<Progress, Failure> {
         Ok(result) => result.map_err(failure),
         Err(exit) => {
             note!(
-                "interrupted; moves that have begun go on, and the same command continues with the others"
+                "interrupted; moves that have begun go on, and the same command continues with \
+                 the others"
             );
             Err(Failure::ended(exit))
         }
@@ -477,7 +486,8 @@ fn past_obstacle(obstacle: &Obstacle) -> String {
             possible: possible @ 1..,
             ..
         } => format!(
-            "add or start a broker, or choose fewer replicas with `mainstem cluster replicate {} -r {possible}`",
+            "add or start a broker, or choose fewer replicas with `mainstem cluster replicate {} \
+             -r {possible}`",
             partition.topic
         ),
         Obstacle::TooFewRacks { .. } => {
@@ -496,7 +506,8 @@ fn past_pause(pause: Option<&Pause>) -> String {
         None => "raise --throttle".to_owned(),
     };
     format!(
-        "{first}, and run the command again; `mainstem cluster balance --cancel` cancels the running moves"
+        "{first}, and run the command again; `mainstem cluster balance --cancel` cancels the \
+         running moves"
     )
 }
 

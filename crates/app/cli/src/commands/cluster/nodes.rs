@@ -1,7 +1,8 @@
 //! The data directories of `mainstem cluster local`, one for each node.
 //!
-//! The file `server.properties` in a node's directory has everything that is known of the node. So anybody can start it alone, and a
-//! change in the file also counts for the next start of the cluster.
+//! The file `server.properties` in a node's directory has everything that is known of the node. So
+//! anybody can start it alone, and a change in the file also counts for the next start of the
+//! cluster.
 use crate::{
     commands::dev,
     failure::{Exit, Failure},
@@ -213,8 +214,9 @@ fn settings(id: i32, count: i32, [listeners, voters, log_dirs]: [String; 3]) -> 
             replicas.to_string(),
         ),
         ("share.coordinator.state.topic.min.isr", in_sync.to_string()),
-        // Somebody who kills a node to see what happens does not want to wait for Kafka's 9 seconds. There is no network that could be
-        // slow for a moment. The last node to stop waits as long for controllers that are gone.
+        // Somebody who kills a node to see what happens does not want to wait for Kafka's 9
+        // seconds. There is no network that could be slow for a moment. The last node to stop waits
+        // as long for controllers that are gone.
         ("broker.session.timeout.ms", "3000".to_owned()),
         ("broker.heartbeat.interval.ms", "500".to_owned()),
         // A developer starts one consumer and wants it to read at once.

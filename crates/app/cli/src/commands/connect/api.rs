@@ -47,7 +47,8 @@ impl Api {
 
         let response = request.send_blocking().map_err(|error| {
             let step =
-                "start one with `mainstem connect run` or `mainstem dev`, or choose another with --url";
+                "start one with `mainstem connect run` or `mainstem dev`, or choose another with \
+                 --url";
             rest::failure(&error, "a Connect worker", step)
         })?;
         let body = response.body.trim_ascii();

@@ -18,8 +18,9 @@ use inspect::dead_letters::{self, Error, InDoubt, Obstacle, Options, Report};
 pub(crate) enum Command {
     /// Send the records of a dead letter queue back to their topics, or to another one.
     ///
-    /// Each record is sent once. The cluster remembers that in the group `mainstem-dlq-replay`, for as long as it keeps the
-    /// offsets of groups. All consumers of the topic get the records again, not only the connector.
+    /// Each record is sent once. The cluster remembers that in the group `mainstem-dlq-replay`, for
+    /// as long as it keeps the offsets of groups. All consumers of the topic get the records again,
+    /// not only the connector.
     #[command(before_help = "Examples:
   mainstem connect dlq replay orders-dlq --dry-run
   mainstem connect dlq replay orders-dlq
@@ -32,7 +33,8 @@ pub(crate) struct Replay {
     /// Topic of the dead letter queue.
     #[arg(value_name = "TOPIC", add = ArgValueCompleter::new(completion::topics))]
     topic: String,
-    /// Topic for the records. Default: the one in the header `__connect.errors.topic` of each record.
+    /// Topic for the records. Default: the one in the header `__connect.errors.topic` of each
+    /// record.
     #[arg(long, value_name = "TOPIC", add = ArgValueCompleter::new(completion::topics))]
     to: Option<String>,
     /// Send only the records of this connector, if several share the queue.
@@ -44,8 +46,8 @@ pub(crate) struct Replay {
     /// What to do with records that an interrupted replay may have sent.
     #[arg(long, value_name = "ACTION", value_enum)]
     interrupted: Option<InterruptedAction>,
-    /// Skip records that cannot be replayed: those without headers, those that were too large, and records of sources that were not
-    /// finished.
+    /// Skip records that cannot be replayed: those without headers, those that were too large, and
+    /// records of sources that were not finished.
     #[arg(long)]
     skip_others: bool,
     /// Keep the headers with the error context.

@@ -8,7 +8,8 @@ use web::Method;
 
 /// Keep a topic as an Iceberg table, from its first record on.
 ///
-/// It creates the connector `iceberg-TOPIC`, which creates the table, follows changes of the schema, and commits every 30 seconds.
+/// It creates the connector `iceberg-TOPIC`, which creates the table, follows changes of the
+/// schema, and commits every 30 seconds.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem connect iceberg clicks --format json --warehouse /data/lake
@@ -29,7 +30,8 @@ pub(crate) struct Arguments {
     /// Name of the table. Default: `kafka.TOPIC`, with `_` for dots and hyphens.
     #[arg(long, value_name = "NAMESPACE.TABLE")]
     table: Option<String>,
-    /// Keep one row for each key, and apply tombstones and Debezium's change events. Keys have the format of the values.
+    /// Keep one row for each key, and apply tombstones and Debezium's change events. Keys have the
+    /// format of the values.
     #[arg(long)]
     upsert: bool,
     /// For upserts with keys that are plain text: the column whose value the key is.
@@ -38,7 +40,8 @@ pub(crate) struct Arguments {
     /// How a new table is partitioned, such as `region,day(at)`.
     #[arg(long, value_name = "TERMS")]
     partition_by: Option<String>,
-    /// A further setting of the connector, such as `name` or `value.converter.schema.registry.url`. Can be repeated.
+    /// A further setting of the connector, such as `name` or `value.converter.schema.registry.url`.
+    /// Can be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = key_value)]
     settings: Vec<(String, String)>,
     #[command(flatten)]

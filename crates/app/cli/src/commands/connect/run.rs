@@ -1,4 +1,5 @@
-//! `mainstem connect run`: runs a worker. This module also reads the files that describe connectors.
+//! `mainstem connect run`: runs a worker. This module also reads the files that describe
+//! connectors.
 use crate::{
     commands::roles,
     failure::{Exit, Failure},
@@ -22,8 +23,8 @@ use std::{
   mainstem connect run worker.properties file-source.json
   mainstem connect run --override bootstrap.servers=kafka:9092 source.json")]
 pub(crate) struct Arguments {
-    /// File with the worker's settings, such as Kafka's connect-standalone.properties, and files with connectors, as JSON or
-    /// in the form of `.properties`.
+    /// File with the worker's settings, such as Kafka's connect-standalone.properties, and files
+    /// with connectors, as JSON or in the form of `.properties`.
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Setting of the worker that wins over the file. Repeatable.
@@ -127,7 +128,8 @@ fn read(path: &PathBuf) -> Result<Content, Failure> {
         .map_err(|error| failed(&error))
 }
 
-/// Returns the first line of a text in which only comments, or a Markdown code fence, stand before JSON.
+/// Returns the first line of a text in which only comments, or a Markdown code fence, stand before
+/// JSON.
 fn before_json(text: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(text);
     let is_comment = |line: &str| {
@@ -153,7 +155,8 @@ pub(super) fn read_json(path: &PathBuf) -> Result<Value, Failure> {
     }
 }
 
-/// Reads a connector's name and settings. JSON has them as `{"name", "config"}`, as for the REST API, or all in one.
+/// Reads a connector's name and settings. JSON has them as `{"name", "config"}`, as for the REST
+/// API, or all in one.
 pub(super) fn read_connector(path: &PathBuf) -> Result<(String, Map<String, Value>), Failure> {
     let mut settings = match read(path)? {
         Content::Properties(properties) if properties.is_empty() => {

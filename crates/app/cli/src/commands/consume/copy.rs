@@ -1,4 +1,5 @@
-//! The loop of `consume`: reads batches and writes records, until the end, the count, a signal or a closed pipe.
+//! The loop of `consume`: reads batches and writes records, until the end, the count, a signal or a
+//! closed pipe.
 use super::{
     decode::{Decoder, Part},
     format::RecordView,
@@ -140,7 +141,8 @@ impl ConsumeLoop<'_> {
             if self.group.is_some() {
                 output.write_to(out)?;
                 out.flush()?;
-                // If the count ends in the middle of a batch, only the records before it are committed.
+                // If the count ends in the middle of a batch, only the records before it are
+                // committed.
                 let next = output
                     .next
                     .get(&batch.at)
@@ -227,7 +229,8 @@ struct Output {
 }
 
 impl Output {
-    /// Adds the records of a batch to the buffer, up to the offset `stop` and the loop's maximum count.
+    /// Adds the records of a batch to the buffer, up to the offset `stop` and the loop's maximum
+    /// count.
     fn take(
         &mut self,
         parameters: &mut ConsumeLoop<'_>,

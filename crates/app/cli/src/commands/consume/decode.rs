@@ -1,7 +1,8 @@
 //! Turns the keys and values that have a schema into JSON.
 //!
-//! Other data can begin like a schema id. So bytes count as a record with a schema only if the registry has the id and the
-//! rest fits that schema. All others stay as they are. The registry is not looked for until a record needs it.
+//! Other data can begin like a schema id. So bytes count as a record with a schema only if the
+//! registry has the id and the rest fits that schema. All others stay as they are. The registry is
+//! not looked for until a record needs it.
 use crate::{
     failure::{Exit, Failure},
     schema_registry::{Api, Settings, discover},
@@ -16,7 +17,8 @@ use std::{
 
 /// How long the registry is left alone after it has failed, or has lacked an id.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-/// How many unknown ids of a topic's keys or values are asked for in that time. Binary data has endless ones.
+/// How many unknown ids of a topic's keys or values are asked for in that time. Binary data has
+/// endless ones.
 const MAX_MISSES: usize = 20;
 /// Bytes with a higher id are most likely other data, so nothing is said if they cannot be decoded.
 const MAX_LIKELY_ID: i32 = 1 << 20;
@@ -55,7 +57,8 @@ pub(super) struct Decoder {
     pub(super) unwraps: bool,
     /// Whether Avro's dates and times become text. `produce --schema` reads only their numbers.
     pub(super) has_dates: bool,
-    /// Whether a failure of the registry ends the command. Otherwise records are written as they are meanwhile.
+    /// Whether a failure of the registry ends the command. Otherwise records are written as they
+    /// are meanwhile.
     is_strict: bool,
     registry: Option<(Api, RecordDecoder)>,
     failed_at: Option<Instant>,
@@ -214,7 +217,8 @@ impl Decoder {
             return Ok(None);
         }
 
-        // In strict mode, only a failure for unlikely bytes gets here, and it must not hide one for likely bytes.
+        // In strict mode, only a failure for unlikely bytes gets here, and it must not hide one for
+        // likely bytes.
         if is_recent(self.failed_at) && !(self.is_strict && candidate.has_likely_id()) {
             return self.stay_raw(candidate, "the schema registry cannot be asked");
         }
@@ -334,7 +338,8 @@ impl Decoder {
             let part = candidate.part.name();
             let problem = terminal::visible(problem);
             note!(
-                "warning: the {part} at offset {offset} of `{topic}` seems to have the schema {id}, but {problem}; such {part}s are written as they are"
+                "warning: the {part} at offset {offset} of `{topic}` seems to have the schema \
+                 {id}, but {problem}; such {part}s are written as they are"
             );
         }
         Ok(None)
@@ -350,8 +355,8 @@ fn findings<'a>(
         .expect("the topic was added")[candidate.part as usize]
 }
 
-/// Whether the schema is registered for this part of the topic, or under a name that is not that of any topic. If the
-/// registry does not tell, the bytes stay as they are.
+/// Whether the schema is registered for this part of the topic, or under a name that is not that of
+/// any topic. If the registry does not tell, the bytes stay as they are.
 fn belongs_to_topic(api: &Api, candidate: &Candidate<'_>) -> bool {
     let Some(id) = candidate.id.number() else {
         return true;

@@ -18,9 +18,10 @@
 //! | `%i` | number of the record in this run, from 1 |
 //! | `%%` `%{` `%}` | these characters |
 //!
-//! Text can be written as `{hex}`, `{base64}` or `{base64raw}`. Numbers can be written as `{ascii}`, `{hex8}` to
-//! `{hex64}`, `{big8}` to `{big64}`, `{little8}` to `{little64}` or `{byte}`. Where the two tools differ, a verb means
-//! what it means in kcat: rpk's `%T` is the length of the topic.
+//! Text can be written as `{hex}`, `{base64}` or `{base64raw}`. Numbers can be written as
+//! `{ascii}`, `{hex8}` to `{hex64}`, `{big8}` to `{big64}`, `{little8}` to `{little64}` or
+//! `{byte}`. Where the two tools differ, a verb means what it means in kcat: rpk's `%T` is the
+//! length of the topic.
 use super::decode::Decoded;
 use crate::text;
 use client::consumer::{Record, RecordBatch};
@@ -163,8 +164,8 @@ impl Notation {
             "little16" => Self::Little(2),
             other => {
                 return Err(format!(
-                    "`{{{other}}}` is not a format of numbers; use ascii, hex8 to hex64, big8 to big64, little8 to \
-                     little64 or byte"
+                    "`{{{other}}}` is not a format of numbers; use ascii, hex8 to hex64, big8 to \
+                     big64, little8 to little64 or byte"
                 ));
             }
         })
@@ -185,8 +186,8 @@ impl Notation {
 }
 
 impl Template {
-    /// Whether the format itself has control characters other than newlines and tabs. Then the user wants the terminal
-    /// to obey them.
+    /// Whether the format itself has control characters other than newlines and tabs. Then the user
+    /// wants the terminal to obey them.
     pub(crate) fn has_control(&self) -> bool {
         let has = |bytes: &[u8]| {
             bytes
@@ -342,7 +343,8 @@ pub(crate) fn tokens(format: &str) -> Result<Vec<Token<'_>>, String> {
     Ok(tokens)
 }
 
-/// Returns the text between `{` at the front and its closing `}`. `%{` and `%}` are plain characters.
+/// Returns the text between `{` at the front and its closing `}`. `%{` and `%}` are plain
+/// characters.
 fn braces(text: &str) -> Result<Option<&str>, String> {
     if !text.starts_with('{') {
         return Ok(None);

@@ -1,7 +1,7 @@
 //! Notices that nothing comes any more because no broker sends it.
 //!
-//! The client retries for as long as it is polled, and reports nothing meanwhile. But a person who waits
-//! must learn that the broker is gone, and a command with an end must not wait for ever.
+//! The client retries for as long as it is polled, and reports nothing meanwhile. But a person who
+//! waits must learn that the broker is gone, and a command with an end must not wait for ever.
 use crate::failure::{Exit, Failure, connection, description_of};
 use client::{Cluster, Consumer, Error, TopicPartition};
 use protocol::MetadataRequest;
@@ -145,7 +145,8 @@ pub(super) struct Progress {
     limit: Option<Duration>,
     /// Whether a member of a group needs a partition to reach its end.
     needs_partition: bool,
-    /// How long polls have waited in vain. Time in which the command itself was stopped does not count.
+    /// How long polls have waited in vain. Time in which the command itself was stopped does not
+    /// count.
     waited: Duration,
     /// The sum of all positions, and the number of partitions.
     position: (i64, usize),
@@ -161,8 +162,8 @@ impl Progress {
         }
     }
 
-    /// Must be called after each poll that returned nothing, with the time that it waited. Returns what has been missing
-    /// for as long as the limit.
+    /// Must be called after each poll that returned nothing, with the time that it waited. Returns
+    /// what has been missing for as long as the limit.
     pub(super) fn missing(&mut self, waited: Duration, consumer: &Consumer) -> Option<Missing> {
         let limit = self.limit?;
         let assigned = consumer.assignment();
@@ -204,7 +205,8 @@ pub(super) async fn explain(cluster: &Cluster, missing: &Missing, limit: Duratio
     let seconds = limit.as_secs_f64();
     let Missing::Records(at) = missing else {
         let what = format!(
-            "this member got no partition for {seconds} s, because other members of the group have all"
+            "this member got no partition for {seconds} s, because other members of the group \
+             have all"
         );
         return Failure::new(Exit::Timeout, what).next_step("`mainstem group describe` shows them");
     };

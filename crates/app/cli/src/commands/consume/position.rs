@@ -10,7 +10,8 @@
 //! | `@T`, `@T:`, `@T:U`, `@:U` | by time; `U` may be `end`, or a span after `T` |
 //! | `s@MS`, `e@MS` | kcat's: from and until a time in milliseconds |
 //!
-//! A time is milliseconds since 1970 (seconds with nine or ten digits), a date, a date and time, or how long ago: `-1h`.
+//! A time is milliseconds since 1970 (seconds with nine or ten digits), a date, a date and time, or
+//! how long ago: `-1h`.
 use crate::times::{self, time};
 use client::{TopicPartition, admin::OffsetSpec, consumer::Start};
 use std::{collections::BTreeMap, str::FromStr};
@@ -53,13 +54,15 @@ impl Span {
         }
     }
 
-    /// Whether the first and last offsets of the partitions are needed to find the start and the stop.
+    /// Whether the first and last offsets of the partitions are needed to find the start and the
+    /// stop.
     pub(crate) fn needs_bounds(self) -> bool {
         matches!(self.from, Some(Position::AfterStart(_)))
             || !matches!(self.until, None | Some(Position::End))
     }
 
-    /// Returns the first offset of the span if the partition had all of its records once and has none of them any more.
+    /// Returns the first offset of the span if the partition had all of its records once and has
+    /// none of them any more.
     pub(crate) fn deleted_from(self, bounds: &Bounds) -> Option<i64> {
         let from = match self.from {
             None | Some(Position::Start) => 0,
@@ -175,7 +178,8 @@ fn point(text: &str) -> Option<Position> {
     }
 }
 
-/// Reads `T`, `T:`, `:U` or `T:U`. A time can contain colons, so it tries every colon as the separator.
+/// Reads `T`, `T:`, `:U` or `T:U`. A time can contain colons, so it tries every colon as the
+/// separator.
 fn times_of(text: &str) -> Result<Span, String> {
     let whole = time(text).map(|ms| Span {
         from: Some(Position::Time(ms)),

@@ -7,7 +7,8 @@ use terminal::visible;
 /// The output format of a run.
 #[derive(Clone, Debug)]
 pub(super) enum Renderer {
-    /// The value, byte for byte unless it has been decoded. Lines that were produced come back unchanged.
+    /// The value, byte for byte unless it has been decoded. Lines that were produced come back
+    /// unchanged.
     Value {
         key_delimiter: Option<Vec<u8>>,
         delimiter: Vec<u8>,
@@ -64,8 +65,8 @@ impl Renderer {
     }
 }
 
-/// Writes a row. The widths of the columns are fixed, because later rows are not known yet. A long cell moves the rest
-/// of its row.
+/// Writes a row. The widths of the columns are fixed, because later rows are not known yet. A long
+/// cell moves the rest of its row.
 fn table_row(out: &mut Vec<u8>, found: &RecordView<'_>) {
     let record = &found.record;
     let headers = record
@@ -85,7 +86,8 @@ fn table_row(out: &mut Vec<u8>, found: &RecordView<'_>) {
     out.extend_from_slice(line.as_bytes());
 }
 
-/// Returns a key or value for people: `-` for null, and control characters escaped so that a row stays a row.
+/// Returns a key or value for people: `-` for null, and control characters escaped so that a row
+/// stays a row.
 fn cell(bytes: Option<&[u8]>) -> String {
     let Some(bytes) = bytes else {
         return "-".to_owned();
@@ -100,10 +102,11 @@ fn time(timestamp: i64) -> Option<String> {
     Some(format!("{known:.3}"))
 }
 
-/// Writes one object and a newline. Bytes that are not UTF-8 are written as base64, in the fields `key_base64` and
-/// `value_base64`. `mainstem produce --json` reads the line back.
+/// Writes one object and a newline. Bytes that are not UTF-8 are written as base64, in the fields
+/// `key_base64` and `value_base64`. `mainstem produce --json` reads the line back.
 ///
-/// A key or value with a schema also has the field `…_decoded`, and `…_schema_id` if the schema is in a registry.
+/// A key or value with a schema also has the field `…_decoded`, and `…_schema_id` if the schema is
+/// in a registry.
 fn json(out: &mut Vec<u8>, found: &RecordView<'_>) {
     let record = &found.record;
     out.extend_from_slice(b"{\"topic\":");

@@ -20,7 +20,8 @@ const HTTP_PORTS: &[u16] = &[
 const POSTGRES_PORT: u16 = 15432;
 /// Maximum number of ports that are tried if the user chose none.
 const MAX_PORT_ATTEMPTS: u16 = 100;
-/// The listener for the roles of this process, which may not be able to reach an advertised address.
+/// The listener for the roles of this process, which may not be able to reach an advertised
+/// address.
 pub(super) const INTERNAL: &str = "INTERNAL";
 
 /// An address that clients are told to connect to.
@@ -139,7 +140,8 @@ impl Network<'_> {
         }
     }
 
-    /// Returns the host at which clients reach this process, unless that is the usual loopback address.
+    /// Returns the host at which clients reach this process, unless that is the usual loopback
+    /// address.
     pub(super) fn public_host(&self) -> Option<String> {
         let address = self.first_address(0);
         let host = address.rsplit_once(':')?.0.trim_matches(['[', ']']);
@@ -151,19 +153,22 @@ impl Network<'_> {
         let mut warnings = Vec::new();
         if !self.listen.to_canonical().is_loopback() {
             warnings.push(format!(
-                "the ports on {} have no login: everybody who reaches them can read and delete all data, and use this user's \
-                 files through connectors; expose them only on a trusted network",
+                "the ports on {} have no login: everybody who reaches them can read and delete \
+                 all data, and use this user's files through connectors; expose them only on a \
+                 trusted network",
                 self.listen
             ));
         }
         if self.listen.is_unspecified() && self.advertised.is_empty() {
-            let warning = "Kafka's clients are sent to the loopback address; for those on other machines, add --advertise HOST";
+            let warning = "Kafka's clients are sent to the loopback address; for those on other machines, \
+                 add --advertise HOST";
             warnings.push(warning.to_owned());
         }
         warnings
     }
 
-    /// Fails if the address is not one of this machine, before it looks as if all its ports were in use.
+    /// Fails if the address is not one of this machine, before it looks as if all its ports were in
+    /// use.
     pub(super) fn check(&self) -> Result<(), Failure> {
         match TcpListener::bind((self.listen, 0)) {
             Err(error) if error.kind() == ErrorKind::AddrNotAvailable => Err(Failure::new(
@@ -175,8 +180,8 @@ impl Network<'_> {
         }
     }
 
-    /// Binds the requested port for a role. Without one, binds the first free port from the default on that is not the
-    /// default of another role.
+    /// Binds the requested port for a role. Without one, binds the first free port from the default
+    /// on that is not the default of another role.
     pub(super) fn listener(
         &self,
         role: &'static str,
@@ -199,8 +204,8 @@ impl Network<'_> {
         Ok(first?)
     }
 
-    /// Binds the port for PostgreSQL's protocol. Unless one is requested, any will do, without a note: scripts that choose all
-    /// other ports do not know this one.
+    /// Binds the port for PostgreSQL's protocol. Unless one is requested, any will do, without a
+    /// note: scripts that choose all other ports do not know this one.
     pub(super) fn postgres_listener(
         &self,
         requested: Option<u16>,
@@ -213,8 +218,8 @@ impl Network<'_> {
             .map_or_else(|| bind(requested.unwrap_or(0)), Ok)
     }
 
-    /// Returns the requested port. Without one, returns the first free port from the default on, and prints a note if that
-    /// is not the default.
+    /// Returns the requested port. Without one, returns the first free port from the default on,
+    /// and prints a note if that is not the default.
     pub(super) fn port(
         &self,
         requested: Option<u16>,
@@ -236,7 +241,8 @@ impl Network<'_> {
 
         if free != default {
             note!(
-                "port {default} is in use, so the broker uses port {free}; {option} chooses another"
+                "port {default} is in use, so the broker uses port {free}; {option} chooses \
+                 another"
             );
         }
         Ok(free)
@@ -295,12 +301,14 @@ mod tests {
             (
                 "0.0.0.0",
                 &["127.0.0.1", ":2"],
-                "PLAINTEXT://0.0.0.0:1,PLAINTEXT_2://0.0.0.0:2 PLAINTEXT://127.0.0.1:1,PLAINTEXT_2://:2",
+                "PLAINTEXT://0.0.0.0:1,PLAINTEXT_2://0.0.0.0:2 \
+                 PLAINTEXT://127.0.0.1:1,PLAINTEXT_2://:2",
             ),
             (
                 "0.0.0.0",
                 &["a:3"],
-                "PLAINTEXT://0.0.0.0:1,INTERNAL://127.0.0.1:0 PLAINTEXT://a:3,INTERNAL://127.0.0.1:0",
+                "PLAINTEXT://0.0.0.0:1,INTERNAL://127.0.0.1:0 \
+                 PLAINTEXT://a:3,INTERNAL://127.0.0.1:0",
             ),
         ] {
             assert_eq!(listeners(listen, advertised).as_deref(), Some(expected));

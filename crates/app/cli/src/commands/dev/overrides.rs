@@ -28,8 +28,13 @@ impl Overrides {
         let mut all = Self::default();
         for (key, value) in given {
             if FIXED.iter().any(|part| key.contains(part)) {
-                return Err(Failure::new(Exit::Usage, format!("`mainstem dev` sets `{key}` itself")).next_step(
-                    "use --listen, --advertise and its options for ports and the data directory, or run the role by itself, as with `mainstem server`",
+                return Err(Failure::new(
+                    Exit::Usage,
+                    format!("`mainstem dev` sets `{key}` itself"),
+                )
+                .next_step(
+                    "use --listen, --advertise and its options for ports and the data directory, \
+                     or run the role by itself, as with `mainstem server`",
                 ));
             }
 

@@ -218,7 +218,8 @@ impl Iterator for Segment {
     }
 }
 
-/// Counts the damaged places. Each one gives a warning. The command continues, and fails at its end.
+/// Counts the damaged places. Each one gives a warning. The command continues, and fails at its
+/// end.
 #[derive(Debug, Default)]
 pub(super) struct Damage(u64);
 
@@ -321,7 +322,8 @@ pub(super) fn records(path: &Path, format: Format, damage: &mut Damage) -> Resul
     out.finish()
 }
 
-/// Returns the topic from the name of the file's folder, which is `TOPIC-PARTITION`, or `TOPIC-PARTITION.ID-STATE` while it is moved or deleted.
+/// Returns the topic from the name of the file's folder, which is `TOPIC-PARTITION`, or
+/// `TOPIC-PARTITION.ID-STATE` while it is moved or deleted.
 fn topic_of(path: &Path) -> Option<String> {
     let path = std::path::absolute(path).ok()?;
     Some(
@@ -407,7 +409,8 @@ fn shown_control(key: &[u8]) -> String {
         .map_or_else(|error| error.to_string(), |kind| format!("{kind:?}"))
 }
 
-/// Hides passwords. The metadata log has them in clear text, as Kafka's has, and people paste this output elsewhere.
+/// Hides passwords. The metadata log has them in clear text, as Kafka's has, and people paste this
+/// output elsewhere.
 fn without_secrets(record: Decoded) -> Decoded {
     const HIDDEN: Text = Text::from_static("(hidden)");
     match record {

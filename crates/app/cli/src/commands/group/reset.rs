@@ -28,7 +28,8 @@ pub(crate) struct Reset {
     /// Group to change. One that does not exist is created as a consumer group.
     #[arg(value_name = "GROUP", add = ArgValueCompleter::new(completion::groups))]
     group: String,
-    /// Topic to change, or some of its partitions. Repeatable. Default: all partitions with a committed offset.
+    /// Topic to change, or some of its partitions. Repeatable. Default: all partitions with a
+    /// committed offset.
     #[arg(long = "topic", value_name = "TOPIC[:N,N...]", value_parser = super::selection, add = ArgValueCompleter::new(completion::topics))]
     topics: Vec<PartitionSelection>,
     /// Move to the first record.
@@ -43,18 +44,19 @@ pub(crate) struct Reset {
     /// Move to this offset, or to the nearest one that the log has.
     #[arg(long, value_name = "N")]
     to_offset: Option<i64>,
-    /// Move to the first record at this time or later: 2026-11-22T10:00:00Z, 2026-11-22, milliseconds since 1970, or how
-    /// long ago, such as 24h or 7d.
+    /// Move to the first record at this time or later: 2026-11-22T10:00:00Z, 2026-11-22,
+    /// milliseconds since 1970, or how long ago, such as 24h or 7d.
     #[arg(long, value_name = "TIME", value_parser = times::time)]
     to_datetime: Option<i64>,
-    /// Move to the first record of the last hour (1h or PT1H), the last 7 days (7d or P7D) and so on.
+    /// Move to the first record of the last hour (1h or PT1H), the last 7 days (7d or P7D) and so
+    /// on.
     #[arg(long, value_name = "SPAN", value_parser = |text: &str| ago(text, &Zoned::now()))]
     by_duration: Option<i64>,
     /// Move forward by this many records, or back if the number is negative.
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     shift_by: Option<i64>,
-    /// Move to the offsets in this file. Its lines are `topic,partition,offset`, or the output of `group offsets -o
-    /// ndjson`.
+    /// Move to the offsets in this file. Its lines are `topic,partition,offset`, or the output of
+    /// `group offsets -o ndjson`.
     #[arg(long, value_name = "FILE")]
     from_file: Option<PathBuf>,
     /// Change the offsets without asking.
@@ -127,8 +129,8 @@ pub(super) async fn run(arguments: Reset) -> Result<(), Failure> {
     );
     if !arguments.execute && !arguments.dry_run && !can_ask() {
         note!(
-            "warning: nothing was changed, because there is no terminal on which to ask; use --execute to change the \
-             offsets, or --dry-run to only show them"
+            "warning: nothing was changed, because there is no terminal on which to ask; use \
+             --execute to change the offsets, or --dry-run to only show them"
         );
         return Ok(());
     }

@@ -26,11 +26,12 @@ pub(super) struct SchemaArguments {
     /// Protobuf message of the keys.
     #[arg(long, value_name = "NAME", requires = "key_schema")]
     key_message: Option<String>,
-    /// Do not ask the registry whether the topic has a schema, and do not warn of records without it.
+    /// Do not ask the registry whether the topic has a schema, and do not warn of records without
+    /// it.
     #[arg(long)]
     raw: bool,
-    /// URL of the schema registry. Default: `$MAINSTEM_REGISTRY_URL`, then `schema.registry.url` of the profile, then the
-    /// registry of the cluster.
+    /// URL of the schema registry. Default: `$MAINSTEM_REGISTRY_URL`, then `schema.registry.url` of
+    /// the profile, then the registry of the cluster.
     #[arg(long, value_name = "URL")]
     registry: Option<String>,
 }
@@ -119,7 +120,8 @@ fn find(api: &Api, argument: &str, subject: &str) -> Result<(i32, ParsedSchema),
         let id = number(
             &known.map_or_else(|| files::register(api, subject, &definition, false), Ok)?["id"],
         );
-        // The registry may have normalised it, and readers count the messages of what it has stored.
+        // The registry may have normalised it, and readers count the messages of what it has
+        // stored.
         files::by_id(api, &id.to_string())?
     } else {
         let (subject, version) = files::split_version(argument);

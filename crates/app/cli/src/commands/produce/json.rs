@@ -1,8 +1,9 @@
 //! Reads records as JSON, one object per line, as `mainstem consume -o json` writes them.
 //!
-//! `value` is required, so that a typing error never becomes a tombstone. The other fields are optional. A value that
-//! is an object, an array, a number or a boolean is sent as its JSON text, unchanged. kcat's names `payload` and `ts`
-//! work too. Fields such as `offset`, which say where a record was found, are ignored. Any other field is an error.
+//! `value` is required, so that a typing error never becomes a tombstone. The other fields are
+//! optional. A value that is an object, an array, a number or a boolean is sent as its JSON text,
+//! unchanged. kcat's names `payload` and `ts` work too. Fields such as `offset`, which say where a
+//! record was found, are ignored. Any other field is an error.
 use crate::text;
 use client::producer::Header;
 use serde::{
@@ -37,7 +38,8 @@ impl ParsedRecord<'_> {
     }
 }
 
-/// One line. Values are kept as their text, because a number or an object must arrive as it was written.
+/// One line. Values are kept as their text, because a number or an object must arrive as it was
+/// written.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Line<'a> {
@@ -126,7 +128,8 @@ impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
 /// The next step for a line of JSON that was not meant as a record in this form.
 const SEND_LINE: &str = "to send the line itself, remove --json";
 
-/// `have_schemas` tells for the key and the value whether they will be encoded. A string then keeps its quotes.
+/// `have_schemas` tells for the key and the value whether they will be encoded. A string then keeps
+/// its quotes.
 pub(super) fn parse(line: &[u8], have_schemas: [bool; 2]) -> Result<ParsedRecord<'_>, String> {
     match line.trim_ascii_start().first() {
         Some(b'{') => {}
@@ -180,7 +183,8 @@ pub(super) fn parse(line: &[u8], have_schemas: [bool; 2]) -> Result<ParsedRecord
     })
 }
 
-/// Returns the JSON that a schema will encode. Only a plain `null` is a tombstone, and not a decoded one.
+/// Returns the JSON that a schema will encode. Only a plain `null` is a tombstone, and not a
+/// decoded one.
 fn json_text<'a>(
     name: &str,
     decoded: Option<&'a RawValue>,
@@ -295,8 +299,8 @@ fn shortened(raw: &str) -> Cow<'_, str> {
 /// Returns the parser's message in the words of JSON, not of Rust.
 fn explain(error: &serde_json::Error) -> String {
     if error.is_eof() {
-        return "it ends in the middle of an object, and each line must be a whole one; `jq -c .` writes every object on \
-                one line"
+        return "it ends in the middle of an object, and each line must be a whole one; `jq -c .` \
+             writes every object on one line"
             .to_owned();
     }
 
@@ -307,7 +311,8 @@ fn explain(error: &serde_json::Error) -> String {
         .and_then(|rest| rest.split_once('`'))
     {
         return format!(
-            "unknown field `{field}`: a record can have `value`, `key`, `headers`, `timestamp` and `partition`; {SEND_LINE}"
+            "unknown field `{field}`: a record can have `value`, `key`, `headers`, `timestamp` \
+             and `partition`; {SEND_LINE}"
         );
     }
 

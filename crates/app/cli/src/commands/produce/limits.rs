@@ -5,8 +5,8 @@ use client::{
     producer::{Codec, Compression, Config, Record},
 };
 
-/// The largest record that can be sent. A broker refuses a whole batch and does not say which line was too large. So
-/// this command checks large records before it sends them.
+/// The largest record that can be sent. A broker refuses a whole batch and does not say which line
+/// was too large. So this command checks large records before it sends them.
 pub(super) struct Limits<'a> {
     pub(super) cluster: &'a Cluster,
     /// Size of the largest record that the producer accepts.
@@ -19,7 +19,8 @@ pub(super) struct Limits<'a> {
 }
 
 impl<'a> Limits<'a> {
-    /// Almost no topic has a lower limit. The topic's limit is requested when the first record is larger.
+    /// Almost no topic has a lower limit. The topic's limit is requested when the first record is
+    /// larger.
     const LOOKUP_THRESHOLD: usize = 1000;
 
     pub(super) fn new(cluster: &'a Cluster, config: &Config) -> Self {

@@ -54,7 +54,8 @@ impl From<Error> for SendError {
 }
 
 impl SendError {
-    /// `sent` is the number of records before the invalid input. A user who corrects the input must know them.
+    /// `sent` is the number of records before the invalid input. A user who corrects the input must
+    /// know them.
     pub(super) fn failure(self, sent: u64) -> Failure {
         match self {
             Self::Input(failure) if sent > 0 => {
@@ -202,14 +203,16 @@ impl<'a> RecordSender<'a> {
                 .map_err(|error| broken(&error))?
             {
                 Step::Records(chunk) => {
-                    // PowerShell and Notepad write UTF-16. Its newline has two bytes, so the lines would be split wrongly.
+                    // PowerShell and Notepad write UTF-16. Its newline has two bytes, so the lines
+                    // would be split wrongly.
                     if is_first
                         && [b"\xff\xfe", b"\xfe\xff"]
                             .iter()
                             .any(|mark| chunk.starts_with(*mark))
                     {
                         note!(
-                            "warning: the input looks like UTF-16, and only UTF-8 is split into the right lines; convert it with `iconv -f UTF-16 -t UTF-8`"
+                            "warning: the input looks like UTF-16, and only UTF-8 is split into \
+                             the right lines; convert it with `iconv -f UTF-16 -t UTF-8`"
                         );
                     }
                     chunk
@@ -285,7 +288,8 @@ impl<'a> RecordSender<'a> {
             return Ok(());
         }
         let what = format!(
-            "record {} has no end within {} bytes, the largest size of a record (`max.request.size`)",
+            "record {} has no end within {} bytes, the largest size of a record \
+             (`max.request.size`)",
             self.progress.records + 1,
             self.limits.max_request_size
         );
@@ -294,8 +298,8 @@ impl<'a> RecordSender<'a> {
             .into())
     }
 
-    /// Must be called after each chunk. Shows the progress, lets the producer work, and fails if a record could not be
-    /// delivered.
+    /// Must be called after each chunk. Shows the progress, lets the producer work, and fails if a
+    /// record could not be delivered.
     async fn handed_over(&mut self, bytes: usize) -> Result<(), SendError> {
         self.progress.bytes += bytes as u64;
         self.progress.show();
@@ -391,8 +395,8 @@ impl<'a> RecordSender<'a> {
             .map_or((None, record), |delimiter| split_key(record, delimiter))
     }
 
-    /// Returns the error for a record that is too large, with every limit that is in the way. `unread` is the number of
-    /// bytes that follow those of the record, if it is known.
+    /// Returns the error for a record that is too large, with every limit that is in the way.
+    /// `unread` is the number of bytes that follow those of the record, if it is known.
     fn too_large(&self, record: &Record<'_>, which: &str, unread: Option<u64>) -> SendError {
         let (
             read,

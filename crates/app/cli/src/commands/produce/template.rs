@@ -1,7 +1,8 @@
 //! Reads records in a format of kcat's and rpk's verbs, for `produce -f`.
 //!
-//! A key or value ends where the next literal text of the format begins. If `%K`, `%V`, `%S` or `%R` gives its length
-//! before, it has that length. `%H` gives the number of headers that `%h{...}` reads. Without `%H` it reads one.
+//! A key or value ends where the next literal text of the format begins. If `%K`, `%V`, `%S` or
+//! `%R` gives its length before, it has that length. `%H` gives the number of headers that
+//! `%h{...}` reads. Without `%H` it reads one.
 use super::json::ParsedRecord;
 use crate::commands::consume::{Encoding, Notation, Token, tokens};
 use std::{borrow::Cow, str::FromStr};
@@ -59,7 +60,9 @@ impl FromStr for Template {
             };
             if after_text && !matches!(piece, Piece::Literal(_)) {
                 return Err(
-                    "two fields have nothing between them; put text there, or the length of the first field before it".to_owned()
+                    "two fields have nothing between them; put text there, or the length of the \
+                     first field before it"
+                        .to_owned(),
                 );
             }
             after_text = is_open;
@@ -103,7 +106,8 @@ fn pieces(format: &str, in_header: bool) -> Result<Vec<Piece>, String> {
             },
             other => {
                 return Err(format!(
-                    "`%{other}` does not work for input; use %k, %v, %K, %V, %R, %p, %T, %H or %h{{...}}"
+                    "`%{other}` does not work for input; use %k, %v, %K, %V, %R, %p, %T, %H or \
+                     %h{{...}}"
                 ));
             }
         });
@@ -124,7 +128,8 @@ impl Template {
         is_text(&self.0)
     }
 
-    /// Returns the record at the front of `input`, and its length. `is_last` says that no more input follows.
+    /// Returns the record at the front of `input`, and its length. `is_last` says that no more
+    /// input follows.
     pub(super) fn read<'a>(
         &self,
         input: &'a [u8],
@@ -332,7 +337,8 @@ fn no_number(bytes: &[u8]) -> ParseError {
 mod tests {
     use super::*;
 
-    /// All records of the input, as `key=value`, when it comes in one piece; and the same when it comes byte by byte.
+    /// All records of the input, as `key=value`, when it comes in one piece; and the same when it
+    /// comes byte by byte.
     fn read(format: &str, input: &[u8]) -> Result<Vec<String>, ParseError> {
         let template: Template = format.parse().unwrap();
         let mut whole = Vec::new();

@@ -1,4 +1,5 @@
-//! Warns before records without a schema go into a topic that has one. They would stop its consumers.
+//! Warns before records without a schema go into a topic that has one. They would stop its
+//! consumers.
 use crate::{
     confirm::{is_confirmed, is_typed},
     failure::{Exit, Failure},
@@ -12,12 +13,14 @@ use tokio::{sync::oneshot, time::timeout};
 /// How long a broker or a registry that does not respond delays the records.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The formats of the topic's key schema and value schema, until the warning for each has been given.
+/// The formats of the topic's key schema and value schema, until the warning for each has been
+/// given.
 #[derive(Debug, Default)]
 pub(super) struct UnusedSchemas([Option<String>; 2]);
 
 impl UnusedSchemas {
-    /// Asks the registry, if there is one. Producing does not depend on it, so a failure is no error.
+    /// Asks the registry, if there is one. Producing does not depend on it, so a failure is no
+    /// error.
     pub(super) async fn look_up(settings: Settings, cluster: &Cluster, topic: &str) -> Self {
         let url = match settings.url() {
             Some(url) => Some(url.to_owned()),
@@ -49,12 +52,14 @@ impl UnusedSchemas {
         let (sender, receiver) = oneshot::channel();
         let _ = thread::Builder::new().spawn(move || sender.send(look_up()));
         timeout(TIMEOUT, receiver).await.ok().and_then(Result::ok).flatten().unwrap_or_else(|| {
-            note!("warning: the registry did not tell whether `{topic}` has a schema; --raw sends records without asking it");
+            note!("warning: the registry did not tell whether `{topic}` has a schema; --raw sends \
+                 records without asking it");
             Self::default()
         })
     }
 
-    /// Warns at the first key and the first value that name no schema. With `may_ask`, a person can stop the command there.
+    /// Warns at the first key and the first value that name no schema. With `may_ask`, a person can
+    /// stop the command there.
     pub(super) fn check(&mut self, records: &[Record<'_>], may_ask: bool) -> Result<(), Failure> {
         let parts = [
             ("key", KEY_SCHEMA_ID_HEADER, "--key-schema"),
@@ -75,7 +80,9 @@ impl UnusedSchemas {
                 continue;
             };
             note!(
-                "warning: the {part}s of `{}` have a schema ({}), and consumers may fail on {part}s without it; {option} encodes JSON with it, and --raw sends bytes without this warning",
+                "warning: the {part}s of `{}` have a schema ({}), and consumers may fail on \
+                 {part}s without it; {option} encodes JSON with it, and --raw sends bytes without \
+                 this warning",
                 records[0].topic,
                 terminal::visible(&format)
             );

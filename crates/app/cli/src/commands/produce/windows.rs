@@ -1,8 +1,9 @@
-//! What editors on Windows add to text: a byte-order mark before the first line, and a carriage return at the end of
-//! each.
+//! What editors on Windows add to text: a byte-order mark before the first line, and a carriage
+//! return at the end of each.
 use std::str;
 
-/// Returns the length of the byte-order mark at the front of the input. It is zero unless the input is text in UTF-8.
+/// Returns the length of the byte-order mark at the front of the input. It is zero unless the input
+/// is text in UTF-8.
 pub(super) fn mark_length(input: &[u8]) -> usize {
     const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
     // The last character may not be complete yet.
@@ -43,11 +44,13 @@ impl LineEnds {
         };
     }
 
-    /// Must be called at the end of the input. `way_out` says how to leave the carriage returns out.
+    /// Must be called at the end of the input. `way_out` says how to leave the carriage returns
+    /// out.
     pub(super) fn warn(self, way_out: &str) {
         if self == Self::WithReturn {
             note!(
-                "warning: every line ends with a carriage return, and the values were sent with it; to leave it out, {way_out}"
+                "warning: every line ends with a carriage return, and the values were sent with \
+                 it; to leave it out, {way_out}"
             );
         }
     }

@@ -42,7 +42,8 @@ impl Tokens {
         })
     }
 
-    /// Blocks while it fetches a token. That runs on its own thread, so the caller may be inside a runtime.
+    /// Blocks while it fetches a token. That runs on its own thread, so the caller may be inside a
+    /// runtime.
     pub(super) fn current(&self) -> Option<Credentials> {
         let mut failed_at = self
             .failed_at

@@ -158,7 +158,8 @@ pub(super) fn check(arguments: &Register) -> Result<(), Failure> {
     }
 }
 
-/// Returns one of the registry's messages without the braces around it, unless it only repeats the request.
+/// Returns one of the registry's messages without the braces around it, unless it only repeats the
+/// request.
 fn reason(message: &str) -> Option<String> {
     let text = message
         .strip_prefix('{')
@@ -314,7 +315,8 @@ impl Target {
             };
         };
 
-        // `latest` becomes a number here, since it would mean another version in the second request.
+        // `latest` becomes a number here, since it would mean another version in the second
+        // request.
         let number = version
             .parse()
             .ok()

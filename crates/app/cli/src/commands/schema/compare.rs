@@ -47,7 +47,8 @@ impl Row for Mismatch {
     }
 }
 
-/// Returns a value for a cell. Of a long one, returns the part where it begins to differ from the other.
+/// Returns a value for a cell. Of a long one, returns the part where it begins to differ from the
+/// other.
 fn excerpt(value: &Value, other: &Value) -> String {
     const MAX_CHARACTERS: usize = 40;
     let [text, other] = [value, other].map(|value| match value {
@@ -207,7 +208,8 @@ impl Comparison<'_> {
         self.settings(Some(subject))
     }
 
-    /// Karapace prints each text anew, with sorted keys. So texts that differ are compared in their normal form.
+    /// Karapace prints each text anew, with sorted keys. So texts that differ are compared in their
+    /// normal form.
     fn has_same_schema(&self, stored: &[Value; 2]) -> bool {
         let normal =
             |side: usize| Some(self.apis[side].parse(&stored[side]).ok()?.normalized_text());
@@ -223,7 +225,8 @@ impl Comparison<'_> {
         for kind in ["config", "mode"] {
             let mut found = self.responses(&format!("/{kind}{path}"))?;
             if kind == "mode" && found[0].is_null() != found[1].is_null() {
-                // Karapace names a mode for every subject, and others only for one that has its own.
+                // Karapace names a mode for every subject, and others only for one that has its
+                // own.
                 let side = usize::from(found[1].is_null());
                 found[side] = self.apis[side].get("/mode")?.unwrap_or_default();
             }

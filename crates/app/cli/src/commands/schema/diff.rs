@@ -144,7 +144,8 @@ impl Comparison {
                 ("not ", "cannot")
             };
             lines.push(format!(
-                "{not}{direction} compatible: the {reader} schema {can} read all records of the {writer} one"
+                "{not}{direction} compatible: the {reader} schema {can} read all records of the \
+                 {writer} one"
             ));
             lines.extend(reasons.iter().map(|reason| format!("  {reason}")));
         }
@@ -192,7 +193,8 @@ fn marked_lines<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
     let removed = &old[start..old.len() - end];
     let added = &new[start..new.len() - end];
 
-    // The number of common lines from each pair of lines on. Without it, all lines count as changed.
+    // The number of common lines from each pair of lines on. Without it, all lines count as
+    // changed.
     let width = added.len() + 1;
     let mut common = Vec::new();
     if removed.len().saturating_mul(added.len()) <= MAX_LINE_PAIRS {

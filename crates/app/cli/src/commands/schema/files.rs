@@ -29,7 +29,8 @@ pub(crate) struct FileArguments {
     /// Language of the schema. Default: guessed from the name and the content of the file.
     #[arg(long = "type", value_name = "TYPE", value_enum, ignore_case = true)]
     language: Option<Language>,
-    /// Registered schema that this one uses under NAME: an Avro type, an import or a `$ref`. Repeatable.
+    /// Registered schema that this one uses under NAME: an Avro type, an import or a `$ref`.
+    /// Repeatable.
     #[arg(long = "reference", value_name = "NAME=SUBJECT[:VERSION]", value_parser = key_value)]
     references: Vec<(String, String)>,
     /// Directory with imported files, besides that of the file and those above it. Repeatable.
@@ -175,7 +176,8 @@ pub(crate) fn lookup(
 ) -> Result<Option<Value>, Error> {
     let path = format!("{}{}", subject_path(subject), query(normalize));
     let stored = api.send(&Method::POST, &path, Some(&body(schema)))?;
-    // For a subject without a context, a registry also looks into the subjects of that name in other contexts.
+    // For a subject without a context, a registry also looks into the subjects of that name in
+    // other contexts.
     let has_context = |name: &str| name.starts_with(":.");
     Ok(stored.filter(|stored| {
         has_context(subject) || !stored["subject"].as_str().is_some_and(has_context)
@@ -266,7 +268,8 @@ impl Loader<'_> {
         Ok((Source { text, imports }, parsed))
     }
 
-    /// An import that is neither a file nor a subject is left out. Parsing fails if the schema needs it.
+    /// An import that is neither a file nor a subject is left out. Parsing fails if the schema
+    /// needs it.
     fn import(&mut self, importer: &Path, name: &str) -> Result<(), Failure> {
         if self.used.iter().any(|(known, _)| known == name) {
             return Ok(());

@@ -160,7 +160,8 @@ impl<'a> Plan<'a> {
             .join(",")
     }
 
-    /// Returns the settings of a node that has its files in `folder`, in sections with a comment each.
+    /// Returns the settings of a node that has its files in `folder`, in sections with a comment
+    /// each.
     pub(super) fn settings(&self, id: usize, folder: &Path) -> Vec<(&'static str, Properties)> {
         let node = &self.nodes[id - 1];
         // Two controllers would fail twice as often as one.

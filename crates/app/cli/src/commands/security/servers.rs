@@ -1,4 +1,5 @@
-//! Pure: the users, ACLs and settings of the registry, Connect, SQL and the console of a secured cluster.
+//! Pure: the users, ACLs and settings of the registry, Connect, SQL and the console of a secured
+//! cluster.
 use super::{CA_CERTIFICATE, HTTP_CERTIFICATE, nodes::Node};
 use config::Properties;
 use protocol::metadata_records::AccessControlEntryRecord;

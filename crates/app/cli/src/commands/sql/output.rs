@@ -308,7 +308,8 @@ fn connector(connector: &Value, width: Option<usize>) -> String {
     text + "\n" + &drawn(&headings, &rows, width)
 }
 
-/// Replaces the counts of a query's late and failed records by a text, or by null if there are none.
+/// Replaces the counts of a query's late and failed records by a text, or by null if there are
+/// none.
 fn with_error_counts(query: &Value) -> Value {
     let counts = query["recordErrors"]
         .as_object()

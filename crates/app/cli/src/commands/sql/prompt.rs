@@ -275,7 +275,8 @@ impl Session {
 /// The cells of a row. An error comes as an object in its place.
 fn row(line: &str) -> Result<Vec<String>, Failure> {
     if let Ok(cells) = serde_json::from_str::<Vec<&RawValue>>(line) {
-        // Only strings lose their quotes. So NULL is seen, and a number keeps its digits, such as the last one of 12.50.
+        // Only strings lose their quotes. So NULL is seen, and a number keeps its digits, such as
+        // the last one of 12.50.
         let text = |raw: &RawValue| match serde_json::from_str(raw.get()) {
             Ok(Value::String(text)) => text,
             Ok(Value::Array(items))

@@ -16,7 +16,8 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// Gives each column the room that its cells need, as far as there is enough. Wide columns give way first.
+    /// Gives each column the room that its cells need, as far as there is enough. Wide columns give
+    /// way first.
     ///
     /// `None` as the width of the terminal leaves every cell whole.
     pub(super) fn new(headings: &[String], rows: &[Vec<String>], terminal: Option<usize>) -> Self {

@@ -10,8 +10,9 @@ use std::path::{Path, PathBuf};
 
 /// Test SQL statements without a cluster.
 ///
-/// A test is a file with `ASSERT` statements, a file with cases as ksqlDB's own tests have them, or three files as for
-/// ksql-test-runner: statements, records that come in, and records that must come out.
+/// A test is a file with `ASSERT` statements, a file with cases as ksqlDB's own tests have them, or
+/// three files as for ksql-test-runner: statements, records that come in, and records that must
+/// come out.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem sql test orders.sql
@@ -36,7 +37,8 @@ pub(crate) struct Arguments {
     /// File with the records that must come out, as `{"outputs": [...]}`.
     #[arg(short, long, value_name = "FILE", requires = "sql_file")]
     output_file: Option<PathBuf>,
-    /// WebAssembly module for CREATE FUNCTION, named after its file. Repeatable. Each test then runs again, with a new instance for each call.
+    /// WebAssembly module for CREATE FUNCTION, named after its file. Repeatable. Each test then
+    /// runs again, with a new instance for each call.
     #[arg(long = "module", value_name = "FILE")]
     modules: Vec<PathBuf>,
 }
@@ -74,7 +76,8 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
         {
             if let (Ok(()), Err(reason)) | (Err(reason), Ok(())) = (&*first, &second) {
                 *first = Err(format!(
-                    "the result differs with a new instance for each call, so a module keeps state between rows: {reason}"
+                    "the result differs with a new instance for each call, so a module keeps \
+                     state between rows: {reason}"
                 ));
             }
         }

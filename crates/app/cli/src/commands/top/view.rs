@@ -224,7 +224,8 @@ impl Line {
 
 /// Aligns the columns. If the lines are too long, it shortens the names first.
 fn aligned(heading: Line, rows: Vec<Line>, width: usize) -> Vec<String> {
-    /// Minimum width of a name. It is enough to distinguish most names, even if the last columns do not fit then.
+    /// Minimum width of a name. It is enough to distinguish most names, even if the last columns do
+    /// not fit then.
     const MIN_NAME_WIDTH: usize = 12;
     let lines: Vec<Line> = std::iter::once(heading).chain(rows).collect();
     let longest = |of: fn(&Line) -> usize| lines.iter().map(of).max().unwrap_or(0);
@@ -248,8 +249,8 @@ fn shortened(name: &str, room: usize) -> String {
     }
 }
 
-/// Returns the beginning of the text that fits into this many columns. It measures the text as a whole, because some
-/// characters take two columns, and some change the width of their neighbours.
+/// Returns the beginning of the text that fits into this many columns. It measures the text as a
+/// whole, because some characters take two columns, and some change the width of their neighbours.
 fn cut(text: &str, columns: usize) -> String {
     // A limit on the characters, because a text can have thousands of marks without a width.
     let mut beginning: String = text

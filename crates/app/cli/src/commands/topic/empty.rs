@@ -22,7 +22,8 @@ use terminal::counted;
 
 /// Delete the records of a topic, and keep its settings and the offsets of its groups.
 ///
-/// On a terminal the command asks first. In a script it does not. Records that arrive meanwhile stay.
+/// On a terminal the command asks first. In a script it does not. Records that arrive meanwhile
+/// stay.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem topic empty orders
@@ -38,7 +39,8 @@ pub(crate) struct Arguments {
     /// Delete only the records before this offset.
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     before_offset: Option<i64>,
-    /// Delete only the records before this time, such as 2026-11-22T10:00:00Z, or 7d for a week ago.
+    /// Delete only the records before this time, such as 2026-11-22T10:00:00Z, or 7d for a week
+    /// ago.
     #[arg(long, value_name = "TIME", value_parser = times::time, conflicts_with = "before_offset")]
     before_time: Option<i64>,
     /// Only show how many records would be deleted.

@@ -1,7 +1,8 @@
 //! Pure: the names in a filter, and their values in a record.
 //!
-//! `key`, `value`, `headers`, `partition`, `offset` and `timestamp` are the parts of the record. Any other name is a field of
-//! the value. Fields are found without regard to case, unless one has exactly the name.
+//! `key`, `value`, `headers`, `partition`, `offset` and `timestamp` are the parts of the record.
+//! Any other name is a field of the value. Fields are found without regard to case, unless one has
+//! exactly the name.
 use super::Subject;
 use crate::search::{Field, Side};
 use schema::data::{Decimal, Value};
@@ -44,7 +45,8 @@ enum Step {
 }
 
 impl Reference {
-    /// Returns `None` unless the expression is a name with fields and constant subscripts behind it.
+    /// Returns `None` unless the expression is a name with fields and constant subscripts behind
+    /// it.
     pub(super) fn of(expression: &Expression) -> Option<Self> {
         let (root, path) = Self::parts(expression)?;
         Some(Self {
@@ -248,8 +250,8 @@ pub(super) fn as_number(typed: Typed) -> Typed {
     typed.1.as_str().and_then(number).unwrap_or(typed)
 }
 
-/// Writes `a.b` as ``a->`B` ``. In SQL a dot follows only the name of a source, but people use it for fields, whose names
-/// may be reserved words.
+/// Writes `a.b` as ``a->`B` ``. In SQL a dot follows only the name of a source, but people use it
+/// for fields, whose names may be reserved words.
 pub(super) fn with_arrows(text: &str) -> String {
     let mut written = String::new();
     let mut quote = None;

@@ -1,8 +1,10 @@
-//! Pure: lets text that is a date or a timestamp compare by its instant, whatever its zone and precision are.
+//! Pure: lets text that is a date or a timestamp compare by its instant, whatever its zone and
+//! precision are.
 use jiff::{Timestamp, civil::DateTime, tz::Offset};
 use sql_plan::text::Expression;
 
-/// Returns the instant as text that sorts by time. A date is its midnight, and a time without a zone is UTC.
+/// Returns the instant as text that sorts by time. A date is its midnight, and a time without a
+/// zone is UTC.
 pub(super) fn sortable(text: &str) -> Option<String> {
     if !matches!(
         text.as_bytes(),

@@ -175,8 +175,8 @@ mod tests {
             value,
         };
         let two = [header("a", Some(b"1")), header("b", None)];
-        let all = "print.timestamp=true print.partition=true print.offset=true print.delivery=true print.epoch=true \
-                   print.headers=true print.key=true";
+        let all = "print.timestamp=true print.partition=true print.offset=true print.delivery=true \
+             print.epoch=true print.headers=true print.key=true";
 
         for (properties, value, headers, expected) in [
             ("", Some(&b"v"[..]), &[][..], "v\n"),

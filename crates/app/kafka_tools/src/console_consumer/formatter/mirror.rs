@@ -113,7 +113,8 @@ mod tests {
                 &b"\0\x01g\0\x03a.t\0\0\0\x02"[..],
                 checkpoint.clone(),
                 Some(
-                    "consumerGroupId=g, topicPartition=a.t-2, upstreamOffset=7, downstreamOffset=5, metadata=m",
+                    "consumerGroupId=g, topicPartition=a.t-2, upstreamOffset=7, \
+                     downstreamOffset=5, metadata=m",
                 ),
             ),
             (

@@ -142,7 +142,8 @@ pub(super) async fn check(fixture: &mut Fixture, plain_registry: SocketAddr) {
         metrics.contains("\nmainstem_audit_topic_delay_seconds "),
         "{metrics}"
     );
-    // The broker shares this process and writes the same entries, so a search cannot show who has written them.
+    // The broker shares this process and writes the same entries, so a search cannot show who has
+    // written them.
     let cluster = cluster_of(&fixture.bootstrap, "admin").await;
     until("the registry has written to the topic itself", async || {
         let mut consumer = Consumer::new(&cluster, Config::default());

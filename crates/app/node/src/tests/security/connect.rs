@@ -224,7 +224,8 @@ async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
     .await;
 }
 
-/// Kafka Connect's own settings. The worker's connection to Kafka has no TLS, so `ssl.*` is for the port alone.
+/// Kafka Connect's own settings. The worker's connection to Kafka has no TLS, so `ssl.*` is for the
+/// port alone.
 async fn check_users_of_a_file(fixture: &mut Fixture) {
     let package = "org.apache.kafka.connect.rest.basic.auth.extension";
     let jaas = fixture.folder.path().join("jaas.conf");

@@ -102,7 +102,8 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     assert!(added.contains(r#""owner":"User:admin""#), "{added}");
     assert_eq!(fixture.audit_lines("added the module empty@").len(), 1);
 
-    // Handlers check what a body names. The pages of a query that does not run are 503 for every user, and `/` redirects.
+    // Handlers check what a body names. The pages of a query that does not run are 503 for every
+    // user, and `/` redirects.
     let mut routes = sql::rest::route_table();
     routes.retain(|route| !["/", "/_sql/v1/pages/{application}"].contains(&route.path));
     assert_eq!(fixture.status(server, "", "GET /").await, 401);

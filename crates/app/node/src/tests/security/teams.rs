@@ -1,5 +1,6 @@
-//! Two teams and a reader on one cluster. Each tries every route and action on the things of both teams, and what happens in the
-//! cluster is compared with their ACLs. Nobody has a right on the cluster.
+//! Two teams and a reader on one cluster. Each tries every route and action on the things of both
+//! teams, and what happens in the cluster is compared with their ACLs. Nobody has a right on the
+//! cluster.
 mod connectors;
 mod ledger;
 mod restart;

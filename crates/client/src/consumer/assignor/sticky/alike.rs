@@ -1,7 +1,8 @@
-//! Assigns partitions if all members subscribe to the same topics. Each member gets the same number, or one more.
+//! Assigns partitions if all members subscribe to the same topics. Each member gets the same
+//! number, or one more.
 //!
-//! Members keep what they own up to that number, and the rest is distributed. The members that get one more are
-//! chosen by what they own, and then by need.
+//! Members keep what they own up to that number, and the rest is distributed. The members that get
+//! one more are chosen by what they own, and then by need.
 use super::{Group, Owners, claims::PreviousClaims};
 use base::ColdSort;
 use std::collections::VecDeque;
@@ -104,7 +105,8 @@ impl<'a> Shares<'a> {
         }
     }
 
-    /// Gives partitions to members in one of their racks, as long as those can get more. Returns the remaining ones.
+    /// Gives partitions to members in one of their racks, as long as those can get more. Returns
+    /// the remaining ones.
     fn match_racks(&mut self, mut partitions: Vec<usize>) -> Vec<usize> {
         let mut turn = 0;
         partitions.retain(|&partition| !self.match_rack(partition, &mut turn));
@@ -139,7 +141,8 @@ impl<'a> Shares<'a> {
         true
     }
 
-    /// First fills all members up to `quota`, one partition at a time. Then the first ones get one more.
+    /// First fills all members up to `quota`, one partition at a time. Then the first ones get one
+    /// more.
     fn give_round(&mut self, partitions: Vec<usize>) {
         let mut turn = 0;
         for partition in partitions {

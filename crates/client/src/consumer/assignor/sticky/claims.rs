@@ -1,8 +1,8 @@
 //! Finds out which partitions each member had before.
 //!
-//! `sticky` is eager: members own nothing while they join, so the last assignment is in the user data. With
-//! `cooperative-sticky`, it is in the subscription, and the user data has only the generation, for older leaders
-//! (KIP-792).
+//! `sticky` is eager: members own nothing while they join, so the last assignment is in the user
+//! data. With `cooperative-sticky`, it is in the subscription, and the user data has only the
+//! generation, for older leaders (KIP-792).
 use super::{
     super::{
         Error, Member,
@@ -22,8 +22,8 @@ pub(crate) struct Claim {
 }
 
 impl Claim {
-    /// Reads the claim from the user data. Data that cannot be read claims nothing, so that one member cannot stop
-    /// the group.
+    /// Reads the claim from the user data. Data that cannot be read claims nothing, so that one
+    /// member cannot stop the group.
     pub(crate) fn of_sticky(member: &Member) -> Self {
         let nothing = Self {
             owned: BTreeSet::new(),

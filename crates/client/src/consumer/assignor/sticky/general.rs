@@ -1,8 +1,8 @@
 //! Assigns partitions if members subscribe to different topics.
 //!
-//! Members keep what they own and still want. The rest goes to the members with the fewest partitions. Then
-//! partitions move from a member to one that has at least two fewer, until that is no longer possible. Each move
-//! improves the balance, so this ends.
+//! Members keep what they own and still want. The rest goes to the members with the fewest
+//! partitions. Then partitions move from a member to one that has at least two fewer, until that is
+//! no longer possible. Each move improves the balance, so this ends.
 use super::{Group, Owners, claims::PreviousClaims, movements::Movements};
 use base::{ColdSort, CollectOrdered};
 use std::collections::BTreeSet;
@@ -153,8 +153,8 @@ impl<'a> Balance<'a> {
             .or_else(|| self.least(topic, |_| true).filter(gains));
         let Some(to) = to else { return false };
 
-        // If another partition has moved in the opposite direction, move that one back, if it also improves the
-        // balance.
+        // If another partition has moved in the opposite direction, move that one back, if it also
+        // improves the balance.
         let way_back = self.movements.way_back(topic, partition, owner, to);
         let other = way_back.filter(|&other| self.sizes[self.owner(other)] > self.sizes[to] + 1);
         let moved = other.unwrap_or(partition);

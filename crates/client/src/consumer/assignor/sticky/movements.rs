@@ -1,5 +1,5 @@
-//! Remembers which partitions of a topic moved between which members, so that no two of them move in opposite
-//! directions.
+//! Remembers which partitions of a topic moved between which members, so that no two of them move
+//! in opposite directions.
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,7 +16,8 @@ pub(super) struct Movements {
 }
 
 impl Movements {
-    /// Returns a partition of the topic that has moved in the opposite direction, if there is one. It can move back.
+    /// Returns a partition of the topic that has moved in the opposite direction, if there is one.
+    /// It can move back.
     pub(super) fn way_back(
         &self,
         topic: usize,

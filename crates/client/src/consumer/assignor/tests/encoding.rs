@@ -1,5 +1,5 @@
-//! The bytes were printed by ConsumerProtocol and the assignors of kafka-clients 4.3.1, from the values that the tests
-//! build.
+//! The bytes were printed by ConsumerProtocol and the assignors of kafka-clients 4.3.1, from the
+//! values that the tests build.
 use super::{
     super::{Assignment, Claim, Error},
     *,
@@ -104,8 +104,7 @@ fn assignments_are_kafkas() {
 fn newer_versions_are_read_and_broken_bytes_refused() {
     let newer = |hex: &str| from_hex(&format!("{hex}0102"));
     let encoded = |hex: String| Subscription::decode("m", newer(&hex));
-    let v3 = "000000020001610001620000000301020300000002000161000000020000000000000002000162000000010000000100000007\
-              00027231";
+    let v3 = "00000002000161000162000000030102030000000200016100000002000000000000000200016200000001000000010000000700027231";
     assert_eq!(encoded(format!("0004{v3}")), Ok(subscription(3)));
     assert_eq!(encoded(format!("7fff{v3}")), Ok(subscription(3)));
     assert_eq!(

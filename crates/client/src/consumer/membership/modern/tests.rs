@@ -1,7 +1,8 @@
 use super::*;
 use protocol::ErrorCode;
 
-/// A member that is played: the coordinator wants a heartbeat every 100 ms, polls are at most 1000 ms apart.
+/// A member that is played: the coordinator wants a heartbeat every 100 ms, polls are at most 1000
+/// ms apart.
 struct Play {
     member: Modern,
     start: Instant,

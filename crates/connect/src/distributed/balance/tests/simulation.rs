@@ -1,5 +1,6 @@
-//! Three workers in one process: they crash, return, read late and get other connectors, by chance and by the seed that
-//! is printed. Whatever happens, nothing runs twice, and in the end everything runs.
+//! Three workers in one process: they crash, return, read late and get other connectors, by chance
+//! and by the seed that is printed. Whatever happens, nothing runs twice, and in the end everything
+//! runs.
 use crate::{
     distributed::{
         balance::{
@@ -265,7 +266,8 @@ impl Group {
             self.read(number, self.topic.len());
         }
 
-        // The first round may still be about what was deleted, and the second about what was revoked then.
+        // The first round may still be about what was deleted, and the second about what was
+        // revoked then.
         for _ in 0..2 {
             self.rebalance();
         }

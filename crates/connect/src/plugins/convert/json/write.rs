@@ -30,7 +30,8 @@ impl Encoder {
                 Some(default) if self.defaults => self.write(out, Some(schema), default),
                 _ if schema.is_optional() => self.write_plain(out, value),
                 _ => Err(Error::new(
-                    "Conversion error: null value for field that is required and has no default value",
+                    "Conversion error: null value for field that is required and has no default \
+                     value",
                 )),
             };
         }

@@ -1,7 +1,8 @@
 //! The settings of Confluent's converters that are not obeyed, and what happens instead.
 //!
-//! Sources: `AvroDataConfig`, `ProtobufDataConfig`, `JsonSchemaDataConfig`, `AbstractKafkaSchemaSerDeConfig`, and the
-//! configurations of the three serializers and deserializers.
+//! Sources: `AvroDataConfig`, `ProtobufDataConfig`, `JsonSchemaDataConfig`,
+//! `AbstractKafkaSchemaSerDeConfig`, and the configurations of the three serializers and
+//! deserializers.
 
 use crate::config_def::{Notice, Policy, Settings, Verdict};
 use schema::registry;
@@ -14,7 +15,10 @@ const SINGLETON_UNIONS: &str = "a union with one member is always read as that m
 
 pub(super) fn common() -> Policy {
     registry::Config::policy()
-        .without_effect(["schemas.cache.config", "latest.cache.size"], "the caches have a fixed size")
+        .without_effect(
+            ["schemas.cache.config", "latest.cache.size"],
+            "the caches have a fixed size",
+        )
         .without_effect(["schema.reflection"], NO_JAVA_CLASSES)
         .without_effect(
             ["id.compatibility.strict", "latest.compatibility.strict"],
@@ -25,21 +29,37 @@ pub(super) fn common() -> Policy {
             "schemas are sent to the registry as they are generated",
         )
         .without_effect(
-            ["execution.environment", "rule.metrics.enable", "validation.rules.*"],
+            [
+                "execution.environment",
+                "rule.metrics.enable",
+                "validation.rules.*",
+            ],
             "the rules of a schema are not executed",
         )
-        .refuse_unless("validation.rules.execution", &["DISABLED"], "validation rules are not executed; remove it")
+        .refuse_unless(
+            "validation.rules.execution",
+            &["DISABLED"],
+            "validation rules are not executed; remove it",
+        )
         .refuse_unless(
             "latest.cache.ttl.sec",
             &["-1"],
             "the latest version is cached until the task restarts; remove it",
         )
-        .refuse(["use.schema.guid", "use.latest.with.metadata"], "set `use.schema.id` or `use.latest.version` instead")
-        .refuse_unless("propagate.schema.tags", FALSE, "tags are not copied from earlier versions; remove it")
+        .refuse(
+            ["use.schema.guid", "use.latest.with.metadata"],
+            "set `use.schema.id` or `use.latest.version` instead",
+        )
+        .refuse_unless(
+            "propagate.schema.tags",
+            FALSE,
+            "tags are not copied from earlier versions; remove it",
+        )
         .refuse_unless(
             "context.name.strategy",
             &["io.confluent.kafka.serializers.context.NullContextNameStrategy"],
-            "Java classes cannot be loaded; put the context into `schema.registry.url`, as in `/contexts/NAME`",
+            "Java classes cannot be loaded; put the context into `schema.registry.url`, as in \
+             `/contexts/NAME`",
         )
         .refuse_unless(
             "generalized.sum.type.support",

@@ -31,7 +31,9 @@ pub(super) fn definition() -> ConfigDef {
         keys::choice(
             "missing.or.null.behavior",
             &["fail", "include", "exclude"],
-            "For a null key or value, and for a null or missing field before the first `[?`, `*` or `..`: `include` keeps the record, `exclude` drops it, and with `fail` it is a bad record.",
+            "For a null key or value, and for a null or missing field before the first `[?`, `*` \
+             or `..`: `include` keeps the record, `exclude` drops it, and with `fail` it is a bad \
+             record.",
         ),
     ])
 }
@@ -79,7 +81,10 @@ impl Transformation for Filter {
             .map(|matches| matches == self.keeps_matches)
             .or(self.keeps_incomplete);
         let keeps = keeps.ok_or_else(|| {
-            Error::new("the record is null, or lacks a field of filter.condition; set missing.or.null.behavior to `include` or `exclude`")
+            Error::new(
+                "the record is null, or lacks a field of filter.condition; set \
+                 missing.or.null.behavior to `include` or `exclude`",
+            )
         })?;
         Ok(keeps.then_some(record))
     }

@@ -1,6 +1,8 @@
-//! Pure: whether a JSONPath finds something in a value. The syntax and the comparisons are those of Jayway's library.
+//! Pure: whether a JSONPath finds something in a value. The syntax and the comparisons are those of
+//! Jayway's library.
 //!
-//! Inside a condition, a missing field is unequal to everything. Only a path that breaks off before it can branch is reported as missing.
+//! Inside a condition, a missing field is unequal to everything. Only a path that breaks off before
+//! it can branch is reported as missing.
 //!
 //! Not here: slices, unions, and functions other than `length()`. They are syntax errors.
 

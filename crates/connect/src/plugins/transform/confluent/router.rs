@@ -26,11 +26,21 @@ pub(super) fn definition() -> ConfigDef {
         keys::text(
             "message.timestamp.format",
             "",
-            "How that field is read, as a pattern of Java's `DateTimeFormatter`. Empty means ISO 8601, with or without a time of day.",
+            "How that field is read, as a pattern of Java's `DateTimeFormatter`. Empty means ISO \
+             8601, with or without a time of day.",
         )
         .check(is_format),
-        keys::text("topic.format", "${topic}-${timestamp}", "The new name. `${topic}` stands for the old one, and `${timestamp}` for the time."),
-        keys::text("topic.timestamp.format", "yyyy.MM.dd", "How the time is written. The time zone is UTC.").check(is_format),
+        keys::text(
+            "topic.format",
+            "${topic}-${timestamp}",
+            "The new name. `${topic}` stands for the old one, and `${timestamp}` for the time.",
+        ),
+        keys::text(
+            "topic.timestamp.format",
+            "yyyy.MM.dd",
+            "How the time is written. The time zone is UTC.",
+        )
+        .check(is_format),
     ])
 }
 
@@ -94,11 +104,15 @@ impl Transformation for Router {
                 self.fields.join(", ")
             ))
         })?;
-        let time = self.millis(field.value).and_then(|millis| self.output.format(millis)).ok_or_else(|| {
-            Error::new(format!(
-                "`{field}` is no time in message.timestamp.format; correct that, or put TimestampConverter before this transformation"
-            ))
-        })?;
+        let time = self
+            .millis(field.value)
+            .and_then(|millis| self.output.format(millis))
+            .ok_or_else(|| {
+                Error::new(format!(
+                    "`{field}` is no time in message.timestamp.format; correct that, or put \
+                 TimestampConverter before this transformation"
+                ))
+            })?;
         record.topic = self
             .topic
             .replace("${topic}", &record.topic)

@@ -65,7 +65,8 @@ impl HeaderToValue {
     }
 }
 
-/// Returns a struct's schema with a field at the end of the path. Structs on the way are added if they are missing.
+/// Returns a struct's schema with a field at the end of the path. Structs on the way are added if
+/// they are missing.
 fn with_field(schema: &Schema, path: &[Text], field: &Arc<Schema>) -> Result<Arc<Schema>> {
     let [name, rest @ ..] = path else {
         return Ok(Arc::clone(field));

@@ -29,20 +29,23 @@ pub(super) fn definition() -> ConfigDef {
                 "rewrite",
                 "rewrite-with-tombstone",
             ],
-            "What a delete becomes. `tombstone`: a null with the row's schema. `delete-to-tombstone`: a record without a value. `drop`: \
-             nothing. `rewrite`: the old row with `__deleted` set to `true`. Only `rewrite-with-tombstone` also keeps the tombstone that follows.",
+            "What a delete becomes. `tombstone`: a null with the row's schema. \
+             `delete-to-tombstone`: a record without a value. `drop`: nothing. `rewrite`: the old \
+             row with `__deleted` set to `true`. Only `rewrite-with-tombstone` also keeps the \
+             tombstone that follows.",
         ),
         choice(
             "delete.handling.mode",
             &["drop", "none", "rewrite"],
-            "The old setting for deletes: `drop`, `none` (a null) or `rewrite`. It counts if it or `drop.tombstones` is set, and \
-             `delete.tombstone.handling.mode` is not.",
+            "The old setting for deletes: `drop`, `none` (a null) or `rewrite`. It counts if it \
+             or `drop.tombstones` is set, and `delete.tombstone.handling.mode` is not.",
         ),
         flag("drop.tombstones", true, "The old setting for tombstones."),
         keys::list(
             "add.fields",
             "",
-            "Fields of the event to add to the row, such as `op,table,source.ts_ms`. `NAME:OTHER` gives one another name.",
+            "Fields of the event to add to the row, such as `op,table,source.ts_ms`. \
+             `NAME:OTHER` gives one another name.",
         ),
         text(
             "add.fields.prefix",
@@ -67,7 +70,8 @@ pub(super) fn definition() -> ConfigDef {
         flag(
             REPLACE_NULL,
             true,
-            "Whether a null field that has a default value gets that value when deletes are rewritten.",
+            "Whether a null field that has a default value gets that value when deletes are \
+             rewritten.",
         ),
     ];
 

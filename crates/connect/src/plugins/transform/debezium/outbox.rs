@@ -44,8 +44,8 @@ pub(super) fn definition() -> ConfigDef {
         list(
             "table.fields.additional.placement",
             "",
-            "More columns, each as `COLUMN:PLACE` or `COLUMN:PLACE:NAME`. The place is `header`, `partition`, or `envelope` for a struct \
-             around the payload.",
+            "More columns, each as `COLUMN:PLACE` or `COLUMN:PLACE:NAME`. The place is `header`, \
+             `partition`, or `envelope` for a struct around the payload.",
         ),
         choice(
             "table.field.additional.missing",

@@ -18,13 +18,21 @@ pub(super) fn definition() -> ConfigDef {
     let keys = [
         Key::new("converted.timezone", Type::String)
             .non_empty()
-            .doc("A zone such as `Asia/Tokyo` or `+09:00`. A time with a zone is written in it. One without is taken as a time there, and becomes UTC."),
+            .doc(
+                "A zone such as `Asia/Tokyo` or `+09:00`. A time with a zone is written in it. \
+                 One without is taken as a time there, and becomes UTC.",
+            ),
         keys::list(
             "include.list",
             "",
-            "What to convert: `source:TABLE`, `topic:TOPIC` or either name alone, each with an optional `:FIELD`. Empty for all.",
+            "What to convert: `source:TABLE`, `topic:TOPIC` or either name alone, each with an \
+             optional `:FIELD`. Empty for all.",
         ),
-        keys::list("exclude.list", "", "What to leave as it is, in the same form."),
+        keys::list(
+            "exclude.list",
+            "",
+            "What to leave as it is, in the same form.",
+        ),
     ];
     keys.into_iter()
         .fold(ConfigDef::new(), ConfigDef::define)
@@ -176,7 +184,8 @@ impl Transformation for TimezoneConverter {
             &mut record.value.value,
         ) else {
             return Err(Error::new(
-                "only its schema says which fields of an event are times; use a converter that has schemas",
+                "only its schema says which fields of an event are times; use a converter that \
+                 has schemas",
             ));
         };
 

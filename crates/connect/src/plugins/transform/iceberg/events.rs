@@ -1,4 +1,5 @@
-//! `DebeziumTransform` and `DmsTransform` replace a change event by its row, and describe the change in the field `_cdc`.
+//! `DebeziumTransform` and `DmsTransform` replace a change event by its row, and describe the
+//! change in the field `_cdc`.
 
 use super::{Appender, PerSchema, REPLACE_NULL, child_of, replace_null};
 use crate::{
@@ -162,7 +163,8 @@ impl Transformation for Dms {
         let metadata = field(event, "metadata")?;
         if let operation @ ("truncate-table" | "drop-table") = text(metadata, "operation")? {
             return Err(Error::new(format!(
-                "the event {operation} cannot become a row; empty the table with a query engine, and skip the record"
+                "the event {operation} cannot become a row; empty the table with a query engine, \
+                 and skip the record"
             )));
         }
 
@@ -220,6 +222,7 @@ fn text<'a>(parent: View<'a>, name: &str) -> Result<&'a str> {
 
 fn missing(name: &str) -> Error {
     Error::new(format!(
-        "the change event has no `{name}`; check the converter, or leave such records out with a predicate"
+        "the change event has no `{name}`; check the converter, or leave such records out with a \
+         predicate"
     ))
 }

@@ -1,4 +1,5 @@
-//! `JsonToMapTransform` parses JSON, and makes maps of strings of its objects. So keys that are data add no columns.
+//! `JsonToMapTransform` parses JSON, and makes maps of strings of its objects. So keys that are
+//! data add no columns.
 
 use crate::{
     Error, Result,

@@ -1,7 +1,9 @@
-//! What stands for a large value that an update did not change, and that PostgreSQL's log therefore leaves out.
+//! What stands for a large value that an update did not change, and that PostgreSQL's log therefore
+//! leaves out.
 //!
-//! Debezium has placeholders for texts, bytes, vectors and a few arrays, and sends null for the other types. A sink cannot tell that from a real
-//! null, so here those types carry the bytes of the placeholder, too.
+//! Debezium has placeholders for texts, bytes, vectors and a few arrays, and sends null for the
+//! other types. A sink cannot tell that from a real null, so here those types carry the bytes of
+//! the placeholder, too.
 
 use super::{Kind, Modes, bytes, decimal};
 use connect_api::placeholder::{AS_UUID, bits};

@@ -1,4 +1,5 @@
-//! Converts dates, times and intervals from their ISO text. Days are those of the proleptic Gregorian calendar.
+//! Converts dates, times and intervals from their ISO text. Days are those of the proleptic
+//! Gregorian calendar.
 
 use super::named;
 use crate::database::cell::{DAY, SECOND};
@@ -258,7 +259,8 @@ pub(crate) fn write_date(out: &mut String, days: i64) {
     let _ = write!(out, "{:04}-{month:02}-{day:02}", year.abs());
 }
 
-/// Writes a duration that is not negative. Its fraction has `digits` digits, or else as few as it needs.
+/// Writes a duration that is not negative. Its fraction has `digits` digits, or else as few as it
+/// needs.
 pub(crate) fn write_time(out: &mut String, micros: i64, digits: Option<u8>) {
     let seconds = micros / SECOND;
     let fraction = micros % SECOND;

@@ -73,7 +73,8 @@ impl Vector {
         }
     }
 
-    /// Returns a vector of the placeholder's bytes. An embedding is large, so the log leaves out one that did not change.
+    /// Returns a vector of the placeholder's bytes. An embedding is large, so the log leaves out
+    /// one that did not change.
     pub(super) fn placeholder(self, bytes: impl Iterator<Item = i8>) -> Value {
         match self {
             Self::Doubles => Value::array(bytes.map(|byte| Value::Float64(byte.into()))),

@@ -37,7 +37,8 @@ impl Mysql {
         if collations.iter().any(|[id, _]| id.is_empty()) {
             collations = records(
                 self,
-                "SELECT id, character_set_name FROM information_schema.collation_character_set_applicability",
+                "SELECT id, character_set_name FROM \
+                 information_schema.collation_character_set_applicability",
             )
             .await?;
         }
@@ -52,7 +53,8 @@ impl Mysql {
     }
 
     pub(super) async fn all_tables(&mut self) -> Result<Vec<TableId>> {
-        const TABLES: &str = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')";
+        const TABLES: &str = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type IN \
+             ('BASE TABLE', 'SYSTEM VERSIONED')";
         Ok(records(self, TABLES)
             .await?
             .into_iter()
@@ -67,9 +69,10 @@ impl Mysql {
             SQL.text(&id.name)
         );
         let sql = format!(
-            "SELECT column_name, data_type, column_type, is_nullable, column_default IS NULL, column_default, extra, \
-             COALESCE(datetime_precision, numeric_precision, character_maximum_length), numeric_scale, column_key \
-             FROM information_schema.columns WHERE {place} ORDER BY ordinal_position"
+            "SELECT column_name, data_type, column_type, is_nullable, column_default IS NULL, \
+             column_default, extra, COALESCE(datetime_precision, numeric_precision, \
+             character_maximum_length), numeric_scale, column_key FROM information_schema.columns \
+             WHERE {place} ORDER BY ordinal_position"
         );
         let mut description = Description {
             id: id.clone(),
@@ -120,7 +123,8 @@ impl Mysql {
         if description.primary_key.len() > 1 {
             // Without a primary key, the first unique index without nulls takes its place.
             let sql = format!(
-                "SELECT index_name, column_name FROM information_schema.statistics WHERE {place} AND non_unique = 0 ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index"
+                "SELECT index_name, column_name FROM information_schema.statistics WHERE {place} \
+                 AND non_unique = 0 ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index"
             );
             let indexes: Vec<[String; 2]> = records(self, &sql).await?;
             let columns = |index: &[[String; 2]]| {
@@ -156,7 +160,8 @@ impl Mysql {
         let mut problems = Vec::new();
         if self.variable("log_bin").await?.as_deref() != Some("ON") {
             problems.push(
-                "without a binary log; put log_bin and server_id into its option file, and restart it"
+                "without a binary log; put log_bin and server_id into its option file, and \
+                 restart it"
                     .to_owned(),
             );
         }
@@ -188,7 +193,8 @@ impl Mysql {
         Ok(problems.collect())
     }
 
-    /// Finds changes of captured tables that the server does not log. It only warns if the settings let changes be skipped.
+    /// Finds changes of captured tables that the server does not log. It only warns if the settings
+    /// let changes be skipped.
     pub(super) async fn check_logging(&mut self) -> Result<Option<Finding>> {
         let settings = self.settings.clone();
         let finding = |problem: String, is_demanded: bool| {
@@ -267,9 +273,10 @@ impl Mysql {
 
     /// Finds MariaDB's tables whose rows the log has in another form than a query.
     async fn check_tables(&mut self) -> Result<Vec<Finding>> {
-        const TABLES: &str = "SELECT table_schema, table_name, 'whose log has its history as rows' FROM information_schema.tables \
-            WHERE table_type = 'SYSTEM VERSIONED' UNION SELECT table_schema, table_name, 'whose compressed columns cannot be read' \
-            FROM information_schema.columns WHERE column_type LIKE '%COMPRESSED*/'";
+        const TABLES: &str = "SELECT table_schema, table_name, 'whose log has its history as rows' FROM \
+             information_schema.tables WHERE table_type = 'SYSTEM VERSIONED' UNION SELECT \
+             table_schema, table_name, 'whose compressed columns cannot be read' FROM \
+             information_schema.columns WHERE column_type LIKE '%COMPRESSED*/'";
         let tables = if self.is_mariadb {
             records(self, TABLES).await?
         } else {
@@ -439,7 +446,8 @@ fn literals(text: &str) -> Vec<String> {
     all
 }
 
-/// MariaDB shows a default as an expression, and MySQL as its value. As in Debezium, the current time counts as 1970.
+/// MariaDB shows a default as an expression, and MySQL as its value. As in Debezium, the current
+/// time counts as 1970.
 fn default_value(
     kind: &Kind,
     shown: &str,

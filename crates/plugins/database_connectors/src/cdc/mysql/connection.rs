@@ -29,9 +29,10 @@ use mysql_async::binlog::events::Event;
 use schema::data::{Text, Value};
 use std::sync::Arc;
 
-/// The forms of values that the conversion expects, and no limit that would end a snapshot or a paused stream.
-const SESSION: &str = "SET time_zone = '+00:00', sql_mode = '', wait_timeout = 31536000, net_write_timeout = 31536000 \
-    /*M! , max_statement_time = 0 */ /*!80000 , max_execution_time = 0 */";
+/// The forms of values that the conversion expects, and no limit that would end a snapshot or a
+/// paused stream.
+const SESSION: &str = "SET time_zone = '+00:00', sql_mode = '', wait_timeout = 31536000, net_write_timeout = \
+     31536000 /*M! , max_statement_time = 0 */ /*!80000 , max_execution_time = 0 */";
 
 pub(crate) struct Mysql {
     pub(super) settings: Arc<Settings>,
@@ -119,7 +120,9 @@ impl Mysql {
     ) -> Result<std::result::Result<(Binlog, Event), LogError>> {
         let mut session = open(&self.settings).await?;
         // The heartbeats let both sides notice a lost connection.
-        let mut setup = "SET @master_heartbeat_period = 5e9, @source_heartbeat_period = 5e9, @mariadb_slave_capability = 4".replace("5e9", "5000000000");
+        let mut setup = "SET @master_heartbeat_period = 5e9, @source_heartbeat_period = 5e9, \
+             @mariadb_slave_capability = 4"
+            .replace("5e9", "5000000000");
         let start = match &at.gtids {
             Some(gtids) if self.is_mariadb && !gtids.is_empty() => {
                 setup += &format!(", @slave_connect_state = '{gtids}'");
@@ -138,7 +141,8 @@ impl Mysql {
         self.position(&file, &pos, gtids).await
     }
 
-    /// Returns the file and position of the log's end, the logged and the ignored databases, and MySQL's GTIDs.
+    /// Returns the file and position of the log's end, the logged and the ignored databases, and
+    /// MySQL's GTIDs.
     pub(super) async fn log_status(&mut self) -> Result<[String; 5]> {
         let status = match records(self, "SHOW BINARY LOG STATUS").await {
             Err(error) if !error.is_retriable() => records(self, "SHOW MASTER STATUS").await?,
@@ -246,7 +250,8 @@ impl Mysql {
         Ok(position)
     }
 
-    /// Returns a session that keeps others from writing to the captured tables. Hosted services allow no global lock.
+    /// Returns a session that keeps others from writing to the captured tables. Hosted services
+    /// allow no global lock.
     async fn lock(&mut self) -> Result<TextSession> {
         let mut session = open(&self.settings).await?;
         let seconds = (self.settings.config.int("snapshot.lock.timeout.ms") / 1000).max(1);
@@ -306,7 +311,8 @@ impl Mysql {
         Ok(())
     }
 
-    /// Lets the server decode the texts that are in character sets such as `gbk`. That takes one query for a row.
+    /// Lets the server decode the texts that are in character sets such as `gbk`. That takes one
+    /// query for a row.
     async fn decode_texts(&mut self, change: &mut Change) -> Result<()> {
         let mut places = Vec::new();
         let mut expressions = Vec::new();
@@ -515,7 +521,8 @@ impl Database for Mysql {
         Box::pin(async {
             if self.stream.is_none() {
                 let opened = self.open_stream(&self.done, self.server_id).await?;
-                // The stream has a new connection. Only while the old one lives is this the server whose history was compared.
+                // The stream has a new connection. Only while the old one lives is this the server
+                // whose history was compared.
                 rows(self, "SELECT 1").await?;
                 let (stream, event) = opened.map_err(explain_log)?;
                 self.stream = Some(stream);

@@ -136,7 +136,8 @@ impl GtidSet {
 }
 
 impl Gtid {
-    /// Reads the event of a GTID with a tag, and the time of its commit. Each field follows its number.
+    /// Reads the event of a GTID with a tag, and the time of its commit. Each field follows its
+    /// number.
     pub(super) fn read_tagged(mut input: Input<'_>) -> Option<(Self, i64)> {
         let _version = input.byte()?;
         let _size = input.variable()?;

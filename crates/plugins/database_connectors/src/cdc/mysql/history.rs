@@ -1,7 +1,8 @@
 //! Decides whether the server's binary log is the one that an offset was read from.
 //!
-//! A restored server gives out the same file names, positions and GTIDs again. But it begins a new file at each start, so the offset's file is
-//! then shorter, younger or missing. Another server has its own files, and must have the offset's GTIDs.
+//! A restored server gives out the same file names, positions and GTIDs again. But it begins a new
+//! file at each start, so the offset's file is then shorter, younger or missing. Another server has
+//! its own files, and must have the offset's GTIDs.
 
 use super::{
     super::database::{GAP, Review, records, scalar},
@@ -23,7 +24,8 @@ pub(super) fn store(offset: &mut Document, server: &str, position: &Position) {
     }
 }
 
-/// Returns the server of an offset and the time of its file. `None` if it has neither, or if its file was set by hand.
+/// Returns the server of an offset and the time of its file. `None` if it has neither, or if its
+/// file was set by hand.
 pub(super) fn stored(offset: &Document) -> Option<(&str, u32)> {
     let rest = offset
         .get(KEY)?
@@ -108,7 +110,8 @@ impl Mysql {
             // The server will refuse the offset.
             (None, Some(_), None) => true,
         };
-        Ok((!is_same).then(|| format!("the binary log up to the offset {file}:{pos} is not the one that was read, as after a restore")))
+        Ok((!is_same).then(|| format!("the binary log up to the offset {file}:{pos} is not the one that was read, as after \
+             a restore")))
     }
 
     async fn compare_gtids(&mut self, mut read: GtidSet) -> Result<Option<String>> {
@@ -125,7 +128,8 @@ impl Mysql {
         }
 
         let reason = format!(
-            "the server lacks transactions that were read from another one: it has `{executed}`, and the offset `{read}`"
+            "the server lacks transactions that were read from another one: it has `{executed}`, \
+             and the offset `{read}`"
         );
 
         // A replica can still catch up.

@@ -132,7 +132,8 @@ impl Log {
         self.rows.is_some()
     }
 
-    /// Returns the position of the start while it lies in a transaction that has not come yet. It is the offset until then.
+    /// Returns the position of the start while it lies in a transaction that has not come yet. It
+    /// is the offset until then.
     pub(super) fn resumed(&self) -> Option<&Position> {
         self.resumed.as_ref()
     }
@@ -266,7 +267,8 @@ impl Log {
             }
         }
 
-        // A stream that begins at GTIDs names the start of the file, although it skips what was read.
+        // A stream that begins at GTIDs names the start of the file, although it skips what was
+        // read.
         let name = str::from_utf8(name).ok()?;
         if self.position.file.as_str() != name || self.position.file_time.is_none() {
             (
@@ -308,7 +310,8 @@ impl Log {
             })
             .events = 1;
 
-        // Another server can divide the same transaction into other events. Its rows are then sent again.
+        // Another server can divide the same transaction into other events. Its rows are then sent
+        // again.
         let is_same = |resumed: &Position| {
             resumed.gtids.is_none()
                 || resumed.file == self.position.file
@@ -341,7 +344,8 @@ impl Log {
     fn refuse(&self, reason: &str) -> Option<Outcome> {
         if self.settings.on_bad_event == OnFailure::Fail {
             return Some(Err(format!(
-                "{reason}. event.processing.failure.handling.mode=warn goes on without these changes"
+                "{reason}. event.processing.failure.handling.mode=warn goes on without these \
+                 changes"
             )));
         }
         self.settings.report.count_dropped();
@@ -368,7 +372,10 @@ impl Log {
             .is_some_and(|transaction| transaction.has_rows)
         {
             let Position { file, pos, .. } = &self.position;
-            self.settings.report.note_divergence(format!("the transaction at {file}:{pos} has rolled back changes whose events were sent and stay; raise binlog.buffer.size"));
+            self.settings.report.note_divergence(format!(
+                "the transaction at {file}:{pos} has rolled back changes whose events were sent \
+                 and stay; raise binlog.buffer.size"
+            ));
         }
     }
 
@@ -378,14 +385,18 @@ impl Log {
             let subject = table.map_or("that calls a function".to_owned(), |table| {
                 format!("on `{table}`")
             });
-            self.settings.report.note_divergence(format!("the log has a statement {subject} in place of its rows, and lacks what that has changed in captured tables; keep binlog_format at ROW in all sessions"));
+            self.settings.report.note_divergence(format!(
+                "the log has a statement {subject} in place of its rows, and lacks what that has \
+                 changed in captured tables; keep binlog_format at ROW in all sessions"
+            ));
         }
     }
 
     fn end_prepared(&mut self, xid: &str, commits: bool) {
         let problem = match (self.prepared.remove(xid), commits) {
             (None, true) if self.follows_snapshot => {
-                "was prepared before the snapshot, which lacks its changes; take an incremental snapshot"
+                "was prepared before the snapshot, which lacks its changes; take an incremental \
+                 snapshot"
             }
             (Some(true) | None, false) => "was rolled back, and the events of its changes stay",
             _ => return,
@@ -415,7 +426,10 @@ impl Log {
             Statement::Change(ref tables)
                 if let Some(table) = tables.iter().find(|it| self.settings.captures(it)) =>
             {
-                return self.refuse(&format!("it has a statement on `{table}` in place of its rows; keep binlog_format at ROW in all sessions"));
+                return self.refuse(&format!(
+                    "it has a statement on `{table}` in place of its rows; keep binlog_format at \
+                     ROW in all sessions"
+                ));
             }
             Statement::Change(tables) => {
                 self.warn_of_statement(tables.first());
@@ -520,7 +534,8 @@ impl Log {
             .then_some(id)
     }
 
-    /// Returns the columns of a table whose texts only the server can decode, each with its character set.
+    /// Returns the columns of a table whose texts only the server can decode, each with its
+    /// character set.
     pub(super) fn foreign_texts(&self, number: u32) -> impl Iterator<Item = (usize, &str)> {
         self.tables[number as usize]
             .encodings
@@ -580,7 +595,8 @@ impl Log {
         })
     }
 
-    /// Adds to a table of the log what only the catalog has, for the columns that are still of the same type.
+    /// Adds to a table of the log what only the catalog has, for the columns that are still of the
+    /// same type.
     pub(super) fn complete(&mut self, number: u32, logged: &mut Description, today: &Description) {
         for (column, encoding) in logged
             .columns
@@ -637,7 +653,8 @@ impl Log {
         match kind {
             39 => {
                 return self.refuse(
-                    "it has partial updates of JSON; keep binlog_row_value_options empty in all sessions",
+                    "it has partial updates of JSON; keep binlog_row_value_options empty in all \
+                     sessions",
                 );
             }
             166.. => return self.refuse(COMPRESSED),
@@ -658,7 +675,8 @@ impl Log {
             let present = input.take(count.div_ceil(8))?;
             if (0..count).any(|index| present[index / 8] >> (index % 8) & 1 == 0) {
                 return self.refuse(
-                    "it has rows without all of their columns; keep binlog_row_image at FULL in all sessions",
+                    "it has rows without all of their columns; keep binlog_row_image at FULL in \
+                     all sessions",
                 );
             }
         }

@@ -1,7 +1,9 @@
-//! Pure: holds the rows of a transaction back until its end, and leaves out those that it rolls back.
+//! Pure: holds the rows of a transaction back until its end, and leaves out those that it rolls
+//! back.
 //!
-//! The server logs such rows if the transaction has also done something that it cannot undo. A rollback that is carried out here is hidden
-//! from the reader. So the reader sees one only if its rows have left the buffer already.
+//! The server logs such rows if the transaction has also done something that it cannot undo. A
+//! rollback that is carried out here is hidden from the reader. So the reader sees one only if its
+//! rows have left the buffer already.
 
 use super::{log::Header, statement::Query};
 use std::collections::{HashMap, VecDeque};
@@ -10,7 +12,8 @@ const MAX_BYTES: usize = 8 << 20;
 /// About what an event takes beside its body.
 const OVERHEAD: usize = 512;
 const COMMIT: u8 = 16;
-/// An event that is left out gets this type. It stays, because an offset counts the events of its transaction.
+/// An event that is left out gets this type. It stays, because an offset counts the events of its
+/// transaction.
 const IGNORABLE: u8 = 28;
 
 pub(super) struct Lookahead<E> {

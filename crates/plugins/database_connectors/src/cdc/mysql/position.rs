@@ -15,7 +15,8 @@ pub(super) struct Position {
     pub(super) file_time: Option<u32>,
     /// Where the next transaction begins, or the one that is being read.
     pub(super) pos: u64,
-    /// All transactions before it. `None` if the server has no GTIDs. They count in place of file and position.
+    /// All transactions before it. `None` if the server has no GTIDs. They count in place of file
+    /// and position.
     pub(super) gtids: Option<GtidSet>,
     /// The last row that was read of that transaction.
     pub(super) row: Option<RowId>,

@@ -1,7 +1,8 @@
 //! Finds rows that would be neither in a snapshot nor in the log behind it.
 //!
-//! Names are not part of a snapshot, so it sees a table that was swapped in as that was before it was filled. And it does not see a prepared XA
-//! transaction, whose rows the log has before the snapshot. In both cases, the reader resumes with a later snapshot.
+//! Names are not part of a snapshot, so it sees a table that was swapped in as that was before it
+//! was filled. And it does not see a prepared XA transaction, whose rows the log has before the
+//! snapshot. In both cases, the reader resumes with a later snapshot.
 
 use super::{
     super::{
@@ -64,13 +65,15 @@ impl SnapshotWatch {
 }
 
 impl Mysql {
-    /// Begins a snapshot at a moment when no XA transaction is prepared, and returns where in the log it stands.
+    /// Begins a snapshot at a moment when no XA transaction is prepared, and returns where in the
+    /// log it stands.
     pub(super) async fn begin_watched_snapshot(&mut self) -> Result<Position> {
         const ATTEMPTS: usize = 10;
         for _ in 0..ATTEMPTS {
             if let Some(xid) = self.await_xa().await? {
                 return Err(Error::retriable(format!(
-                    "the snapshot waits for the prepared XA transaction `{xid}`; commit it or roll it back"
+                    "the snapshot waits for the prepared XA transaction `{xid}`; commit it or \
+                     roll it back"
                 )));
             }
 
@@ -89,11 +92,13 @@ impl Mysql {
         }
 
         Err(Error::retriable(
-            "the snapshot waits for a moment without prepared XA transactions; an incremental snapshot needs none",
+            "the snapshot waits for a moment without prepared XA transactions; an incremental \
+             snapshot needs none",
         ))
     }
 
-    /// MySQL shows them only to a user with `XA_RECOVER_ADMIN`. For others, the log warns at the commit.
+    /// MySQL shows them only to a user with `XA_RECOVER_ADMIN`. For others, the log warns at the
+    /// commit.
     async fn prepared(&mut self) -> Result<Vec<String>> {
         Ok(unless_denied(records(self, "XA RECOVER").await)?
             .into_iter()

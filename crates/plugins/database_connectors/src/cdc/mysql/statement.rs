@@ -121,7 +121,8 @@ fn without_variables(sql: &str) -> &str {
         .map_or(sql, |at| &sql[at + 5..])
 }
 
-/// Returns the words of a statement that gives a table the rows of another one, in lower case. The names of the tables are among them.
+/// Returns the words of a statement that gives a table the rows of another one, in lower case. The
+/// names of the tables are among them.
 pub(super) fn swapped_names(sql: &str) -> Vec<String> {
     let sql = without_variables(sql);
     if !is_keyword(words(sql, 1).first(), "RENAME ALTER") {
@@ -138,7 +139,8 @@ pub(super) fn swapped_names(sql: &str) -> Vec<String> {
         .collect()
 }
 
-/// Returns the tables in which a definition adds or removes rows, which the log then does not have. A dropped database has an empty name.
+/// Returns the tables in which a definition adds or removes rows, which the log then does not have.
+/// A dropped database has an empty name.
 pub(super) fn moved_tables(database: &str, sql: &str) -> Vec<TableId> {
     let words = words(without_variables(sql), MAX_JOIN_WORDS);
     let is = |index: usize, keywords: &str| is_keyword(words.get(index), keywords);

@@ -41,7 +41,8 @@ pub(super) fn name(input: &mut Input<'_>) -> Option<TableId> {
     Some(TableId::new(part()?, part()?))
 }
 
-/// The optional metadata. Each list has an entry for each column of some types, and is read as those columns come.
+/// The optional metadata. Each list has an entry for each column of some types, and is read as
+/// those columns come.
 struct Metadata<'a> {
     fields: [Input<'a>; 12],
     server: &'a Server,
@@ -86,9 +87,10 @@ fn read<'a>(
     }
 
     if metadata.field(NAMES).0.is_empty() {
-        *problem = "has a change that was logged without the names of its columns. Run: SET GLOBAL binlog_row_metadata = 'FULL'; \
-                    and reset the offsets for a new snapshot"
-            .to_owned();
+        *problem =
+            "has a change that was logged without the names of its columns. Run: SET GLOBAL \
+             binlog_row_metadata = 'FULL'; and reset the offsets for a new snapshot"
+                .to_owned();
         return None;
     }
 
@@ -103,7 +105,8 @@ fn read<'a>(
             .to_owned();
         let Some((kind, encoding)) = metadata.column(*code, &mut parameters) else {
             *problem = format!(
-                "has the column `{name}` in the format {code}, which cannot be read; convert it, or exclude the table"
+                "has the column `{name}` in the format {code}, which cannot be read; convert it, \
+                 or exclude the table"
             );
             return None;
         };
@@ -158,7 +161,8 @@ impl<'a> Metadata<'a> {
         Some(self.field(SIGNEDNESS).0.get(index / 8)? << (index % 8) >= 0x80)
     }
 
-    /// The field `kind` has a default and its exceptions. In its place, the following field can list all.
+    /// The field `kind` has a default and its exceptions. In its place, the following field can
+    /// list all.
     fn charset(&mut self, kind: u8) -> Option<Charset> {
         let count = &mut self.texts[usize::from(kind == DEFAULT_LABEL_CHARSET)];
         let index = std::mem::replace(count, *count + 1);

@@ -59,7 +59,8 @@ pub(super) enum Encoding {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Labels {
     pub(super) texts: Vec<String>,
-    /// The character set, if only the server can decode it. Until then, the texts are hexadecimal digits.
+    /// The character set, if only the server can decode it. Until then, the texts are hexadecimal
+    /// digits.
     pub(super) undecoded: Option<String>,
 }
 
@@ -221,7 +222,8 @@ fn write(encoding: &Encoding, input: &mut Input<'_>, out: &mut String) -> Option
             .ok()?;
         }
         Encoding::Time(digits) => {
-            // The whole is a number with an offset, so the fraction of a negative time is negative, too.
+            // The whole is a number with an offset, so the fraction of a negative time is negative,
+            // too.
             let bytes = fraction_bytes(*digits);
             let time = input.big(3 + bytes)?.cast_signed() - (0x80_0000 << (8 * bytes));
             let whole = time.abs() >> (8 * bytes);
@@ -316,7 +318,8 @@ pub(super) fn datetime_of_packed(packed: u64, out: &mut String) {
     time_of_packed((packed & ((1 << 41) - 1)).cast_signed(), out);
 }
 
-/// Reads groups of nine digits in four bytes each, with a shorter group at both ends. A negative number has all bits inverted.
+/// Reads groups of nine digits in four bytes each, with a shorter group at both ends. A negative
+/// number has all bits inverted.
 pub(super) fn decimal(
     precision: u8,
     scale: u8,

@@ -53,22 +53,27 @@ impl Postgres {
 
     pub(super) async fn candidates(&mut self) -> Result<Vec<Candidate>> {
         let sql = format!(
-            "WITH published AS MATERIALIZED (SELECT c.oid FROM pg_catalog.pg_publication_tables JOIN pg_catalog.pg_namespace n ON nspname = schemaname \
-             JOIN pg_catalog.pg_class c ON relnamespace = n.oid AND relname = tablename WHERE pubname = {0}) \
-             SELECT n.nspname, c.relname, (SELECT r.oid FROM pg_catalog.pg_publication_rel r JOIN pg_catalog.pg_publication p ON p.oid = prpubid \
-             WHERE prrelid = c.oid AND pubname = {0}), \
-             c.oid IN (SELECT pg_catalog.pg_partition_ancestors(oid)::oid FROM published) OR c.relispartition AND \
-             EXISTS (SELECT FROM pg_catalog.pg_partition_ancestors(c.oid) WHERE (relid::oid IN (TABLE published)) IS TRUE), \
-             EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = c.oid AND indisprimary AND indimmediate), \
-             c.relispartition, c.relkind = 'p', c.oid IN (TABLE published), \
-             c.relreplident = 'f' OR EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = c.oid AND indimmediate \
+            "WITH published AS MATERIALIZED (SELECT c.oid FROM pg_catalog.pg_publication_tables \
+             JOIN pg_catalog.pg_namespace n ON nspname = schemaname JOIN pg_catalog.pg_class c ON \
+             relnamespace = n.oid AND relname = tablename WHERE pubname = {0}) SELECT n.nspname, \
+             c.relname, (SELECT r.oid FROM pg_catalog.pg_publication_rel r JOIN \
+             pg_catalog.pg_publication p ON p.oid = prpubid WHERE prrelid = c.oid AND pubname = \
+             {0}), c.oid IN (SELECT pg_catalog.pg_partition_ancestors(oid)::oid FROM published) \
+             OR c.relispartition AND EXISTS (SELECT FROM pg_catalog.pg_partition_ancestors(c.oid) \
+             WHERE (relid::oid IN (TABLE published)) IS TRUE), EXISTS (SELECT FROM \
+             pg_catalog.pg_index WHERE indrelid = c.oid AND indisprimary AND indimmediate), \
+             c.relispartition, c.relkind = 'p', c.oid IN (TABLE published), c.relreplident = 'f' \
+             OR EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = c.oid AND indimmediate \
              AND (indisprimary AND c.relreplident = 'd' OR indisreplident)), \
-             pg_catalog.has_schema_privilege(n.oid, 'USAGE') AND pg_catalog.has_any_column_privilege(c.oid, 'SELECT'), \
-             pg_catalog.pg_has_role(c.relowner, 'USAGE'), \
-             CASE c.relreplident WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' ELSE (SELECT 'USING INDEX \"' || i.relname || '\"' \
-             FROM pg_catalog.pg_index JOIN pg_catalog.pg_class i ON i.oid = indexrelid WHERE indrelid = c.oid AND indisreplident) END \
-             FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
-             WHERE c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND c.oid >= 16384 AND n.nspname <> 'information_schema' ORDER BY 1, 2",
+             pg_catalog.has_schema_privilege(n.oid, 'USAGE') AND \
+             pg_catalog.has_any_column_privilege(c.oid, 'SELECT'), \
+             pg_catalog.pg_has_role(c.relowner, 'USAGE'), CASE c.relreplident WHEN 'd' THEN \
+             'DEFAULT' WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' ELSE (SELECT 'USING INDEX \"' \
+             || i.relname || '\"' FROM pg_catalog.pg_index JOIN pg_catalog.pg_class i ON i.oid = \
+             indexrelid WHERE indrelid = c.oid AND indisreplident) END FROM pg_catalog.pg_class c \
+             JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', \
+             'p') AND c.relpersistence = 'p' AND c.oid >= 16384 AND n.nspname <> \
+             'information_schema' ORDER BY 1, 2",
             SQL.text(self.publication())
         );
 
@@ -123,10 +128,11 @@ impl Postgres {
         let schema = SQL.text(&id.namespace);
         let name = SQL.text(&id.name);
         let sql = format!(
-            "SELECT c.oid, c.relkind, p.facts ->> 'rowfilter', p.facts -> 'attnames' FROM pg_catalog.pg_class c \
-             JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT JOIN (SELECT pg_catalog.to_jsonb(p) AS facts \
-             FROM pg_catalog.pg_publication_tables p WHERE pubname = {} AND schemaname = {schema} AND tablename = {name}) p ON true \
-             WHERE n.nspname = {schema} AND c.relname = {name}",
+            "SELECT c.oid, c.relkind, p.facts ->> 'rowfilter', p.facts -> 'attnames' FROM \
+             pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace LEFT \
+             JOIN (SELECT pg_catalog.to_jsonb(p) AS facts FROM pg_catalog.pg_publication_tables p \
+             WHERE pubname = {} AND schemaname = {schema} AND tablename = {name}) p ON true WHERE \
+             n.nspname = {schema} AND c.relname = {name}",
             SQL.text(self.publication())
         );
 
@@ -166,7 +172,8 @@ impl Postgres {
         }))
     }
 
-    /// Keeps a table as it is until the snapshot ends. A table that was rewritten since the snapshot began would look empty to it.
+    /// Keeps a table as it is until the snapshot ends. A table that was rewritten since the
+    /// snapshot began would look empty to it.
     async fn pin(&mut self, oid: u32, id: &TableId, from: &str) -> Result<()> {
         let changed = || {
             Error::retriable(format!(
@@ -183,8 +190,9 @@ impl Postgres {
 
         rows(self, &format!("SELECT FROM {from} LIMIT 0")).await?;
         let rewritten = format!(
-            "SELECT 1 FROM pg_catalog.pg_class WHERE relkind = 'r' AND relfilenode IS DISTINCT FROM pg_catalog.pg_relation_filenode(oid) \
-             AND oid IN (SELECT {oid} UNION SELECT relid::oid FROM pg_catalog.pg_partition_tree({oid}))"
+            "SELECT 1 FROM pg_catalog.pg_class WHERE relkind = 'r' AND relfilenode IS DISTINCT \
+             FROM pg_catalog.pg_relation_filenode(oid) AND oid IN (SELECT {oid} UNION SELECT \
+             relid::oid FROM pg_catalog.pg_partition_tree({oid}))"
         );
         if rows(self, &rewritten).await?.is_empty() {
             Ok(())
@@ -193,7 +201,8 @@ impl Postgres {
         }
     }
 
-    /// Describes a table of the log. Its columns and types are those of that time. Defaults and `NOT NULL` are those of today.
+    /// Describes a table of the log. Its columns and types are those of that time. Defaults and
+    /// `NOT NULL` are those of today.
     pub(super) async fn describe_relation(&mut self, relation: &Relation) -> Result<Description> {
         let attributes = self.attributes(relation.oid).await?;
         let columns: Vec<_> = relation
@@ -208,7 +217,10 @@ impl Postgres {
         {
             let name = format!("{}.{}", relation.id, attribute.name);
             if self.settings.columns.allows(&name) {
-                self.settings.report.warn(format!("only snapshots have the generated column `{name}`, so a copy of it gets stale; name it in column.exclude.list"));
+                self.settings.report.warn(format!(
+                    "only snapshots have the generated column `{name}`, so a copy of it gets \
+                     stale; name it in column.exclude.list"
+                ));
             }
         }
 
@@ -274,11 +286,13 @@ impl Postgres {
 
     async fn attributes(&mut self, oid: u32) -> Result<Vec<Attribute>> {
         let sql = format!(
-            "SELECT attname, atttypid, atttypmod, attnotnull, CASE attgenerated WHEN '' THEN pg_catalog.pg_get_expr(adbin, adrelid) END, \
-             (SELECT pg_catalog.array_position((indkey::int2[])[0:indnkeyatts - 1], attnum) FROM pg_catalog.pg_index \
-             WHERE indrelid = attrelid AND (indisprimary OR indisreplident) ORDER BY indisprimary DESC LIMIT 1), attgenerated <> '' \
-             FROM pg_catalog.pg_attribute LEFT JOIN pg_catalog.pg_attrdef ON adrelid = attrelid AND adnum = attnum \
-             WHERE attrelid = {oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
+            "SELECT attname, atttypid, atttypmod, attnotnull, CASE attgenerated WHEN '' THEN \
+             pg_catalog.pg_get_expr(adbin, adrelid) END, (SELECT \
+             pg_catalog.array_position((indkey::int2[])[0:indnkeyatts - 1], attnum) FROM \
+             pg_catalog.pg_index WHERE indrelid = attrelid AND (indisprimary OR indisreplident) \
+             ORDER BY indisprimary DESC LIMIT 1), attgenerated <> '' FROM pg_catalog.pg_attribute \
+             LEFT JOIN pg_catalog.pg_attrdef ON adrelid = attrelid AND adnum = attnum WHERE \
+             attrelid = {oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
         );
 
         let attribute = |[
@@ -308,11 +322,13 @@ impl Postgres {
     /// Reads these types, and those that they are made of.
     async fn types(&mut self, oids: Vec<String>) -> Result<Types> {
         let sql = format!(
-            "WITH RECURSIVE used(oid) AS (SELECT pg_catalog.unnest('{{{}}}'::oid[]) UNION SELECT GREATEST(typbasetype, typelem) \
-             FROM pg_catalog.pg_type JOIN used USING (oid)) \
-             SELECT oid, typname, CASE WHEN typtype = 'b' AND typcategory = 'A' THEN 'A' ELSE typtype END, GREATEST(typbasetype, typelem), typtypmod, \
-             (SELECT pg_catalog.string_agg(enumlabel, ',' ORDER BY enumsortorder) FROM pg_catalog.pg_enum WHERE enumtypid = t.oid), \
-             pg_catalog.scale(0::money::numeric) FROM pg_catalog.pg_type t JOIN used USING (oid)",
+            "WITH RECURSIVE used(oid) AS (SELECT pg_catalog.unnest('{{{}}}'::oid[]) UNION SELECT \
+             GREATEST(typbasetype, typelem) FROM pg_catalog.pg_type JOIN used USING (oid)) SELECT \
+             oid, typname, CASE WHEN typtype = 'b' AND typcategory = 'A' THEN 'A' ELSE typtype \
+             END, GREATEST(typbasetype, typelem), typtypmod, (SELECT \
+             pg_catalog.string_agg(enumlabel, ',' ORDER BY enumsortorder) FROM pg_catalog.pg_enum \
+             WHERE enumtypid = t.oid), pg_catalog.scale(0::money::numeric) FROM \
+             pg_catalog.pg_type t JOIN used USING (oid)",
             oids.join(",")
         );
 

@@ -119,10 +119,11 @@ impl Types {
     }
 }
 
-/// Returns the text of a column's default in its schema. As in Debezium, the call of a function counts as the zero of the type.
+/// Returns the text of a column's default in its schema. As in Debezium, the call of a function
+/// counts as the zero of the type.
 pub(super) fn default_value(column: &Column, expression: &str) -> Option<Vec<u8>> {
-    const TYPES: &str = "bit varbit bool bpchar varchar text numeric float4 float8 int2 int4 int8 json jsonb xml uuid date time \
-                         timestamp timestamptz interval";
+    const TYPES: &str = "bit varbit bool bpchar varchar text numeric float4 float8 int2 int4 int8 json jsonb xml \
+         uuid date time timestamp timestamptz interval";
     let has_defaults = matches!(column.kind, Kind::Enum(_))
         || TYPES.split(' ').any(|name| name == column.type_name);
     if !has_defaults || expression.is_empty() || expression.starts_with("NULL") {

@@ -35,11 +35,14 @@ use std::{
 
 const LOG_TARGET: &str = "mainstem_connectors::cdc::postgres::connection";
 
-/// The forms of values that the conversion expects, and no limit that would end a snapshot or hide rows from it.
-const SESSION: &str = "SELECT pg_catalog.set_config(name, value, false) FROM pg_catalog.pg_settings JOIN (VALUES ('DateStyle', 'ISO'), \
-    ('TimeZone', 'UTC'), ('IntervalStyle', 'postgres'), ('extra_float_digits', '3'), ('bytea_output', 'hex'), ('row_security', 'off'), \
-    ('standard_conforming_strings', 'on'), ('statement_timeout', '0'), ('transaction_timeout', '0'), ('idle_session_timeout', '0'), \
-    ('idle_in_transaction_session_timeout', '0'), ('client_min_messages', 'warning'), ('jit', 'off')) AS wanted(name, value) USING (name)";
+/// The forms of values that the conversion expects, and no limit that would end a snapshot or hide
+/// rows from it.
+const SESSION: &str = "SELECT pg_catalog.set_config(name, value, false) FROM pg_catalog.pg_settings JOIN (VALUES \
+     ('DateStyle', 'ISO'), ('TimeZone', 'UTC'), ('IntervalStyle', 'postgres'), \
+     ('extra_float_digits', '3'), ('bytea_output', 'hex'), ('row_security', 'off'), \
+     ('standard_conforming_strings', 'on'), ('statement_timeout', '0'), ('transaction_timeout', \
+     '0'), ('idle_session_timeout', '0'), ('idle_in_transaction_session_timeout', '0'), \
+     ('client_min_messages', 'warning'), ('jit', 'off')) AS wanted(name, value) USING (name)";
 
 /// More transactions than can wait between their commit in the log and its end.
 const MAX_RECENT: usize = 10_000;
@@ -79,7 +82,8 @@ pub(crate) struct Postgres {
     replay: Option<Replay>,
     pub(super) coverage: Coverage,
     pub(super) inventory: Inventory,
-    /// The transaction that added each table to the publication, if there is log before the snapshot.
+    /// The transaction that added each table to the publication, if there is log before the
+    /// snapshot.
     published_by: HashMap<TableId, u32>,
 }
 
@@ -139,14 +143,15 @@ impl Postgres {
     /// `stage` is `insert`, or `flush` for the part that the server sends.
     pub(super) async fn end_of_log(&mut self, stage: &str) -> Result<u64> {
         let sql = format!(
-            "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn() \
-             ELSE pg_catalog.pg_current_wal_{stage}_lsn() END"
+            "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN \
+             pg_catalog.pg_last_wal_replay_lsn() ELSE pg_catalog.pg_current_wal_{stage}_lsn() END"
         );
         let lsn = scalar(self, &sql).await?;
         Ok(parse_lsn(&lsn).unwrap_or_default())
     }
 
-    /// Creates the connector's slot, or a temporary one, and returns its position. With `snapshot`, queries then see the state there.
+    /// Creates the connector's slot, or a temporary one, and returns its position. With `snapshot`,
+    /// queries then see the state there.
     async fn create_slot(&mut self, is_temporary: bool, snapshot: bool) -> Result<u64> {
         let slot = match is_temporary {
             true => format!("mainstem_snapshot_{:016x} TEMPORARY", rand::random::<u64>()),
@@ -186,7 +191,10 @@ impl Postgres {
             let name = Flavor::Postgres.text(&column(2));
             rows(
                 self,
-                &format!("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT {name}"),
+                &format!(
+                    "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT \
+                     {name}"
+                ),
             )
             .await?;
             self.snapshot_at = Some(lsn);
@@ -234,7 +242,8 @@ impl Postgres {
             .filter(|id| offset.is_some() && !snapshot && !still_missing.contains(id))
         {
             self.settings.report.warn(format!(
-                "`{id}` is captured from now on; its earlier rows come only with an incremental snapshot"
+                "`{id}` is captured from now on; its earlier rows come only with an incremental \
+                 snapshot"
             ));
         }
 
@@ -326,7 +335,8 @@ impl Postgres {
         if timeline > stored.timeline {
             file = match session.run(&format!("TIMELINE_HISTORY {timeline}")).await {
                 Ok(mut row) => row.pop().flatten(),
-                // Not every hosted service has the file. The replay still compares the transactions.
+                // Not every hosted service has the file. The replay still compares the
+                // transactions.
                 Err(_) if session.run("IDENTIFY_SYSTEM").await.is_ok() => return Ok(None),
                 Err(error) => return Err(explain(error)),
             };
@@ -338,7 +348,8 @@ impl Postgres {
         ))
     }
 
-    /// Returns whether a message lies before the offset. Fails if the log there is not the one that was read.
+    /// Returns whether a message lies before the offset. Fails if the log there is not the one that
+    /// was read.
     fn is_replayed(&mut self, lsn: u64, message: &Message) -> Result<bool> {
         let Some(replay) = &mut self.replay else {
             return Ok(false);
@@ -377,7 +388,8 @@ impl Postgres {
                 Err(Error::loss(
                     GAP,
                     format!(
-                        "the log before the offset {offset} has other transactions than were read, as after a restore or a failover"
+                        "the log before the offset {offset} has other transactions than were \
+                         read, as after a restore or a failover"
                     ),
                 ))
             }
@@ -399,7 +411,8 @@ impl Postgres {
 
         if slot.is_lost {
             return Ok(Some(format!(
-                "the server has removed log that the slot `{name}` needs; see max_slot_wal_keep_size"
+                "the server has removed log that the slot `{name}` needs; see \
+                 max_slot_wal_keep_size"
             )));
         }
 
@@ -461,7 +474,8 @@ impl Postgres {
             ""
         };
         let command = format!(
-            "START_REPLICATION SLOT {slot} LOGICAL {lsn} (proto_version '1', publication_names '{publication}'{messages})"
+            "START_REPLICATION SLOT {slot} LOGICAL {lsn} (proto_version '1', publication_names \
+             '{publication}'{messages})"
         );
         let stream = open(&self.settings, true)
             .await?
@@ -469,7 +483,8 @@ impl Postgres {
             .await
             .map_err(explain)?;
 
-        // The server would silently begin at the slot. Now that the slot is taken, nobody else can move it.
+        // The server would silently begin at the slot. Now that the slot is taken, nobody else can
+        // move it.
         if self.slot().await?.is_none_or(|slot| slot.confirmed > from) {
             return Err(Error::retriable("another client has moved the slot"));
         }
@@ -479,7 +494,8 @@ impl Postgres {
         Ok(())
     }
 
-    /// Gives the open transaction a moment to become visible. Until then, the catalog lacks the keys and defaults that it has made.
+    /// Gives the open transaction a moment to become visible. Until then, the catalog lacks the
+    /// keys and defaults that it has made.
     async fn await_visibility(&mut self) -> Result<()> {
         for _ in 0..100 {
             if self.sees_log().await? {
@@ -699,7 +715,8 @@ impl Database for Postgres {
         self.snapshot_at.is_some_and(|lsn| self.read.commit < lsn)
     }
 
-    /// A change that is older than its table's entry in the publication is from before the table dropped out.
+    /// A change that is older than its table's entry in the publication is from before the table
+    /// dropped out.
     fn is_before_gap(&self, table: &TableId) -> bool {
         self.published_by
             .get(table)
@@ -831,7 +848,8 @@ impl Database for Postgres {
                 return Ok(Vec::new());
             }
             Ok(vec![format!(
-                "the replication slot `{name}` stays, and the server keeps its log for it until you run: {sql};"
+                "the replication slot `{name}` stays, and the server keeps its log for it until \
+                 you run: {sql};"
             )])
         })
     }

@@ -1,6 +1,7 @@
 //! Compares the publication with the captured tables, at each start and while the log is read.
 //!
-//! A publication lists tables by their object ids, and the settings name them. So a table that is replaced drops out of the log.
+//! A publication lists tables by their object ids, and the settings name them. So a table that is
+//! replaced drops out of the log.
 
 use super::{
     super::{
@@ -55,7 +56,8 @@ impl Postgres {
             == "filtered"
     }
 
-    /// Fails if a table has dropped out of the publication. Returns the others that the settings ask for and the publication lacks.
+    /// Fails if a table has dropped out of the publication. Returns the others that the settings
+    /// ask for and the publication lacks.
     pub(super) async fn compare_publication(&mut self) -> Result<Vec<TableId>> {
         let tables = self.candidates().await?;
         let settings = self.settings.clone();
@@ -70,7 +72,10 @@ impl Postgres {
             let was_listed = self.coverage.tables.contains(id);
             if let Some(entry) = table.entry {
                 if was_listed && entry > newest_entry {
-                    settings.report.note_divergence(format!("`{id}` was added to the publication `{publication}` again, and the log lacks any changes in between"));
+                    settings.report.note_divergence(format!(
+                        "`{id}` was added to the publication `{publication}` again, and the log \
+                         lacks any changes in between"
+                    ));
                 }
                 self.coverage.tables.insert(id);
                 self.coverage.newest_entry = self.coverage.newest_entry.max(entry);
@@ -84,7 +89,8 @@ impl Postgres {
                     return Err(Error::loss(
                         kind,
                         format!(
-                            "the publication `{publication}` no longer has `{id}`, which was replaced or taken out"
+                            "the publication `{publication}` no longer has `{id}`, which was \
+                             replaced or taken out"
                         ),
                     ));
                 }
@@ -94,16 +100,21 @@ impl Postgres {
         Ok(missing)
     }
 
-    /// Returns for each table the transaction since which the publication lists it, or a table above it.
+    /// Returns for each table the transaction since which the publication lists it, or a table
+    /// above it.
     pub(super) async fn publishing_transactions(&mut self) -> Result<HashMap<TableId, u32>> {
-        // An entry that is older than the slot's log is left out, because its transaction id may have wrapped around.
+        // An entry that is older than the slot's log is left out, because its transaction id may
+        // have wrapped around.
         let sql = format!(
-            "SELECT nspname, relname, (pg_catalog.array_agg(r.xmin::text ORDER BY pg_catalog.age(r.xmin) DESC))[1] \
-             FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
-             CROSS JOIN LATERAL (SELECT c.oid UNION SELECT pg_catalog.pg_partition_ancestors(c.oid)::oid) AS listed(oid) \
-             JOIN pg_catalog.pg_publication_rel r ON prrelid = listed.oid JOIN pg_catalog.pg_publication p ON p.oid = prpubid \
-             WHERE relkind IN ('r', 'p') AND pubname = {} GROUP BY 1, 2 HAVING pg_catalog.bool_and(pg_catalog.age(r.xmin) BETWEEN 0 AND \
-             (SELECT pg_catalog.age(catalog_xmin) FROM pg_catalog.pg_replication_slots WHERE slot_name = '{}'))",
+            "SELECT nspname, relname, (pg_catalog.array_agg(r.xmin::text ORDER BY \
+             pg_catalog.age(r.xmin) DESC))[1] FROM pg_catalog.pg_class c JOIN \
+             pg_catalog.pg_namespace n ON n.oid = relnamespace CROSS JOIN LATERAL (SELECT c.oid \
+             UNION SELECT pg_catalog.pg_partition_ancestors(c.oid)::oid) AS listed(oid) JOIN \
+             pg_catalog.pg_publication_rel r ON prrelid = listed.oid JOIN \
+             pg_catalog.pg_publication p ON p.oid = prpubid WHERE relkind IN ('r', 'p') AND \
+             pubname = {} GROUP BY 1, 2 HAVING pg_catalog.bool_and(pg_catalog.age(r.xmin) BETWEEN \
+             0 AND (SELECT pg_catalog.age(catalog_xmin) FROM pg_catalog.pg_replication_slots \
+             WHERE slot_name = '{}'))",
             SQL.text(self.publication()),
             self.slot_name()
         );
@@ -119,8 +130,8 @@ impl Postgres {
     }
 
     async fn warn_of_unlogged(&mut self) -> Result<()> {
-        const TABLES: &str = "SELECT nspname, relname FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
-            WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY 1, 2";
+        const TABLES: &str = "SELECT nspname, relname FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace n ON \
+             n.oid = relnamespace WHERE relkind = 'r' AND relpersistence = 'u' ORDER BY 1, 2";
         let mut unlogged = Vec::new();
         for [schema, name] in records(self, TABLES).await? {
             let id = TableId::new(&schema, &name);
@@ -128,15 +139,20 @@ impl Postgres {
         }
         if !unlogged.is_empty() {
             let tables = unlogged.join(", ");
-            self.settings.report.warn(format!("the changes of unlogged tables are not captured; exclude them, or set them LOGGED and take an incremental snapshot: {tables:.500}"));
+            self.settings.report.warn(format!(
+                "the changes of unlogged tables are not captured; exclude them, or set them \
+                 LOGGED and take an incremental snapshot: {tables:.500}"
+            ));
         }
         Ok(())
     }
 
-    /// Adds captured partitioned tables themselves to a filtered publication, so that it has their future partitions.
+    /// Adds captured partitioned tables themselves to a filtered publication, so that it has their
+    /// future partitions.
     pub(super) async fn publish_partitioned(&mut self) -> Result<()> {
         let sql = format!(
-            "SELECT 1 FROM pg_catalog.pg_publication WHERE pubname = {} AND NOT puballtables AND NOT pubviaroot",
+            "SELECT 1 FROM pg_catalog.pg_publication WHERE pubname = {} AND NOT puballtables AND \
+             NOT pubviaroot",
             SQL.text(self.publication())
         );
         if !self.is_filtered() || self.version < 13 || rows(self, &sql).await?.is_empty() {
@@ -188,18 +204,29 @@ impl Postgres {
             findings.push(Finding::new(
                 "publication.name",
                 format!(
-                    "names {publication}, which was dropped; create it again before the next change"
+                    "names {publication}, which was dropped; create it again before the next \
+                     change"
                 ),
             ));
         }
 
         findings.extend(missing.iter().map(|id| {
-            let sql = format!("ALTER PUBLICATION {publication} ADD TABLE {}", SQL.table(id));
-            Finding::new("publication.name", format!("lacks `{id}`, whose changes are not captured; run: {sql}; and take an incremental snapshot"))
+            let sql = format!(
+                "ALTER PUBLICATION {publication} ADD TABLE {}",
+                SQL.table(id)
+            );
+            Finding::new(
+                "publication.name",
+                format!(
+                    "lacks `{id}`, whose changes are not captured; run: {sql}; and take an \
+                 incremental snapshot"
+                ),
+            )
         }));
 
         let sql = format!(
-            "SELECT restart_lsn - '0/0' FROM pg_catalog.pg_replication_slots WHERE slot_name = '{}'",
+            "SELECT restart_lsn - '0/0' FROM pg_catalog.pg_replication_slots WHERE slot_name = \
+             '{}'",
             self.slot_name()
         );
         let start = records(self, &sql)

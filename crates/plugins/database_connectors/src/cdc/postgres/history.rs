@@ -1,7 +1,8 @@
 //! Pure: decides whether the server's log is the one that an offset was read from.
 //!
-//! The system identifier and the timeline show another cluster and a promotion. A restored copy of the files keeps both, but its slot is
-//! then behind the offset. So the log between slot and offset is read again, and must end with the transaction that was read last.
+//! The system identifier and the timeline show another cluster and a promotion. A restored copy of
+//! the files keeps both, but its slot is then behind the offset. So the log between slot and offset
+//! is read again, and must end with the transaction that was read last.
 
 use super::position::{parse_lsn, show_lsn};
 use connect_api::record::Document;
@@ -66,7 +67,8 @@ impl History {
         }
     }
 
-    /// Returns why a position is not in the past of a server on another timeline. `file` is the result of `TIMELINE_HISTORY`.
+    /// Returns why a position is not in the past of a server on another timeline. `file` is the
+    /// result of `TIMELINE_HISTORY`.
     pub(super) fn divergence(self, position: u64, file: &str) -> Option<String> {
         let timeline = self.timeline;
         let end = |line: &str| {

@@ -1,7 +1,7 @@
 //! Notices rows that come or go with a whole table or partition, which the log does not have.
 //!
-//! The offset lists the object id of each captured table and partition. So a swap is also found if the task was stopped meanwhile.
-//! Of too many tables it has only a [`Digest`].
+//! The offset lists the object id of each captured table and partition. So a swap is also found if
+//! the task was stopped meanwhile. Of too many tables it has only a [`Digest`].
 
 use super::{
     super::{
@@ -128,17 +128,21 @@ impl Postgres {
         let is_first = self.inventory.publication == 0;
         if !is_first && publication != self.inventory.publication {
             settings.report.note_divergence(format!(
-                "the publication `{}` was created again, and the log may lack what was changed without it",
+                "the publication `{}` was created again, and the log may lack what was changed \
+                 without it",
                 self.publication()
             ));
         }
 
         let sql = format!(
-            "WITH published AS MATERIALIZED (SELECT c.oid, nspname, relname FROM pg_catalog.pg_publication_tables \
-             JOIN pg_catalog.pg_namespace n ON nspname = schemaname JOIN pg_catalog.pg_class c ON relnamespace = n.oid AND relname = tablename \
-             WHERE pubname = {name}), leaves AS MATERIALIZED (SELECT oid, oid AS ancestor FROM pg_catalog.pg_class WHERE relkind = 'r' \
-             UNION SELECT oid, pg_catalog.pg_partition_ancestors(oid)::oid FROM pg_catalog.pg_class WHERE relkind = 'r' AND relispartition) \
-             SELECT l.oid, p.oid, nspname, relname FROM leaves l JOIN published p ON p.oid = ancestor ORDER BY 1, 2"
+            "WITH published AS MATERIALIZED (SELECT c.oid, nspname, relname FROM \
+             pg_catalog.pg_publication_tables JOIN pg_catalog.pg_namespace n ON nspname = \
+             schemaname JOIN pg_catalog.pg_class c ON relnamespace = n.oid AND relname = \
+             tablename WHERE pubname = {name}), leaves AS MATERIALIZED (SELECT oid, oid AS \
+             ancestor FROM pg_catalog.pg_class WHERE relkind = 'r' UNION SELECT oid, \
+             pg_catalog.pg_partition_ancestors(oid)::oid FROM pg_catalog.pg_class WHERE relkind = \
+             'r' AND relispartition) SELECT l.oid, p.oid, nspname, relname FROM leaves l JOIN \
+             published p ON p.oid = ancestor ORDER BY 1, 2"
         );
 
         let mut next = Inventory {
@@ -169,7 +173,10 @@ impl Postgres {
                     Some(Err(error)) => {
                         // A new table is often locked for a moment.
                         if !error.is_retriable() || self.inventory.postponed.contains(&key) {
-                            settings.report.warn(format!("`{id}` may have come with rows that have no events, which cannot be checked: {error}"));
+                            settings.report.warn(format!(
+                                "`{id}` may have come with rows that have no events, which \
+                                 cannot be checked: {error}"
+                            ));
                         }
                         if error.is_retriable() {
                             next.postponed.push(key);
@@ -183,7 +190,11 @@ impl Postgres {
         }
 
         if unlisted.sum != 0 {
-            settings.report.warn(format!("the captured tables have changed while the task was disconnected, and of more than {MAX_LISTED} it cannot tell which; DROP, RENAME and ATTACH give no events for rows"));
+            settings.report.warn(format!(
+                "the captured tables have changed while the task was disconnected, and of more \
+                 than {MAX_LISTED} it cannot tell which; DROP, RENAME and ATTACH give no events \
+                 for rows"
+            ));
         }
         if !departed.is_empty() {
             self.report_departures(departed).await?;
@@ -206,28 +217,34 @@ impl Postgres {
                 Some(id) if self.settings.captures(id) => report.note_moved_rows(id),
                 Some(_) => {}
                 None => report.note_divergence(format!(
-                    "the captured table with the object id {oid} was dropped, renamed or set UNLOGGED, which gives no events for its rows"
+                    "the captured table with the object id {oid} was dropped, renamed or set \
+                     UNLOGGED, which gives no events for its rows"
                 )),
             }
         }
         Ok(())
     }
 
-    /// Returns whether a table had rows when it got its name, or its parent if it `needs_parent` to be captured. `None` if it is gone.
-    /// The inner error says why its rows cannot be read.
+    /// Returns whether a table had rows when it got its name, or its parent if it `needs_parent` to
+    /// be captured. `None` if it is gone. The inner error says why its rows cannot be read.
     ///
-    /// Its first rows are compared with the catalog's row of that statement, by their transactions and commands.
+    /// Its first rows are compared with the catalog's row of that statement, by their transactions
+    /// and commands.
     async fn has_earlier_rows(
         &mut self,
         oid: &str,
         needs_parent: bool,
     ) -> Result<Option<Result<bool>>> {
-        // Renaming a table rewrites the row of its type. The row of a system column stays as it was created.
+        // Renaming a table rewrites the row of its type. The row of a system column stays as it was
+        // created.
         let sql = format!(
-            "SELECT c.oid::regclass, COALESCE(i.xmin, t.xmin), COALESCE(i.cmin, t.cmin), a.xmin, pg_catalog.has_table_privilege(c.oid, 'SELECT') \
-             AND pg_catalog.has_schema_privilege(relnamespace, 'USAGE') AND NOT relrowsecurity FROM pg_catalog.pg_class c \
-             JOIN pg_catalog.pg_type t ON t.oid = reltype JOIN pg_catalog.pg_attribute a ON attrelid = c.oid AND attname = 'ctid' \
-             LEFT JOIN pg_catalog.pg_inherits i ON inhrelid = c.oid AND relispartition AND {needs_parent} WHERE c.oid = {oid}"
+            "SELECT c.oid::regclass, COALESCE(i.xmin, t.xmin), COALESCE(i.cmin, t.cmin), a.xmin, \
+             pg_catalog.has_table_privilege(c.oid, 'SELECT') AND \
+             pg_catalog.has_schema_privilege(relnamespace, 'USAGE') AND NOT relrowsecurity FROM \
+             pg_catalog.pg_class c JOIN pg_catalog.pg_type t ON t.oid = reltype JOIN \
+             pg_catalog.pg_attribute a ON attrelid = c.oid AND attname = 'ctid' LEFT JOIN \
+             pg_catalog.pg_inherits i ON inhrelid = c.oid AND relispartition AND {needs_parent} \
+             WHERE c.oid = {oid}"
         );
         let Some([table, xid, command, creator, may_read]) = records(self, &sql).await?.pop()
         else {
@@ -237,8 +254,10 @@ impl Postgres {
         let is_older = creator != xid;
         let sql = match may_read.as_str() {
             "t" => format!(
-                "SELECT pg_catalog.bool_or(earlier) FROM (SELECT xmin = '{xid}'::xid AND xmax = '0'::xid AND cmin::text::int8 < {command} \
-                 OR {is_older} AND pg_catalog.age(xmin) > pg_catalog.age('{xid}'::xid) AS earlier FROM ONLY {table} LIMIT 1000) AS first_rows"
+                "SELECT pg_catalog.bool_or(earlier) FROM (SELECT xmin = '{xid}'::xid AND xmax = \
+                 '0'::xid AND cmin::text::int8 < {command} OR {is_older} AND pg_catalog.age(xmin) \
+                 > pg_catalog.age('{xid}'::xid) AS earlier FROM ONLY {table} LIMIT 1000) AS \
+                 first_rows"
             ),
             _ => format!("SELECT {is_older} AND pg_catalog.pg_relation_size({oid}::oid) > 0"),
         };

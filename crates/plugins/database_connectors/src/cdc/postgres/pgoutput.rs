@@ -1,6 +1,7 @@
 //! Pure: decodes the replication stream, and in it the messages of `pgoutput`'s protocol version 1.
 //!
-//! Source: the chapters "Streaming Replication Protocol" and "Logical Replication Message Formats" of PostgreSQL's manual.
+//! Source: the chapters "Streaming Replication Protocol" and "Logical Replication Message Formats"
+//! of PostgreSQL's manual.
 
 use super::super::{
     database::{Change, Operation},

@@ -1,7 +1,8 @@
 //! Pure: a position in PostgreSQL's log, as Debezium's offsets have it.
 //!
-//! Transactions come in the order of their commits, so their changes are not in the order of the log. A position is therefore the end of
-//! the last whole transaction, and the last change that was read of the next one.
+//! Transactions come in the order of their commits, so their changes are not in the order of the
+//! log. A position is therefore the end of the last whole transaction, and the last change that was
+//! read of the next one.
 
 use connect_api::record::{Document, document};
 use serde_json::Value as Json;

@@ -16,16 +16,17 @@ use std::collections::BTreeSet;
 const SQL: Flavor = Flavor::Postgres;
 
 /// The columns that the log lacks of an old row, and whether each is in the primary key.
-const UNLOGGED_COLUMNS: &str = "\
-    SELECT nspname, relname, attname, EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = c.oid AND indisprimary \
-    AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])) FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
-    JOIN pg_catalog.pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped \
-    WHERE c.oid >= 16384 AND relkind = 'r' AND NOT EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = c.oid \
-    AND (indisreplident OR indisprimary AND relreplident = 'd') AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])) AND relreplident";
+const UNLOGGED_COLUMNS: &str = "SELECT nspname, relname, attname, EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = \
+     c.oid AND indisprimary AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])) FROM \
+     pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace JOIN \
+     pg_catalog.pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped WHERE c.oid \
+     >= 16384 AND relkind = 'r' AND NOT EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = \
+     c.oid AND (indisreplident OR indisprimary AND relreplident = 'd') AND attnum = ANY \
+     ((indkey::int2[])[0:indnkeyatts - 1])) AND relreplident";
 
-const WITHOUT_LOG: &str = "\
-    SELECT nspname, relname, relkind FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace \
-    WHERE c.oid >= 16384 AND (relkind IN ('v', 'm', 'f') OR relkind = 'r' AND relpersistence = 'u')";
+const WITHOUT_LOG: &str = "SELECT nspname, relname, relkind FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n \
+     ON n.oid = relnamespace WHERE c.oid >= 16384 AND (relkind IN ('v', 'm', 'f') OR relkind = \
+     'r' AND relpersistence = 'u')";
 
 impl Postgres {
     pub(super) async fn check_log_contents(
@@ -36,7 +37,8 @@ impl Postgres {
         let settings = self.settings.clone();
         let mut findings = Vec::new();
         let sql = format!(
-            "SELECT pubinsert, pubupdate, pubdelete FROM pg_catalog.pg_publication WHERE pubname = {}",
+            "SELECT pubinsert, pubupdate, pubdelete FROM pg_catalog.pg_publication WHERE pubname \
+             = {}",
             SQL.text(self.publication())
         );
         let published: Option<[String; 3]> = records(self, &sql).await?.pop();
@@ -78,7 +80,8 @@ impl Postgres {
                 .map(|table| SQL.full_rows(&table.id))
                 .collect();
             if !statements.is_empty() {
-                let problem = "has tables whose updates and deletes cannot be captured, because the log lacks their keys";
+                let problem = "has tables whose updates and deletes cannot be captured, because the log \
+                     lacks their keys";
                 findings.push(Finding::new(
                     "table.include.list",
                     format!("{problem}; {}", run(statements)),

@@ -68,10 +68,11 @@ impl Postgres {
 
     pub(super) async fn slot(&mut self) -> Result<Option<Slot>> {
         let sql = format!(
-            "SELECT confirmed_flush_lsn, pg_catalog.to_jsonb(s) ->> 'wal_status' = 'lost', plugin, \
-             NULLIF(database, pg_catalog.current_database()), (SELECT pid FROM pg_catalog.pg_stat_activity WHERE pid = active_pid \
-             AND application_name <> pg_catalog.current_setting('application_name')) \
-             FROM pg_catalog.pg_replication_slots s WHERE slot_name = '{}'",
+            "SELECT confirmed_flush_lsn, pg_catalog.to_jsonb(s) ->> 'wal_status' = 'lost', \
+             plugin, NULLIF(database, pg_catalog.current_database()), (SELECT pid FROM \
+             pg_catalog.pg_stat_activity WHERE pid = active_pid AND application_name <> \
+             pg_catalog.current_setting('application_name')) FROM pg_catalog.pg_replication_slots \
+             s WHERE slot_name = '{}'",
             self.slot_name()
         );
 
@@ -96,7 +97,8 @@ impl Postgres {
         Ok(!rows(self, &sql).await?.is_empty())
     }
 
-    /// Whether a publication that the connector creates has the changes of a table under its own name.
+    /// Whether a publication that the connector creates has the changes of a table under its own
+    /// name.
     pub(super) fn would_publish(&self, table: &Candidate) -> bool {
         let via_root = self.settings.config.boolean("publish.via.partition.root");
         if via_root {
@@ -106,7 +108,8 @@ impl Postgres {
         }
     }
 
-    /// Returns the statement that creates or completes the publication, and the tables that it adds.
+    /// Returns the statement that creates or completes the publication, and the tables that it
+    /// adds.
     fn publish<'a>(
         &self,
         tables: &'a [Candidate],
@@ -144,7 +147,8 @@ impl Postgres {
         Some((format!("CREATE PUBLICATION {name}{what}{options}"), added))
     }
 
-    /// Creates or completes the publication. Fails with the first problem that would keep the log from being read.
+    /// Creates or completes the publication. Fails with the first problem that would keep the log
+    /// from being read.
     pub(super) async fn prepare(&mut self) -> Result<()> {
         let (findings, statement) = self.check_replication().await?;
         if let Some(finding) = findings.into_iter().next() {
@@ -179,16 +183,20 @@ impl Postgres {
         Ok(findings)
     }
 
-    /// Checks the server, the user, the slot and the publication. Also returns the statement that the publication needs.
+    /// Checks the server, the user, the slot and the publication. Also returns the statement that
+    /// the publication needs.
     pub(super) async fn check_replication(&mut self) -> Result<(Vec<Finding>, Option<String>)> {
         // Hosted services grant replication through roles of their own.
-        const FACTS: &str = "\
-            SELECT pg_catalog.current_setting('wal_level'), rolsuper OR rolreplication OR EXISTS (SELECT FROM pg_catalog.pg_roles r \
-            WHERE r.rolname IN ('rds_replication', 'rds_superuser', 'rdsrepladmin') AND pg_catalog.pg_has_role(r.oid, 'MEMBER')), \
-            rolsuper OR EXISTS (SELECT FROM pg_catalog.pg_roles r WHERE r.rolname ~ 'superuser$|_admin$' AND pg_catalog.pg_has_role(r.oid, 'MEMBER')), \
-            pg_catalog.has_database_privilege(pg_catalog.current_database(), 'CREATE'), rolname, \
-            pg_catalog.current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_catalog.pg_replication_slots), \
-            pg_catalog.current_setting('max_replication_slots')::int + 10 FROM pg_catalog.pg_roles WHERE rolname = current_user";
+        const FACTS: &str = "SELECT pg_catalog.current_setting('wal_level'), rolsuper OR rolreplication OR \
+             EXISTS (SELECT FROM pg_catalog.pg_roles r WHERE r.rolname IN ('rds_replication', \
+             'rds_superuser', 'rdsrepladmin') AND pg_catalog.pg_has_role(r.oid, 'MEMBER')), \
+             rolsuper OR EXISTS (SELECT FROM pg_catalog.pg_roles r WHERE r.rolname ~ \
+             'superuser$|_admin$' AND pg_catalog.pg_has_role(r.oid, 'MEMBER')), \
+             pg_catalog.has_database_privilege(pg_catalog.current_database(), 'CREATE'), rolname, \
+             pg_catalog.current_setting('max_replication_slots')::int - (SELECT count(*) FROM \
+             pg_catalog.pg_replication_slots), \
+             pg_catalog.current_setting('max_replication_slots')::int + 10 FROM \
+             pg_catalog.pg_roles WHERE rolname = current_user";
 
         let [
             wal_level,
@@ -285,7 +293,8 @@ impl Postgres {
             note(
                 "publication.name",
                 format!(
-                    "is missing or lacks tables, and the connector may not change that; run: {sql};"
+                    "is missing or lacks tables, and the connector may not change that; run: \
+                     {sql};"
                 ),
             );
         }
@@ -295,11 +304,13 @@ impl Postgres {
             .filter(|table| !table.has_identity && !table.is_partitioned);
         let statements: Vec<_> = keyless.map(|table| SQL.full_rows(&table.id)).collect();
         if !statements.is_empty() {
-            let problem = "would have tables without a primary key, and PostgreSQL would then refuse their updates and deletes";
+            let problem = "would have tables without a primary key, and PostgreSQL would then refuse their \
+                 updates and deletes";
             note(
                 "publication.name",
                 format!(
-                    "{problem}; leave them out with table.exclude.list and publication.autocreate.mode=filtered, or {}",
+                    "{problem}; leave them out with table.exclude.list and \
+                     publication.autocreate.mode=filtered, or {}",
                     run(statements)
                 ),
             );
@@ -307,7 +318,8 @@ impl Postgres {
         Ok((findings, Some(sql)))
     }
 
-    /// A slot in use is no reason for a task to fail. Its last user may not have noticed the end of its connection yet.
+    /// A slot in use is no reason for a task to fail. Its last user may not have noticed the end of
+    /// its connection yet.
     async fn check_slot_is_free(&mut self) -> Result<Option<Finding>> {
         let usable = self
             .slot()
@@ -350,7 +362,8 @@ impl Postgres {
         }
     }
 
-    /// Checks that the tables can be read, and that the log has the changes of those that the settings name.
+    /// Checks that the tables can be read, and that the log has the changes of those that the
+    /// settings name.
     pub(super) async fn check_tables(&mut self) -> Result<Vec<Finding>> {
         let settings = self.settings.clone();
         let mut findings = Vec::new();
@@ -431,7 +444,8 @@ impl Postgres {
                 "set publish.via.partition.root=true".to_owned()
             };
             let message = format!(
-                "names `{}`, whose changes are published under the names of its partitions; {advice}",
+                "names `{}`, whose changes are published under the names of its partitions; \
+                 {advice}",
                 root.id
             );
             findings.push(Finding::new("table.include.list", message));

@@ -100,7 +100,8 @@ fn postgres() -> Vec<Key> {
         flag(
             "slot.drop.on.stop",
             false,
-            "Drops the slot when the connector is deleted. It stays when a task stops, because changes would be lost.",
+            "Drops the slot when the connector is deleted. It stays when a task stops, because \
+             changes would be lost.",
         ),
         choice(
             "offset.mismatch.strategy",
@@ -110,8 +111,9 @@ fn postgres() -> Vec<Key> {
                 "trust_greater_lsn",
                 "no_validation",
             ],
-            "`trust_offset` fails if the slot has moved past the connector's offset. `trust_slot`, `trust_greater_lsn` and \
-             `no_validation` go on at the slot, with a warning.",
+            "`trust_offset` fails if the slot has moved past the connector's offset. \
+             `trust_slot`, `trust_greater_lsn` and `no_validation` go on at the slot, with a \
+             warning.",
         ),
         text(
             "publication.name",
@@ -122,18 +124,21 @@ fn postgres() -> Vec<Key> {
         choice(
             "publication.autocreate.mode",
             &["all_tables", "filtered", "no_tables", "disabled"],
-            "Creates a missing publication for `all_tables`, for the captured ones (`filtered`), for `no_tables`, or not at all \
-             (`disabled`). With `filtered`, each start adds captured tables that it lacks.",
+            "Creates a missing publication for `all_tables`, for the captured ones (`filtered`), \
+             for `no_tables`, or not at all (`disabled`). With `filtered`, each start adds \
+             captured tables that it lacks.",
         ),
         flag(
             "publish.via.partition.root",
             false,
-            "Creates the publication so that the changes of partitions count as those of their partitioned table.",
+            "Creates the publication so that the changes of partitions count as those of their \
+             partitioned table.",
         ),
         list(
             "replica.identity.autoset.values",
             "",
-            "Sets the replica identity of captured tables at each start, as in `public.orders:FULL,public.log.*:INDEX NAME`. The user must own them.",
+            "Sets the replica identity of captured tables at each start, as in \
+             `public.orders:FULL,public.log.*:INDEX NAME`. The user must own them.",
         ),
         text(
             "message.prefix.include.list",
@@ -157,29 +162,55 @@ fn mysql(flavor: Flavor) -> Vec<Key> {
             .at_most(u32::MAX.into()),
         optional(
             "database.ssl.mode",
-            "`disabled`, `preferred` (if unset), `required`, `verify_ca` or `verify_identity`. `database.serverSslCert` names a PEM file to trust.",
+            "`disabled`, `preferred` (if unset), `required`, `verify_ca` or `verify_identity`. \
+             `database.serverSslCert` names a PEM file to trust.",
         ),
-        optional("connect.timeout.ms", "How long an attempt to connect may take. Ten seconds if unset."),
+        optional(
+            "connect.timeout.ms",
+            "How long an attempt to connect may take. Ten seconds if unset.",
+        ),
         choice(
             "snapshot.locking.mode",
-            &["minimal", "minimal_percona", "minimal_percona_no_table_locks", "extended", "none"],
-            "On MySQL, writes wait for a moment while a snapshot begins. `none` takes no lock and needs GTIDs; a change of that moment can then \
-             follow a row that has it already. MariaDB needs no lock.",
+            &[
+                "minimal",
+                "minimal_percona",
+                "minimal_percona_no_table_locks",
+                "extended",
+                "none",
+            ],
+            "On MySQL, writes wait for a moment while a snapshot begins. `none` takes no lock \
+             and needs GTIDs; a change of that moment can then follow a row that has it already. \
+             MariaDB needs no lock.",
         ),
-        int("snapshot.lock.timeout.ms", 10_000, "How long to wait for that lock before the next attempt.")
-            .at_least(0),
+        int(
+            "snapshot.lock.timeout.ms",
+            10_000,
+            "How long to wait for that lock before the next attempt.",
+        )
+        .at_least(0),
         flag(
             "include.schema.changes",
             true,
             "Sends the DDL statements in the log to the topic that `topic.prefix` names.",
         ),
-        int("binlog.buffer.size", 0, "Events of a transaction that wait for its end, so that a rollback leaves them out. The last 8 MB always wait.").at_least(0),
-text(
+        int(
+            "binlog.buffer.size",
+            0,
+            "Events of a transaction that wait for its end, so that a rollback leaves them out. \
+             The last 8 MB always wait.",
+        )
+        .at_least(0),
+        text(
             "gtid.source.includes",
             "",
-            "Regular expressions for the servers whose log must have no gap: UUIDs for MySQL, `DOMAIN-SERVER` for MariaDB. Empty for all.",
+            "Regular expressions for the servers whose log must have no gap: UUIDs for MySQL, \
+             `DOMAIN-SERVER` for MariaDB. Empty for all.",
         ),
-        text("gtid.source.excludes", "", "Regular expressions for the servers to leave out."),
+        text(
+            "gtid.source.excludes",
+            "",
+            "Regular expressions for the servers to leave out.",
+        ),
         flag(
             "gtid.source.filter.dml.events",
             true,
@@ -285,9 +316,10 @@ fn snapshots() -> Vec<Key> {
                 "recovery",
                 "schema_only_recovery",
             ],
-            "`initial` reads all rows once, and then the log. `initial_only` reads no log, and `no_data` no rows. `when_needed` also reads \
-             all rows when the log has a gap, and `always` at each start. `exported` is an old name of `initial`. `never`, `schema_only`, \
-             `recovery` and `schema_only_recovery` mean `no_data`.",
+            "`initial` reads all rows once, and then the log. `initial_only` reads no log, and \
+             `no_data` no rows. `when_needed` also reads all rows when the log has a gap, and \
+             `always` at each start. `exported` is an old name of `initial`. `never`, \
+             `schema_only`, `recovery` and `schema_only_recovery` mean `no_data`.",
         ),
         text(
             "snapshot.include.collection.list",
@@ -297,13 +329,19 @@ fn snapshots() -> Vec<Key> {
         list(
             "snapshot.select.statement.overrides",
             "",
-            "Tables that the snapshot reads with a query of yours. It stands in this setting's name with `.` and the table behind it.",
+            "Tables that the snapshot reads with a query of yours. It stands in this setting's \
+             name with `.` and the table behind it.",
         ),
-        text("signal.data.collection", "", "The table whose new rows start and stop incremental snapshots."),
+        text(
+            "signal.data.collection",
+            "",
+            "The table whose new rows start and stop incremental snapshots.",
+        ),
         list(
             "signal.enabled.channels",
             "source",
-            "Where signals come from: `source` is that table, and `kafka` a topic. There are no other channels.",
+            "Where signals come from: `source` is that table, and `kafka` a topic. There are no \
+             other channels.",
         )
         .one_of(&["source", "kafka", "jmx", "in-process", "file"]),
         text(
@@ -314,7 +352,8 @@ fn snapshots() -> Vec<Key> {
         text(
             "signal.kafka.bootstrap.servers",
             "",
-            "The cluster of that topic, with a consumer's settings behind `signal.consumer.`. Default: the worker's.",
+            "The cluster of that topic, with a consumer's settings behind `signal.consumer.`. \
+             Default: the worker's.",
         ),
         text(
             "signal.kafka.groupId",
@@ -324,14 +363,20 @@ fn snapshots() -> Vec<Key> {
         flag(
             "read.only",
             false,
-            "Whether incremental snapshots write no watermarks. Without a signal table, they never do.",
+            "Whether incremental snapshots write no watermarks. Without a signal table, they \
+             never do.",
         ),
-        int("incremental.snapshot.chunk.size", 1024, "Rows that an incremental snapshot reads at once.")
-            .at_least(1),
+        int(
+            "incremental.snapshot.chunk.size",
+            1024,
+            "Rows that an incremental snapshot reads at once.",
+        )
+        .at_least(1),
         choice(
             "incremental.snapshot.watermarking.strategy",
             &["insert_insert", "insert_delete"],
-            "`insert_insert` leaves two rows in the signal table for each chunk. `insert_delete` deletes them.",
+            "`insert_insert` leaves two rows in the signal table for each chunk. `insert_delete` \
+             deletes them.",
         ),
     ]
 }
@@ -340,17 +385,23 @@ fn events() -> Vec<Key> {
     const ADJUSTMENTS: &[&str] = &["none", "avro", "avro_unicode"];
     const FAILURES: &[&str] = &["fail", "warn", "skip", "ignore"];
     vec![
-        flag("tombstones.on.delete", true, "Sends a tombstone after each delete."),
+        flag(
+            "tombstones.on.delete",
+            true,
+            "Sends a tombstone after each delete.",
+        ),
         list(
             "skipped.operations",
             "t",
-            "Operations without events: `c` (insert), `u` (update), `d` (delete), `t` (truncate), or `none`.",
+            "Operations without events: `c` (insert), `u` (update), `d` (delete), `t` \
+             (truncate), or `none`.",
         )
         .one_of(&["c", "u", "d", "t", "none"]),
         flag(
             "mainstem.fail.on.divergence",
             false,
-            "Whether the task fails with a loss if rows may have changed without events, as by a skipped truncate or a swap of tables. Otherwise it warns.",
+            "Whether the task fails with a loss if rows may have changed without events, as by a \
+             skipped truncate or a swap of tables. Otherwise it warns.",
         ),
         flag(
             "skip.messages.without.change",
@@ -367,15 +418,28 @@ fn events() -> Vec<Key> {
             false,
             "Sends `BEGIN` and `END` records, and fills the field `transaction`.",
         ),
-        flag("extended.headers.enabled", true, "Adds the headers `__debezium.context.*`."),
+        flag(
+            "extended.headers.enabled",
+            true,
+            "Adds the headers `__debezium.context.*`.",
+        ),
         int(
             "heartbeat.interval.ms",
             0,
             "Time between two heartbeat records. 0 sends none; the log is released all the same.",
         )
         .at_least(0),
-        text("heartbeat.action.query", "", "A statement that runs with each heartbeat."),
-        text("topic.delimiter", ".", "What separates the parts of a topic's name.").non_empty(),
+        text(
+            "heartbeat.action.query",
+            "",
+            "A statement that runs with each heartbeat.",
+        ),
+        text(
+            "topic.delimiter",
+            ".",
+            "What separates the parts of a topic's name.",
+        )
+        .non_empty(),
         text(
             "topic.transaction",
             "transaction",
@@ -391,19 +455,30 @@ fn events() -> Vec<Key> {
         choice(
             "schema.name.adjustment.mode",
             ADJUSTMENTS,
-            "`avro` replaces what Avro does not allow in schema names by `_`, and `avro_unicode` by its code.",
+            "`avro` replaces what Avro does not allow in schema names by `_`, and `avro_unicode` \
+             by its code.",
         ),
-        choice("field.name.adjustment.mode", ADJUSTMENTS, "The same for field names."),
-        flag("sanitize.field.names", false, "The old form of `field.name.adjustment.mode=avro`."),
+        choice(
+            "field.name.adjustment.mode",
+            ADJUSTMENTS,
+            "The same for field names.",
+        ),
+        flag(
+            "sanitize.field.names",
+            false,
+            "The old form of `field.name.adjustment.mode=avro`.",
+        ),
         choice(
             "event.converting.failure.handling.mode",
             FAILURES,
-            "With `fail`, a value that its field cannot hold makes a bad record. With `warn` and `skip`, the field is null.",
+            "With `fail`, a value that its field cannot hold makes a bad record. With `warn` and \
+             `skip`, the field is null.",
         ),
         choice(
             "event.processing.failure.handling.mode",
             FAILURES,
-            "With `fail`, `errors.tolerance` decides about a bad record. `warn` logs and drops it, and `skip` drops it.",
+            "With `fail`, `errors.tolerance` decides about a bad record. `warn` logs and drops \
+             it, and `skip` drops it.",
         ),
     ]
 }
@@ -454,7 +529,8 @@ fn types(flavor: Flavor) -> Vec<Key> {
         text(
             "column.propagate.source.type",
             "",
-            "Regular expressions for columns whose schemas get their name, type and declared length as parameters.",
+            "Regular expressions for columns whose schemas get their name, type and declared \
+             length as parameters.",
         ),
         text(
             "datatype.propagate.source.type",
@@ -465,17 +541,24 @@ fn types(flavor: Flavor) -> Vec<Key> {
 
     if flavor == Flavor::Postgres {
         keys.extend([
-            choice("hstore.handling.mode", &["json", "map"], "`hstore` as `json` text or as `map`."),
+            choice(
+                "hstore.handling.mode",
+                &["json", "map"],
+                "`hstore` as `json` text or as `map`.",
+            ),
             choice(
                 "interval.handling.mode",
                 &["numeric", "string"],
                 "Intervals as microseconds (`numeric`) or in ISO 8601 (`string`).",
             ),
-            int("money.fraction.digits", 2, "The scale of `money`.").at_least(0).at_most(18),
+            int("money.fraction.digits", 2, "The scale of `money`.")
+                .at_least(0)
+                .at_most(18),
             text(
                 "unavailable.value.placeholder",
                 "__debezium_unavailable_value",
-                "Stands for a large value that an update did not change. `hex:` begins one in hexadecimal digits.",
+                "Stands for a large value that an update did not change. `hex:` begins one in \
+                 hexadecimal digits.",
             ),
         ]);
     }

@@ -13,13 +13,14 @@ const NO_CLASSES: &str = "the connector cannot load Java classes; remove it";
 /// Names with spaces between them, and the reason.
 const WITHOUT_EFFECT: &[(&str, &str)] = &[
     (
-        "max.queue.size max.queue.size.in.bytes poll.interval.ms poll.dispatch.interval.ms queue.provider.type snapshot.fetch.size \
-         query.fetch.size min.row.count.to.stream.results topic.cache.size signal.poll.interval.ms \
-         signal.kafka.poll.timeout.ms",
+        "max.queue.size max.queue.size.in.bytes poll.interval.ms poll.dispatch.interval.ms \
+         queue.provider.type snapshot.fetch.size query.fetch.size min.row.count.to.stream.results \
+         topic.cache.size signal.poll.interval.ms signal.kafka.poll.timeout.ms",
         "rows and changes are read as they come, in bounded memory",
     ),
     (
-        "snapshot.max.threads snapshot.max.threads.multiplier legacy.snapshot.max.threads snapshot.tables.order.by.row.count",
+        "snapshot.max.threads snapshot.max.threads.multiplier legacy.snapshot.max.threads \
+         snapshot.tables.order.by.row.count",
         "the snapshot reads one table at a time, in the order of their names",
     ),
     (
@@ -31,18 +32,21 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
         "the snapshot always sees one consistent state",
     ),
     (
-        "retriable.restart.connector.wait.ms slot.max.retries slot.retry.delay.ms errors.retry.delay.initial.ms \
-         signal.emit.failure.backoff.ms signal.emit.failure.max.retries",
+        "retriable.restart.connector.wait.ms slot.max.retries slot.retry.delay.ms \
+         errors.retry.delay.initial.ms signal.emit.failure.backoff.ms \
+         signal.emit.failure.max.retries",
         "the worker's backoff applies, and `errors.max.retries` limits the attempts",
     ),
     (
-        "database.query.timeout.ms connection.validation.timeout.ms executor.shutdown.timeout.ms lsn.flush.timeout.ms \
-         lsn.flush.timeout.action connect.keep.alive connect.keep.alive.interval.ms use.nongraceful.disconnect",
+        "database.query.timeout.ms connection.validation.timeout.ms executor.shutdown.timeout.ms \
+         lsn.flush.timeout.ms lsn.flush.timeout.action connect.keep.alive \
+         connect.keep.alive.interval.ms use.nongraceful.disconnect",
         "it tunes Java's driver, which this connector does not use",
     ),
     (
-        "schema.history.* database.history database.history.* schema.refresh.mode inconsistent.schema.handling.mode \
-         incremental.snapshot.allow.schema.changes ddl.parser.type",
+        "schema.history.* database.history database.history.* schema.refresh.mode \
+         inconsistent.schema.handling.mode incremental.snapshot.allow.schema.changes \
+         ddl.parser.type",
         "the log has the columns of each change, so no schema history is kept",
     ),
     (
@@ -194,13 +198,24 @@ fn mysql(mut policy: Policy, flavor: Flavor) -> Policy {
             ["database.dbname", "database.server.id.offset"],
             "`database.include.list` and `database.server.id` count",
         )
-        .without_effect(["enable.time.adjuster"], "years stay as the database has them")
-        .without_effect(["binlog.net.*"], "the server waits for the connector as long as it must")
+        .without_effect(
+            ["enable.time.adjuster"],
+            "years stay as the database has them",
+        )
+        .without_effect(
+            ["binlog.net.*"],
+            "the server waits for the connector as long as it must",
+        )
         .refuse(
             stores,
-            "the connector reads no key stores; name a PEM file to trust in `database.serverSslCert`",
+            "the connector reads no key stores; name a PEM file to trust in \
+             `database.serverSslCert`",
         )
-        .refuse_unless("gtid.ignore.on.recovery", &["false"], "remove `gtids` from the offset in its place")
+        .refuse_unless(
+            "gtid.ignore.on.recovery",
+            &["false"],
+            "remove `gtids` from the offset in its place",
+        )
         .refuse_unless(
             "event.deserialization.failure.handling.mode",
             &["fail"],

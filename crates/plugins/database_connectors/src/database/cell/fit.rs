@@ -14,8 +14,9 @@ use schema::data::{Decimal, Kind as SchemaKind, Value, View};
 
 /// Makes what a column can hold of a record's value.
 ///
-/// Numbers in columns of times are read as Connect writes times without a schema: milliseconds, or days for a date. Beyond the year
-/// 9999, they probably count something else, and do not fit. Debezium's schemas say what their numbers count.
+/// Numbers in columns of times are read as Connect writes times without a schema: milliseconds, or
+/// days for a date. Beyond the year 9999, they probably count something else, and do not fit.
+/// Debezium's schemas say what their numbers count.
 pub(crate) fn fit(value: View<'_>, column: &Column, zone: &Zone) -> Result<Cell, TypeMismatch> {
     if let (Kind::Array(_) | Kind::Other(_), Value::Array(_)) = (&column.kind, value.value) {
         return Ok(Cell::Text(
@@ -45,7 +46,8 @@ pub(crate) fn fit(value: View<'_>, column: &Column, zone: &Zone) -> Result<Cell,
     }
 }
 
-/// Makes what a column can hold of a number or text that counts the time since 1970. `per_microsecond` is its unit.
+/// Makes what a column can hold of a number or text that counts the time since 1970.
+/// `per_microsecond` is its unit.
 pub(crate) fn fit_epoch(
     value: View<'_>,
     per_microsecond: i64,
@@ -74,8 +76,9 @@ pub(crate) fn fit_epoch(
     }
 }
 
-/// Fails if a column would lose digits of a number although it declares no fewer. SQLite keeps 15 digits, and MySQL at most 30 places
-/// behind the point. A column with fewer places rounds, as it does for everybody.
+/// Fails if a column would lose digits of a number although it declares no fewer. SQLite keeps 15
+/// digits, and MySQL at most 30 places behind the point. A column with fewer places rounds, as it
+/// does for everybody.
 pub(crate) fn keep_digits(
     cell: Cell,
     column: &Column,
@@ -249,7 +252,8 @@ fn fit_untimed(value: View<'_>, column: &Column) -> Result<Cell, TypeMismatch> {
     }
 }
 
-/// An array as PostgreSQL reads it: `{"1",NULL,"a b"}`. Its elements are fitted as a column of their type would have them.
+/// An array as PostgreSQL reads it: `{"1",NULL,"a b"}`. Its elements are fitted as a column of
+/// their type would have them.
 pub(crate) fn array_text(
     array: View<'_>,
     column: &Column,

@@ -1,7 +1,8 @@
 //! MySQL and MariaDB.
 //!
-//! The session stays in the server's time zone, as with the JDBC drivers, so that defaults and triggers compute the same times as for
-//! other clients. `TIMESTAMP` and `DATETIME` columns both show what a clock shows.
+//! The session stays in the server's time zone, as with the JDBC drivers, so that defaults and
+//! triggers compute the same times as for other clients. `TIMESTAMP` and `DATETIME` columns both
+//! show what a clock shows.
 mod columns;
 mod instants;
 mod login;
@@ -35,8 +36,9 @@ struct Server {
     max_packet_bytes: usize,
     /// The columns that each table had when it was described last.
     columns: HashMap<TableName, Vec<Column>>,
-    /// How often they have changed. MySQL keeps the types of a prepared statement's parameters through `ALTER TABLE`, and would still make
-    /// 7 of `007`. So this number is in a comment of each write, which is then prepared anew.
+    /// How often they have changed. MySQL keeps the types of a prepared statement's parameters
+    /// through `ALTER TABLE`, and would still make 7 of `007`. So this number is in a comment of
+    /// each write, which is then prepared anew.
     changes: u64,
 }
 
@@ -45,7 +47,11 @@ impl Connection {
         let zero = ZeroDay::new(address)?;
         let place = address.to_string();
         let mut client = login::connect(address, None).await?;
-        let facts = client.query_first("SELECT @@max_allowed_packet, IF(@@time_zone = 'SYSTEM', @@system_time_zone, @@time_zone) IN ('UTC', '+00:00')")
+        let facts = client
+            .query_first(
+                "SELECT @@max_allowed_packet, IF(@@time_zone = 'SYSTEM', @@system_time_zone, \
+             @@time_zone) IN ('UTC', '+00:00')",
+            )
             .await
             .map_err(|error| explain(&error, &place))?;
         let (max_packet_bytes, is_in_utc) = facts.unwrap_or((usize::MAX, false));
@@ -90,12 +96,12 @@ impl Server {
 
     /// In a transaction, it also keeps others from changing the table.
     async fn describe(&mut self, table: &TableName) -> Result<Table, Error> {
-        const KEYS: &str = "\
-            SELECT index_name, column_name FROM information_schema.statistics \
-            WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ? AND non_unique = 0 ORDER BY index_name, seq_in_index";
-        const WITHOUT_TRANSACTIONS: &str = "\
-            SELECT 1 FROM information_schema.tables WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ? \
-            AND engine IN (SELECT engine FROM information_schema.engines WHERE transactions = 'NO')";
+        const KEYS: &str = "SELECT index_name, column_name FROM information_schema.statistics WHERE \
+             table_schema = COALESCE(?, DATABASE()) AND table_name = ? AND non_unique = 0 ORDER \
+             BY index_name, seq_in_index";
+        const WITHOUT_TRANSACTIONS: &str = "SELECT 1 FROM information_schema.tables WHERE table_schema = COALESCE(?, \
+             DATABASE()) AND table_name = ? AND engine IN (SELECT engine FROM \
+             information_schema.engines WHERE transactions = 'NO')";
         let name = Quoting {
             dialect: Dialect::Mysql,
             always: true,
@@ -136,7 +142,8 @@ impl Server {
         })
     }
 
-    /// Hands over the columns and then the rows of a statement, and returns the last rows. They wait at the server until there is room for them.
+    /// Hands over the columns and then the rows of a statement, and returns the last rows. They
+    /// wait at the server until there is room for them.
     async fn fetch(
         &mut self,
         statement: Statement,
@@ -170,7 +177,8 @@ impl Server {
         planned_for: &[(&TableName, &Table)],
         writes: &[Write],
     ) -> Result<(), Error> {
-        /// What a parameter takes beside its value: its type and its length, or the text of a number.
+        /// What a parameter takes beside its value: its type and its length, or the text of a
+        /// number.
         const OVERHEAD: usize = 80;
         self.run("START TRANSACTION").await?;
         for (name, table) in planned_for {
@@ -186,7 +194,8 @@ impl Server {
                 let limit = self.max_packet_bytes;
                 if bytes > limit {
                     let message = format!(
-                        "the row has about {bytes} bytes, and the database's max_allowed_packet is {limit}"
+                        "the row has about {bytes} bytes, and the database's max_allowed_packet \
+                         is {limit}"
                     );
                     return Err(Error {
                         class: ErrorClass::Data,
@@ -203,11 +212,10 @@ impl Server {
 impl Database for Connection {
     fn tables(&mut self) -> Step<'_, Vec<(TableName, String)>> {
         Box::pin(async {
-            let sql = "\
-                SELECT table_schema, table_name, CASE table_type WHEN 'BASE TABLE' THEN 'TABLE' ELSE table_type END \
-                FROM information_schema.tables \
-                WHERE table_schema NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys') \
-                ORDER BY table_schema, table_name";
+            let sql = "SELECT table_schema, table_name, CASE table_type WHEN 'BASE TABLE' THEN 'TABLE' \
+                 ELSE table_type END FROM information_schema.tables WHERE table_schema NOT IN \
+                 ('mysql', 'information_schema', 'performance_schema', 'sys') ORDER BY \
+                 table_schema, table_name";
             let table = |row: Row| {
                 let [catalog, name, kind] = row.try_into().ok()?;
                 let table = TableName {
@@ -307,7 +315,8 @@ fn explain(error: &mysql_async::Error, place: &str) -> Error {
         1062 => ErrorClass::Duplicate,
         // No default, out of range, cut off, not a number, a value for a generated column.
         1364 | 1264 | 1265 | 1406 | 1366 | 1292 | 1906 | 3105 => ErrorClass::Data,
-        // Too long for a row, no character of the column, no partition, a check of a view or a table, a trigger's signal.
+        // Too long for a row, no character of the column, no partition, a check of a view or a
+        // table, a trigger's signal.
         1118 | 1267 | 1300 | 3854 | 3988 | 1526 | 1369 | 3819 | 1644 => ErrorClass::Data,
         _ => Error::class_of_state(&reply.state).unwrap_or(ErrorClass::Statement),
     };

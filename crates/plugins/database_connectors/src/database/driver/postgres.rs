@@ -1,6 +1,8 @@
-//! PostgreSQL. Values come in the binary form of their types, and go as text, which the server reads as each column needs it.
+//! PostgreSQL. Values come in the binary form of their types, and go as text, which the server
+//! reads as each column needs it.
 //!
-//! The session keeps the server's settings, and nothing outlasts a transaction. So it works through a pooler in transaction mode.
+//! The session keeps the server's settings, and nothing outlasts a transaction. So it works through
+//! a pooler in transaction mode.
 mod arrays;
 mod columns;
 mod login;
@@ -28,7 +30,8 @@ use tokio::sync::{Mutex, mpsc};
 /// Longer names are cut off.
 const MAX_NAME_BYTES: usize = 63;
 const PORTAL: &str = "rows";
-/// `statement_timeout` counts for each fetch. The first has as many rows as those of Confluent's connector.
+/// `statement_timeout` counts for each fetch. The first has as many rows as those of Confluent's
+/// connector.
 const FIRST_FETCH_ROWS: i32 = 100;
 const MAX_FETCH_ROWS: i32 = 3200;
 const QUICK_FETCH: Duration = Duration::from_millis(20);
@@ -111,14 +114,17 @@ impl Server {
 
     /// In a transaction, it also keeps others from changing the table.
     async fn describe(&mut self, table: &TableName) -> Result<Table, Error> {
-        const FACTS: &str = "\
-            SELECT 'filled', 0::oid, attname, attnum FROM pg_catalog.pg_attribute WHERE attrelid = $1::regclass AND attnotnull \
-            UNION ALL SELECT 'generated', 0::oid, a.attname, a.attnum FROM pg_catalog.pg_attribute a LEFT JOIN pg_catalog.pg_attrdef d \
-            ON d.adrelid = a.attrelid AND d.adnum = a.attnum WHERE a.attrelid = $1::regclass AND a.attnum > 0 AND NOT a.attisdropped \
-            AND (a.attidentity <> '' OR pg_catalog.pg_get_expr(d.adbin, d.adrelid) LIKE 'nextval(%') \
-            UNION ALL SELECT 'unique', i.indexrelid, a.attname, a.attnum FROM pg_catalog.pg_index i JOIN pg_catalog.pg_attribute a \
-            ON a.attrelid = i.indrelid AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]) WHERE i.indrelid = $1::regclass \
-            AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL ORDER BY 1, 2, 4";
+        const FACTS: &str = "SELECT 'filled', 0::oid, attname, attnum FROM pg_catalog.pg_attribute WHERE \
+             attrelid = $1::regclass AND attnotnull UNION ALL SELECT 'generated', 0::oid, \
+             a.attname, a.attnum FROM pg_catalog.pg_attribute a LEFT JOIN pg_catalog.pg_attrdef d \
+             ON d.adrelid = a.attrelid AND d.adnum = a.attnum WHERE a.attrelid = $1::regclass AND \
+             a.attnum > 0 AND NOT a.attisdropped AND (a.attidentity <> '' OR \
+             pg_catalog.pg_get_expr(d.adbin, d.adrelid) LIKE 'nextval(%') UNION ALL SELECT \
+             'unique', i.indexrelid, a.attname, a.attnum FROM pg_catalog.pg_index i JOIN \
+             pg_catalog.pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = ANY \
+             ((i.indkey::int2[])[0:i.indnkeyatts - 1]) WHERE i.indrelid = $1::regclass AND \
+             i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL ORDER BY \
+             1, 2, 4";
 
         let name = Quoting {
             dialect: Dialect::Postgres,
@@ -199,7 +205,8 @@ impl Server {
             .iter()
             .map(|field| field.origin.0.to_string())
             .collect();
-        let sql = "SELECT attrelid, attnum FROM pg_catalog.pg_attribute WHERE attnotnull AND attrelid = ANY ($1)";
+        let sql = "SELECT attrelid, attnum FROM pg_catalog.pg_attribute WHERE attnotnull AND attrelid \
+             = ANY ($1)";
         let filled = self
             .rows(
                 sql,
@@ -219,7 +226,8 @@ impl Server {
         Ok((fields, columns))
     }
 
-    /// Hands over the rows of the portal, and returns the last of them. Rows wait at the server until there is room for them.
+    /// Hands over the rows of the portal, and returns the last of them. Rows wait at the server
+    /// until there is room for them.
     async fn fetch(
         &mut self,
         fields: &[Field],
@@ -310,12 +318,12 @@ impl Server {
 impl Database for Connection {
     fn tables(&mut self) -> Step<'_, Vec<(TableName, String)>> {
         Box::pin(async {
-            let sql = "\
-                SELECT pg_catalog.current_database(), n.nspname, c.relname, CASE c.relkind WHEN 'r' THEN 'TABLE' \
-                WHEN 'p' THEN 'PARTITIONED TABLE' WHEN 'v' THEN 'VIEW' WHEN 'm' THEN 'MATERIALIZED VIEW' ELSE 'FOREIGN TABLE' END \
-                FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
-                WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f') AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema' \
-                ORDER BY n.nspname, c.relname";
+            let sql = "SELECT pg_catalog.current_database(), n.nspname, c.relname, CASE c.relkind WHEN \
+                 'r' THEN 'TABLE' WHEN 'p' THEN 'PARTITIONED TABLE' WHEN 'v' THEN 'VIEW' WHEN 'm' \
+                 THEN 'MATERIALIZED VIEW' ELSE 'FOREIGN TABLE' END FROM pg_catalog.pg_class c \
+                 JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN \
+                 ('r', 'p', 'v', 'm', 'f') AND n.nspname !~ '^pg_' AND n.nspname <> \
+                 'information_schema' ORDER BY n.nspname, c.relname";
             let rows = self.server.lock().await.rows(sql, &[]).await?;
             let table = |row: Row| {
                 let [catalog, schema, name, kind] = row.try_into().ok()?;

@@ -1,6 +1,7 @@
 //! SQLite, on a thread of its own, as it waits for the disk.
 //!
-//! A column of SQLite holds any value, and its declared type is a hint. Rows have the values as they are stored.
+//! A column of SQLite holds any value, and its declared type is a hint. Rows have the values as
+//! they are stored.
 
 use super::{Database, Error, ErrorClass, Part, Row, RowStream, Statement, Step, Write};
 use crate::database::{
@@ -219,7 +220,8 @@ impl Database for Connection {
             .map(|(name, table)| ((*name).clone(), (*table).clone()))
             .collect();
         let written = self.run(move |connection| {
-            // It takes the lock at once, so that it cannot fail half way because another one writes.
+            // It takes the lock at once, so that it cannot fail half way because another one
+            // writes.
             let transaction =
                 connection.transaction_with_behavior(rusqlite::TransactionBehavior::Immediate)?;
             for (name, table) in planned_for {

@@ -1,7 +1,8 @@
 //! TLS for databases, which trusts the certificates that their JDBC drivers trust.
 //!
-//! The manuals of databases show how to make certificates of version 1, self-signed ones with `CA:TRUE`, and such with the host in the
-//! common name only. Their drivers take all three, and `webpki` takes none.
+//! The manuals of databases show how to make certificates of version 1, self-signed ones with
+//! `CA:TRUE`, and such with the host in the common name only. Their drivers take all three, and
+//! `webpki` takes none.
 
 use super::Error;
 use rustls::{
@@ -43,8 +44,8 @@ pub(super) enum Verification {
 pub(super) struct Tls(TlsConnector);
 
 impl Tls {
-    /// `roots` is the file of trusted certificates; without it, those of the system count. `identity` has the files of the client's
-    /// certificate and key.
+    /// `roots` is the file of trusted certificates; without it, those of the system count.
+    /// `identity` has the files of the client's certificate and key.
     pub(super) fn new(
         verification: Verification,
         roots: Option<&str>,
@@ -110,7 +111,8 @@ fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
     }
 }
 
-/// pgjdbc wants the key in DER, and libpq in PEM. Whether it belongs to the certificate is for the server to say.
+/// pgjdbc wants the key in DER, and libpq in PEM. Whether it belongs to the certificate is for the
+/// server to say.
 fn client_identity(certificate: &str, path: &str) -> Result<CertifiedKey, Error> {
     let failed = |reason: &dyn std::fmt::Display| {
         Error::refused(format!("the key in `{path}` cannot be read: {reason}"))

@@ -162,8 +162,8 @@ fn key_modes() {
             ..by_value
         },
         Value::Null,
-        "table `users` has no primary key or unique index on `Name`, which insert.mode=upsert needs; create one, or name \
-             the columns of its key in pk.fields",
+        "table `users` has no primary key or unique index on `Name`, which insert.mode=upsert \
+         needs; create one, or name the columns of its key in pk.fields",
     );
 }
 

@@ -13,16 +13,27 @@ fn access_keys() -> Vec<Key> {
     vec![
         Key::new("connection.url", Type::String)
             .importance(High)
-            .doc("The database as a JDBC URL, such as jdbc:postgresql://localhost:5432/shop, jdbc:mysql://localhost/shop, \
-             jdbc:mariadb://localhost/shop or jdbc:sqlite:/var/lib/shop.db. Options such as sslmode follow after `?`."),
+            .doc(
+                "The database as a JDBC URL, such as jdbc:postgresql://localhost:5432/shop, \
+                 jdbc:mysql://localhost/shop, jdbc:mariadb://localhost/shop or \
+                 jdbc:sqlite:/var/lib/shop.db. Options such as sslmode follow after `?`.",
+            ),
         optional("connection.user", "The user's name in the database.").importance(High),
         secret("connection.password", "The user's password.").importance(High),
-        int("connection.attempts", 3, "How often to try to connect before the failure is reported.")
-            .importance(Low)
-            .at_least(1),
-        long("connection.backoff.ms", 10_000, "Time between two attempts to connect.")
-            .importance(Low)
-            .at_least(0),
+        int(
+            "connection.attempts",
+            3,
+            "How often to try to connect before the failure is reported.",
+        )
+        .importance(Low)
+        .at_least(1),
+        long(
+            "connection.backoff.ms",
+            10_000,
+            "Time between two attempts to connect.",
+        )
+        .importance(Low)
+        .at_least(0),
         text(
             "dialect.name",
             "",
@@ -32,7 +43,8 @@ fn access_keys() -> Vec<Key> {
         text(
             "db.timezone",
             "UTC",
-            "The time zone of times that the database shows without one, such as Europe/Berlin. On MySQL and MariaDB, that is also `TIMESTAMP`.",
+            "The time zone of times that the database shows without one, such as Europe/Berlin. \
+             On MySQL and MariaDB, that is also `TIMESTAMP`.",
         )
         .check(|value| match value {
             Value::String(name) => zone(name).map(drop),
@@ -41,14 +53,17 @@ fn access_keys() -> Vec<Key> {
         choice(
             "quote.sql.identifiers",
             &["always", "never"],
-            "`always` quotes names of tables and columns, so that their case counts. `never` leaves simple names as they are.",
+            "`always` quotes names of tables and columns, so that their case counts. `never` \
+             leaves simple names as they are.",
         ),
     ]
 }
 
-/// Defines settings of Confluent's connector that the policy names or refuses, so that forms still show them.
+/// Defines settings of Confluent's connector that the policy names or refuses, so that forms still
+/// show them.
 fn accepted(names: &[&str]) -> Vec<Key> {
-    let doc = "Accepted for configurations of Confluent's connector. It has no effect here, or only some values are allowed.";
+    let doc = "Accepted for configurations of Confluent's connector. It has no effect here, or only \
+         some values are allowed.";
     names
         .iter()
         .map(|name| optional(name, doc).importance(Low))
@@ -58,7 +73,11 @@ fn accepted(names: &[&str]) -> Vec<Key> {
 /// Returns the settings of `JdbcSourceConnector`.
 pub(crate) fn source_definition() -> ConfigDef {
     let database = [
-        list("table.whitelist", "", "Tables to copy, by name. Empty for all."),
+        list(
+            "table.whitelist",
+            "",
+            "Tables to copy, by name. Empty for all.",
+        ),
         list("table.blacklist", "", "Tables not to copy, by name."),
         list(
             "table.include.list",
@@ -70,15 +89,32 @@ pub(crate) fn source_definition() -> ConfigDef {
             "",
             "Tables not to copy: regular expressions that fit the whole of SCHEMA.TABLE.",
         ),
-        optional("catalog.pattern", "Catalogs whose tables are copied; `%` is any text."),
-        optional("schema.pattern", "Schemas whose tables are copied; `%` is any text.").importance(High),
-        list("table.types", "TABLE", "Kinds of tables to copy: TABLE, VIEW.").importance(Low),
-        flag("numeric.precision.mapping", false, "Deprecated: use numeric.mapping=precision_only.")
-            .importance(Low),
+        optional(
+            "catalog.pattern",
+            "Catalogs whose tables are copied; `%` is any text.",
+        ),
+        optional(
+            "schema.pattern",
+            "Schemas whose tables are copied; `%` is any text.",
+        )
+        .importance(High),
+        list(
+            "table.types",
+            "TABLE",
+            "Kinds of tables to copy: TABLE, VIEW.",
+        )
+        .importance(Low),
+        flag(
+            "numeric.precision.mapping",
+            false,
+            "Deprecated: use numeric.mapping=precision_only.",
+        )
+        .importance(Low),
         optional(
             "numeric.mapping",
-            "What becomes of NUMERIC and DECIMAL columns. `none`: Connect's Decimal. `precision_only`: columns without decimals \
-             become integers where they fit. `best_fit`: those with decimals become FLOAT64 too, if they have fewer than 19 \
+            "What becomes of NUMERIC and DECIMAL columns. `none`: Connect's Decimal. \
+             `precision_only`: columns without decimals become integers where they fit. \
+             `best_fit`: those with decimals become FLOAT64 too, if they have fewer than 19 \
              digits. `best_fit_eager_double`: whatever their digits.",
         )
         .importance(Low)
@@ -86,60 +122,114 @@ pub(crate) fn source_definition() -> ConfigDef {
     ];
 
     let mode = vec![
-        text("mode", "", "How new rows are found. `bulk` copies whole tables each time. `incrementing` finds new rows by a column that only \
-             grows. `timestamp` finds new and changed rows by the time of their last change. `timestamp+incrementing` uses both, \
-             and so repeats the fewest rows after a restart.")
-            .importance(High)
-            .one_of_any_case(Mode::NAMES),
+        text(
+            "mode",
+            "",
+            "How new rows are found. `bulk` copies whole tables each time. `incrementing` finds \
+             new rows by a column that only grows. `timestamp` finds new and changed rows by the \
+             time of their last change. `timestamp+incrementing` uses both, and so repeats the \
+             fewest rows after a restart.",
+        )
+        .importance(High)
+        .one_of_any_case(Mode::NAMES),
         text(
             "incrementing.column.name",
             "",
             "The column that only grows. Empty for the one that the database numbers itself.",
         ),
-        list("incrementing.column.mapping", "", "The column by table: PATTERN:COLUMN."),
+        list(
+            "incrementing.column.mapping",
+            "",
+            "The column by table: PATTERN:COLUMN.",
+        ),
         list(
             "timestamp.column.name",
             "",
             "Columns with the time of the last change. The first that is not null counts.",
         ),
-        list("timestamp.columns.mapping", "", "The columns by table: PATTERN:[COLUMN|COLUMN]."),
+        list(
+            "timestamp.columns.mapping",
+            "",
+            "The columns by table: PATTERN:[COLUMN|COLUMN].",
+        ),
         Key::new("timestamp.initial", Type::Long)
             .importance(Low)
-            .doc("Where to begin if nothing was copied yet, in milliseconds since 1970. -1 is the time of the first start. Unset: with the oldest row.")
+            .doc(
+                "Where to begin if nothing was copied yet, in milliseconds since 1970. -1 is the \
+                 time of the first start. Unset: with the oldest row.",
+            )
             .optional(),
-        flag("mainstem.fail.on.restore", true, "With `mode=incrementing`: whether the task fails if a table or the query has other rows up to its offset than were read, as after a restore. Otherwise it warns."),
-        flag("validate.non.null", true, "Refuses tables whose ordering columns can be null.").importance(Low),
-        text("query", "", "A query to copy in place of tables. It can have conditions of its own. Its records go to the topic topic.prefix."),
+        flag(
+            "mainstem.fail.on.restore",
+            true,
+            "With `mode=incrementing`: whether the task fails if a table or the query has other \
+             rows up to its offset than were read, as after a restore. Otherwise it warns.",
+        ),
+        flag(
+            "validate.non.null",
+            true,
+            "Refuses tables whose ordering columns can be null.",
+        )
+        .importance(Low),
+        text(
+            "query",
+            "",
+            "A query to copy in place of tables. It can have conditions of its own. Its records \
+             go to the topic topic.prefix.",
+        ),
         secret("query.masked", "The same as query, but not shown anywhere."),
         text(
             "query.suffix",
             "",
-            "Text for the end of each query, such as `LIMIT 1000`. In the mode timestamp, rows with the time of the last one exceed a limit.",
+            "Text for the end of each query, such as `LIMIT 1000`. In the mode timestamp, rows \
+             with the time of the last one exceed a limit.",
         )
         .importance(Low),
         text(
             "timestamp.granularity",
             "connect_logical",
-            "How timestamps appear in records: connect_logical has milliseconds; the others are numbers or texts with more.",
+            "How timestamps appear in records: connect_logical has milliseconds; the others are \
+             numbers or texts with more.",
         )
         .importance(Low)
         .one_of_any_case(Granularity::NAMES),
     ];
 
     let connector = vec![
-        Key::new("topic.prefix", Type::String)
-            .importance(High)
-            .doc("The beginning of each topic's name, before the name of the table. For a query, the whole name."),
-        int("poll.interval.ms", 5000, "Time between two polls for new rows.").importance(High).at_least(0),
-        int("batch.max.rows", 1000, "Maximum number of rows in one batch.").importance(Low).at_least(1),
-        long("table.poll.interval.ms", 60_000, "Time between two polls for new tables.")
-            .importance(Low)
-            .at_least(1),
+        Key::new("topic.prefix", Type::String).importance(High).doc(
+            "The beginning of each topic's name, before the name of the table. For a query, \
+                 the whole name.",
+        ),
+        int(
+            "poll.interval.ms",
+            5000,
+            "Time between two polls for new rows.",
+        )
+        .importance(High)
+        .at_least(0),
+        int(
+            "batch.max.rows",
+            1000,
+            "Maximum number of rows in one batch.",
+        )
+        .importance(Low)
+        .at_least(1),
+        long(
+            "table.poll.interval.ms",
+            60_000,
+            "Time between two polls for new tables.",
+        )
+        .importance(Low)
+        .at_least(1),
         Key::new("timestamp.delay.interval.ms", Type::Long)
             .importance(High)
-            .doc("How long a row is held back after it was first seen, so that rows that commit late are not missed. Unset: 5 s for \
-             MySQL and MariaDB. On PostgreSQL rows also wait for open transactions, so 1 s is enough, and 0 in the mode incrementing; \
-             the same for SQLite, which has one writer. A negative number also lets in rows whose time is so far in the future.")
+            .doc(
+                "How long a row is held back after it was first seen, so that rows that commit \
+                 late are not missed. Unset: 5 s for MySQL and MariaDB. On PostgreSQL rows also \
+                 wait for open transactions, so 1 s is enough, and 0 in the mode incrementing; \
+                 the same for SQLite, which has one writer. A negative number also lets in rows \
+                 whose time is so far in the future.",
+            )
             .optional(),
     ];
 
@@ -181,14 +271,19 @@ pub(crate) fn source_definition() -> ConfigDef {
 }
 
 fn with_common_rules(definition: ConfigDef) -> ConfigDef {
-    const NO_CLASSES: &str = "the connector cannot load Java classes; use a configuration provider in `connection.password`";
+    const NO_CLASSES: &str = "the connector cannot load Java classes; use a configuration provider in \
+         `connection.password`";
     let policy = Policy::new()
         .obey(["connection.*"])
-        .without_effect(["dialect.name"], "`connection.url` says which database it is")
+        .without_effect(
+            ["dialect.name"],
+            "`connection.url` says which database it is",
+        )
         .refuse_unless(
             "date.calendar.system",
             &["PROLEPTIC_GREGORIAN"],
-            "dates before 1582 are always in the Gregorian calendar; use PROLEPTIC_GREGORIAN, or remove it",
+            "dates before 1582 are always in the Gregorian calendar; use PROLEPTIC_GREGORIAN, or \
+             remove it",
         )
         .refuse(["jdbc.credentials.provider.*"], NO_CLASSES)
         .refuse_unless(
@@ -199,7 +294,8 @@ fn with_common_rules(definition: ConfigDef) -> ConfigDef {
     definition.with_policy(policy)
 }
 
-/// Judges the parameters for the driver: those in `connection.url`, and the settings behind `connection.`.
+/// Judges the parameters for the driver: those in `connection.url`, and the settings behind
+/// `connection.`.
 pub(super) fn review_parameters(settings: &Settings) -> Vec<Verdict> {
     // Creating the connector reports a wrong URL.
     let Some(Ok(address)) = settings
@@ -250,14 +346,21 @@ pub(super) fn sink_keys() -> ConfigDef {
         choice(
             "insert.mode",
             &["insert", "upsert", "update"],
-            "`insert` adds rows. `upsert` replaces the row with the same key. `update` changes rows that are there.",
+            "`insert` adds rows. `upsert` replaces the row with the same key. `update` changes \
+             rows that are there.",
         )
         .importance(High),
-        int("batch.size", 3000, "Maximum number of records in one transaction.").at_least(1),
+        int(
+            "batch.size",
+            3000,
+            "Maximum number of records in one transaction.",
+        )
+        .at_least(1),
         flag(
             "use.reduction.buffer",
             false,
-            "Whether an upsert may be left out if the same batch has a later one with its key. Triggers and constraints then do not see it.",
+            "Whether an upsert may be left out if the same batch has a later one with its key. \
+             Triggers and constraints then do not see it.",
         )
         .importance(Low),
         flag(
@@ -267,11 +370,13 @@ pub(super) fn sink_keys() -> ConfigDef {
         ),
     ];
 
-    let mapping = vec![
+    let mapping =
+        vec![
         text(
             "table.name.format",
             "${topic}",
-            "The table for a topic; `${topic}` is the topic's name. Dots divide it into schema and table, unless it is in quotes.",
+            "The table for a topic; `${topic}` is the topic's name. Dots divide it into schema \
+             and table, unless it is in quotes.",
         )
         .non_empty(),
         flag(
@@ -282,15 +387,17 @@ pub(super) fn sink_keys() -> ConfigDef {
         choice(
             "pk.mode",
             &["none", "kafka", "record_key", "record_value"],
-            "What identifies a row. `none`: nothing. `kafka`: topic, partition and offset of the record, so that a record that \
-             comes twice is written once. `record_key` and `record_value`: fields of the key or the value.",
+            "What identifies a row. `none`: nothing. `kafka`: topic, partition and offset of the \
+             record, so that a record that comes twice is written once. `record_key` and \
+             `record_value`: fields of the key or the value.",
         )
         .importance(High),
         list(
             "pk.fields",
             "",
-            "The fields of the key. Empty for all fields; for pk.mode=kafka, __connect_topic, __connect_partition and \
-             __connect_offset. If the record's key is a plain value, the name of its column.",
+            "The fields of the key. Empty for all fields; for pk.mode=kafka, __connect_topic, \
+             __connect_partition and __connect_offset. If the record's key is a plain value, the \
+             name of its column.",
         ),
         list("fields.whitelist", "", "Fields of the value to write. Empty for all."),
         flag(
@@ -300,12 +407,14 @@ pub(super) fn sink_keys() -> ConfigDef {
         ),
         optional(
             "string.output.value.column.name",
-            "The column for values that are plain texts or numbers. Unset: such records are refused.",
+            "The column for values that are plain texts or numbers. Unset: such records are \
+             refused.",
         ),
         list(
             "timestamp.fields.list",
             "",
-            "Fields whose numbers or texts count the time since 1970. They are written as timestamps.",
+            "Fields whose numbers or texts count the time since 1970. They are written as \
+             timestamps.",
         ),
         choice(
             "timestamp.precision.mode",
@@ -315,7 +424,8 @@ pub(super) fn sink_keys() -> ConfigDef {
         choice(
             "date.timezone",
             &["UTC", "DB_TIMEZONE"],
-            "`UTC` writes a date as it is. `DB_TIMEZONE`, which can shift it by a day, is refused unless db.timezone is UTC.",
+            "`UTC` writes a date as it is. `DB_TIMEZONE`, which can shift it by a day, is \
+             refused unless db.timezone is UTC.",
         ),
     ];
 

@@ -36,7 +36,8 @@ impl Sink {
             _ => KeyMode::None,
         };
         if insert_mode != InsertMode::Insert && key_mode == KeyMode::None {
-            let message = "must say what identifies a row for this insert.mode: record_key, record_value or kafka";
+            let message = "must say what identifies a row for this insert.mode: record_key, record_value \
+                 or kafka";
             return Err(Finding::new("pk.mode", message));
         }
 

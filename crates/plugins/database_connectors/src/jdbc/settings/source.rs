@@ -146,7 +146,8 @@ impl Source {
 
         let is_renamed = config.settings().contains_key("transforms");
         if !is_renamed && !is_legal_in_topics(config.string("topic.prefix")) {
-            let message = "can only have letters, digits, `.`, `_` and `-`, as it becomes the name of a topic";
+            let message = "can only have letters, digits, `.`, `_` and `-`, as it becomes the name of a \
+                 topic";
             return Err(Finding::new("topic.prefix", message));
         }
 
@@ -252,7 +253,8 @@ impl Source {
         self.is_renamed || is_legal_in_topics(table)
     }
 
-    /// The columns that order the rows of a table. The database knows the incrementing one if nobody named it.
+    /// The columns that order the rows of a table. The database knows the incrementing one if
+    /// nobody named it.
     pub(crate) fn order(&self, table: Option<&TableName>) -> Result<Order, DatabaseError> {
         let of = |columns: &Columns| columns.of(table).map_err(DatabaseError::permanent);
         Ok(Order {

@@ -234,22 +234,26 @@ fn every_setting_of_confluents_connector_has_a_rule() {
     };
     check(
         source_definition(),
-        "batch.max.rows catalog.pattern connection.attempts connection.backoff.ms connection.loginTimeout \
-             connection.password connection.url connection.user date.calendar.system db.timezone dialect.name \
-             incrementing.column.mapping incrementing.column.name max.buffer.size mode numeric.mapping \
-             numeric.precision.mapping poll.interval.ms poll.linger.ms query query.masked query.retry.attempts \
-             query.suffix quote.sql.identifiers schema.pattern table.blacklist table.exclude.list table.include.list \
-             table.monitoring.startup.polling.limit.ms table.poll.interval.ms table.types table.whitelist \
-             timestamp.column.name timestamp.columns.mapping timestamp.delay.interval.ms timestamp.granularity \
-             timestamp.initial topic.prefix transaction.isolation.mode validate.non.null",
+        "batch.max.rows catalog.pattern connection.attempts connection.backoff.ms \
+         connection.loginTimeout connection.password connection.url connection.user \
+         date.calendar.system db.timezone dialect.name incrementing.column.mapping \
+         incrementing.column.name max.buffer.size mode numeric.mapping numeric.precision.mapping \
+         poll.interval.ms poll.linger.ms query query.masked query.retry.attempts query.suffix \
+         quote.sql.identifiers schema.pattern table.blacklist table.exclude.list \
+         table.include.list table.monitoring.startup.polling.limit.ms table.poll.interval.ms \
+         table.types table.whitelist timestamp.column.name timestamp.columns.mapping \
+         timestamp.delay.interval.ms timestamp.granularity timestamp.initial topic.prefix \
+         transaction.isolation.mode validate.non.null",
     );
     check(
         sink_definition(),
-        "auto.create auto.evolve batch.size connection.attempts connection.backoff.ms connection.password \
-             connection.url connection.user date.calendar.system date.timezone db.timezone delete.enabled dialect.name \
-             fields.whitelist insert.mode max.retries mssql.use.merge.holdlock pk.fields pk.mode \
-             quote.sql.identifiers replace.null.with.default retry.backoff.ms string.output.value.column.name \
-             table.name.format table.types timestamp.fields.list timestamp.precision.mode trim.sensitive.log",
+        "auto.create auto.evolve batch.size connection.attempts connection.backoff.ms \
+         connection.password connection.url connection.user date.calendar.system date.timezone \
+         db.timezone delete.enabled dialect.name fields.whitelist insert.mode max.retries \
+         mssql.use.merge.holdlock pk.fields pk.mode quote.sql.identifiers \
+         replace.null.with.default retry.backoff.ms string.output.value.column.name \
+         table.name.format table.types timestamp.fields.list timestamp.precision.mode \
+         trim.sensitive.log",
     );
 }
 

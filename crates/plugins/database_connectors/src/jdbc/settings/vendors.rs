@@ -1,4 +1,5 @@
-//! The settings of Debezium's and Aiven's JDBC sinks. They are translated into those of Confluent's.
+//! The settings of Debezium's and Aiven's JDBC sinks. They are translated into those of
+//! Confluent's.
 
 use super::{
     Sink,

@@ -1,4 +1,5 @@
-//! The time as the database has it. Its clock gives rows their times, and can differ from that of this machine.
+//! The time as the database has it. Its clock gives rows their times, and can differ from that of
+//! this machine.
 //!
 //! All times are microseconds since 1970, with what a clock shows read in `db.timezone`.
 
@@ -22,14 +23,16 @@ pub(super) struct Now {
 pub(super) enum Clock {
     /// The column holds instants.
     Utc,
-    /// That of `db.timezone`. On MySQL it can also be that of the session, as with `DEFAULT CURRENT_TIMESTAMP`.
+    /// That of `db.timezone`. On MySQL it can also be that of the session, as with
+    /// `DEFAULT CURRENT_TIMESTAMP`.
     Local,
     /// That of MySQL's session.
     Session,
 }
 
 impl Clock {
-    /// Before a clock is set back, its time counts as an hour earlier. So the rows of an hour that comes twice wait for its second pass.
+    /// Before a clock is set back, its time counts as an hour earlier. So the rows of an hour that
+    /// comes twice wait for its second pass.
     pub(super) async fn now(
         self,
         database: &mut dyn Database,
@@ -91,7 +94,8 @@ pub(super) async fn session_time(
         .unwrap_or(instant))
 }
 
-/// Returns whether the clock of MySQL's session is behind that of `db.timezone`, now or in half a year.
+/// Returns whether the clock of MySQL's session is behind that of `db.timezone`, now or in half a
+/// year.
 pub(super) async fn is_session_behind(
     database: &mut dyn Database,
     zone: &Zone,

@@ -102,7 +102,8 @@ fn topic_collision(tables: &[TableName]) -> Option<String> {
         .into_iter()
         .map(ToString::to_string)
         .collect();
-    let advice = "would share a topic, as topics are named after the last part; choose one of them in table.whitelist";
+    let advice = "would share a topic, as topics are named after the last part; choose one of them in \
+         table.whitelist";
     (!names.is_empty()).then(|| format!("the tables {} {advice}", names.join(", ")))
 }
 
@@ -127,7 +128,8 @@ impl Connector for SourceConnector {
             if tables.is_empty() {
                 tracing::warn!(
                     target: LOG_TARGET,
-                    "no table fits the settings of this source, so it has no tasks until one is created"
+                    "no table fits the settings of this source, so it has no tasks until one is \
+                     created"
                 );
             }
 

@@ -24,7 +24,8 @@ use std::time::{Duration, Instant};
 
 const LOG_TARGET: &str = "mainstem_connectors::jdbc::source::history";
 
-/// After a comparison that takes this long, the next one waits [`PAUSE_FACTOR`] times as long, or for a new epoch.
+/// After a comparison that takes this long, the next one waits [`PAUSE_FACTOR`] times as long, or
+/// for a new epoch.
 const SLOW_COMPARISON: Duration = Duration::from_millis(500);
 const PAUSE_FACTOR: u32 = 20;
 
@@ -33,7 +34,8 @@ pub(super) struct History {
     /// `None` if the server does not tell.
     epoch: Option<i64>,
     witness: Option<Witness>,
-    /// Whether the offset has the witness. An offset that came without one stays as it is until a row is read.
+    /// Whether the offset has the witness. An offset that came without one stays as it is until a
+    /// row is read.
     is_stored: bool,
     paused_until: Option<Instant>,
     /// `None` if a loss only gives a warning.
@@ -59,7 +61,8 @@ impl History {
         }
     }
 
-    /// Returns a new offset if the witness has changed. After an accepted loss, `last` goes back to the table's beginning.
+    /// Returns a new offset if the witness has changed. After an accepted loss, `last` goes back to
+    /// the table's beginning.
     pub(super) async fn check(
         &mut self,
         database: &mut dyn Database,
@@ -103,14 +106,17 @@ impl History {
         let name = &self.name;
         if verdict == Verdict::Replaced && self.accepted.is_some() {
             let message = format!(
-                "{name} has other rows up to the offset {position} than were read, as after a restore. If that is accepted, it is read from its beginning, unless mainstem.fail.on.restore=false"
+                "{name} has other rows up to the offset {position} than were read, as after a \
+                 restore. If that is accepted, it is read from its beginning, unless \
+                 mainstem.fail.on.restore=false"
             );
             return Err(Stop::Failure(connect_api::Error::loss(&id, message)));
         }
 
         if verdict != Verdict::Continuous {
             self.warn(format!(
-                "rows of {name} up to its offset have changed, which mode=incrementing does not send; if the table was restored or emptied, reset the offset"
+                "rows of {name} up to its offset have changed, which mode=incrementing does not \
+                 send; if the table was restored or emptied, reset the offset"
             ));
         }
 
@@ -149,7 +155,8 @@ impl History {
         }
     }
 
-    /// A query can be slow or fail only for its old rows. That must not keep the new ones from being read.
+    /// A query can be slow or fail only for its old rows. That must not keep the new ones from
+    /// being read.
     async fn read_if_due(
         &mut self,
         database: &mut dyn Database,

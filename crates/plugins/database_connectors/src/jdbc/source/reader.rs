@@ -1,4 +1,5 @@
-//! Reads one table or query: asks for its newest row, waits until no earlier one can come any more ([`Gate`]), and then reads up to it.
+//! Reads one table or query: asks for its newest row, waits until no earlier one can come any more
+//! ([`Gate`]), and then reads up to it.
 
 use super::{
     Stop,
@@ -42,7 +43,8 @@ pub(super) struct Reader {
     partition: SourcePartition,
     /// The position that was stored when the task began. It is used once.
     begin: Option<Position>,
-    /// An offset without a record, until the worker has it: the time of `timestamp.initial=-1`, or a new witness.
+    /// An offset without a record, until the worker has it: the time of `timestamp.initial=-1`, or
+    /// a new witness.
     pending_offset: Option<SourceOffset>,
     /// How to read it, once the database has been asked for its columns.
     select: Option<Select>,
@@ -197,7 +199,8 @@ impl Reader {
         (self.stream, self.gate) = (None, Gate::default());
     }
 
-    /// Notes a failure. The pause before the next attempt doubles up to the interval of polls, as each can repeat the rows of a whole table.
+    /// Notes a failure. The pause before the next attempt doubles up to the interval of polls, as
+    /// each can repeat the rows of a whole table.
     pub(super) fn failed(&mut self, reason: String, is_permanent: bool, settings: &Source) {
         let before = self.retry.take();
         if before.as_ref().is_none_or(|before| before.reason != reason) {
@@ -259,7 +262,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Asks for the columns. `None` if there is nothing to read yet, or if the table is gone, which the connector will notice.
+    /// Asks for the columns. `None` if there is nothing to read yet, or if the table is gone, which
+    /// the connector will notice.
     async fn prepare(
         &mut self,
         database: &mut dyn Database,
@@ -366,7 +370,8 @@ impl Reader {
         })
     }
 
-    /// Returns the newest value that is not in the future, and how long more rows may come below it.
+    /// Returns the newest value that is not in the future, and how long more rows may come below
+    /// it.
     async fn newest_value(
         &mut self,
         database: &mut dyn Database,
@@ -383,7 +388,8 @@ impl Reader {
             return Ok((newest, settings.delay));
         };
 
-        // After a row from the future, all others would seem to be old. It has to wait for its time, or for the end of its day.
+        // After a row from the future, all others would seem to be old. It has to wait for its
+        // time, or for the end of its day.
         let now = self
             .clock
             .now(database, settings.access.address.dialect, zone)
@@ -448,7 +454,8 @@ impl Reader {
             ));
             tracing::warn!(
                 target: LOG_TARGET,
-                "new rows of {} have waited for {} s, as transactions are open that may add earlier ones: {transactions}",
+                "new rows of {} have waited for {} s, as transactions are open that may add \
+                 earlier ones: {transactions}",
                 self.name,
                 time.as_secs()
             );
@@ -489,7 +496,8 @@ impl Reader {
                 if !schema.left_out.is_empty() {
                     tracing::warn!(
                         target: LOG_TARGET,
-                        "{} has columns of types that records cannot hold, which are left out: {}. A query with CAST brings them.",
+                        "{} has columns of types that records cannot hold, which are left out: \
+                         {}. A query with CAST brings them.",
                         self.name,
                         schema.left_out.join(", ")
                     );
@@ -623,7 +631,8 @@ impl Reader {
                 Some(instant.ok_or_else(|| failed(format!("`{time}` is not a time")))?);
         }
 
-        // Rows with the same time and number belong together, as those of a join: after a restart, all of them come again.
+        // Rows with the same time and number belong together, as those of a join: after a restart,
+        // all of them come again.
         let complete = reading.held.as_ref().is_none_or(|next| {
             reading.incrementing.and_then(|index| next.get(index)) != number.as_ref()
                 || time(next) != timestamp

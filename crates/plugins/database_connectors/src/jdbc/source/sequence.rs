@@ -11,7 +11,8 @@ const CACHE: &str = "\
 SELECT seqrelid::regclass::text, seqcache FROM pg_catalog.pg_sequence \
 WHERE seqcache > 1 AND seqrelid = pg_catalog.pg_get_serial_sequence($1, $2)::regclass";
 
-/// Says what must change if each session draws numbers for the column in advance. Its rows then come below those that were read.
+/// Says what must change if each session draws numbers for the column in advance. Its rows then
+/// come below those that were read.
 pub(super) async fn disorder(
     database: &mut dyn Database,
     table: &str,
@@ -28,7 +29,8 @@ pub(super) async fn disorder(
         return Ok(None);
     };
     let advice = format!(
-        "`ALTER SEQUENCE {sequence} CACHE 1`: with CACHE {cache}, rows of {table} get their numbers out of order, and some are missed"
+        "`ALTER SEQUENCE {sequence} CACHE 1`: with CACHE {cache}, rows of {table} get their \
+         numbers out of order, and some are missed"
     );
     tracing::warn!(target: LOG_TARGET, "this source needs {advice}");
     Ok(Some(advice))

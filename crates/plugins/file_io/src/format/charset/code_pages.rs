@@ -1,6 +1,7 @@
 //! Pure: IBM's code pages for DOS and for EBCDIC, which the Encoding Standard lacks.
 
-/// Each number with the characters of the last 128 or of all 256 bytes. EBCDIC's NL is a line feed, as in Java.
+/// Each number with the characters of the last 128 or of all 256 bytes. EBCDIC's NL is a line feed,
+/// as in Java.
 pub(super) const CODE_PAGES: [(u16, &str); 9] = [
     (
         437,

@@ -1,10 +1,12 @@
-//! Files that consist of compressed blocks with their lengths: those of Hadoop's codecs, and those of lzop.
+//! Files that consist of compressed blocks with their lengths: those of Hadoop's codecs, and those
+//! of lzop.
 
 use super::{MAX_BLOCK_SIZE, Source, lzo, read_exactly, too_large};
 use bytes::{Buf, Bytes};
 use std::io::{self, BufRead, BufReader, Read};
 
-/// Flags of lzop: the checksums of the plain bytes, those of the packed bytes, and filters or extra fields.
+/// Flags of lzop: the checksums of the plain bytes, those of the packed bytes, and filters or extra
+/// fields.
 const PLAIN_ADLER: u32 = 0x1;
 const PLAIN_CRC: u32 = 0x100;
 const PACKED_CHECKSUMS: u32 = 0x202;
@@ -51,7 +53,8 @@ pub(super) struct Blocks<'a> {
 
 #[derive(Clone, Copy)]
 enum Framing {
-    /// A block has its plain length, and then chunks with their packed lengths until no byte is `missing`.
+    /// A block has its plain length, and then chunks with their packed lengths until no byte is
+    /// `missing`.
     Hadoop {
         codec: BlockCodec,
         missing: usize,

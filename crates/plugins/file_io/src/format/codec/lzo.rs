@@ -1,7 +1,7 @@
 //! Pure: decompresses one block of LZO1X.
 //!
-//! An instruction copies earlier output, and then up to three literals. What the codes below 16 mean depends on the number of
-//! literals before them.
+//! An instruction copies earlier output, and then up to three literals. What the codes below 16
+//! mean depends on the number of literals before them.
 
 /// Returns `None` if the block is damaged, or larger than `max_size`.
 pub(super) fn decompress(packed: &[u8], max_size: usize) -> Option<Vec<u8>> {
@@ -65,7 +65,8 @@ impl Block<'_> {
         Some(self.byte()? | (self.byte()? << 8))
     }
 
-    /// Reads a length that has the bits of `mask` in its code, and goes on behind it if they are zero.
+    /// Reads a length that has the bits of `mask` in its code, and goes on behind it if they are
+    /// zero.
     fn length(&mut self, code: usize, mask: usize) -> Option<usize> {
         if code & mask != 0 {
             return Some(code & mask);

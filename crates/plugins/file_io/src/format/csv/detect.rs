@@ -1,7 +1,7 @@
 //! Pure: finds the separator, the comments and the title of a CSV file in its first rows.
 //!
-//! A title above a table of words has the shape of a header with unnamed columns, or of one above a column of lists. The words then
-//! decide, and the status shows the decision.
+//! A title above a table of words has the shape of a header with unnamed columns, or of one above a
+//! column of lists. The words then decide, and the status shows the decision.
 
 use super::{
     Options,
@@ -26,7 +26,8 @@ const COLUMN_WORDS: [&str; 10] = [
 /// The first rows that have a value, without comments.
 pub(super) struct Sample {
     rows: Vec<Row>,
-    /// The number of columns, if lines that [look like comments](looks_like_comment) and have another number are comments.
+    /// The number of columns, if lines that [look like comments](looks_like_comment) and have
+    /// another number are comments.
     pub(super) commented_width: Option<usize>,
     /// Whether a quote is not closed or has text behind it, and no backslash explains that.
     pub(super) has_stray_quotes: bool,
@@ -195,7 +196,8 @@ impl Sample {
         sample
     }
 
-    /// `#` begins no comment in a table of one column, or in one with rows of data that begin with it.
+    /// `#` begins no comment in a table of one column, or in one with rows of data that begin with
+    /// it.
     fn remove_comments(&mut self, bytes: &[u8], has_header: bool) {
         let has_hash = |row: &&Row| bytes[row.start] == b'#';
         let widths: Vec<_> = self
@@ -223,7 +225,8 @@ impl Sample {
         }
     }
 
-    /// Whether the first row can be a comment as well as the header, because the second can be the header too.
+    /// Whether the first row can be a comment as well as the header, because the second can be the
+    /// header too.
     pub(super) fn begins_ambiguously(&self, bytes: &[u8]) -> bool {
         let [first, second, ..] = &self.rows[..] else {
             return false;
@@ -233,7 +236,8 @@ impl Sample {
             && matches!(second.cells[..], [only] if only.has_letters())
     }
 
-    /// Tries the rows that are half empty, and then only those with a single value, because a table can be half empty too.
+    /// Tries the rows that are half empty, and then only those with a single value, because a table
+    /// can be half empty too.
     pub(super) fn title(&self, dialect: &Dialect, options: &Options) -> Option<Title> {
         let title = |is_part: fn(&Row) -> bool| {
             self.title_of(
@@ -248,7 +252,8 @@ impl Sample {
         }
     }
 
-    /// A title is certain if the row below it has names above a column of numbers or codes, or if an empty row sets its single values apart.
+    /// A title is certain if the row below it has names above a column of numbers or codes, or if
+    /// an empty row sets its single values apart.
     fn title_of(&self, rows: usize, dialect: &Dialect, options: &Options) -> Option<Title> {
         let (titles, [header, below @ ..]) = self.rows.split_at(rows) else {
             return None;
@@ -280,7 +285,8 @@ impl Sample {
         let has_names = !header.cells.contains(&Content::Number)
             && header.cells.iter().enumerate().any(is_name);
 
-        // Spreadsheets write no bars. In one column of lists, an empty row is a missing value. Some files have one behind each row.
+        // Spreadsheets write no bars. In one column of lists, an empty row is a missing value. Some
+        // files have one behind each row.
         let is_apart = header.follows_empty_row
             && !data.iter().all(|row| row.follows_empty_row)
             && dialect.separator != b"|"
@@ -327,8 +333,9 @@ pub(super) fn has_escaped_quote(line: &[u8]) -> bool {
     line.windows(2).any(|pair| pair == b"\\\"")
 }
 
-/// Returns the separator that gives most rows the same number of cells, and the comma unless another is clearly better.
-/// Also returns whether the file has one column only because a possible title counts as its header.
+/// Returns the separator that gives most rows the same number of cells, and the comma unless
+/// another is clearly better. Also returns whether the file has one column only because a possible
+/// title counts as its header.
 pub(super) fn separator(bytes: &[u8], is_final: bool, options: &Options) -> (u8, bool) {
     let mut best = (0, b',');
     let mut may_have_title = false;
@@ -367,7 +374,8 @@ pub(super) fn separator(bytes: &[u8], is_final: bool, options: &Options) -> (u8,
     (best.1, best.0 == 0 && may_have_title)
 }
 
-/// Whether each comma of the first lines stands between digits or before a blank, as in `Price, net` and `1,50`.
+/// Whether each comma of the first lines stands between digits or before a blank, as in
+/// `Price, net` and `1,50`.
 fn has_only_commas_of_values(bytes: &[u8]) -> bool {
     let mut parts = bytes[..bytes.len().min(16 << 10)]
         .windows(3)

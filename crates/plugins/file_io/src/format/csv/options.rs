@@ -24,7 +24,8 @@ pub struct Options {
     pub detects_separator: bool,
     /// Whether `\"` is tried as an escaped quote in a row that is malformed otherwise.
     pub tries_backslash: bool,
-    /// Whether quotes in a file with tabs or Hive's separator are plain text unless they enclose values.
+    /// Whether quotes in a file with tabs or Hive's separator are plain text unless they enclose
+    /// values.
     pub detects_quoting: bool,
     /// Whether the status says that `\t` and the like stay as they are.
     pub notes_escapes: bool,
@@ -126,7 +127,8 @@ pub enum Columns {
         schema: Arc<Schema>,
         ignores_case: bool,
     },
-    /// Each column is a field. `names` replace those of the header, and without `types` all are strings.
+    /// Each column is a field. `names` replace those of the header, and without `types` all are
+    /// strings.
     Found {
         names: Vec<String>,
         types: Vec<Schema>,

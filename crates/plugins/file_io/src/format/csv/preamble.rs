@@ -1,4 +1,5 @@
-//! Passes what stands above the header, and settles the dialect. Each thing that is detected is noted with its setting.
+//! Passes what stands above the header, and settles the dialect. Each thing that is detected is
+//! noted with its setting.
 
 use super::{
     Dialect, Options, SettingNames,
@@ -60,7 +61,8 @@ pub(super) fn pass(text: &mut TextInput, options: &Options) -> Result<Form, Faul
 
     if options.tolerates_comments && options.has_header && sample.begins_ambiguously(text.rest()) {
         return Err(Fault::Invalid(
-            "the first line can be a comment or the header; set format.comment to #, or to an empty text"
+            "the first line can be a comment or the header; set format.comment to #, or to an \
+             empty text"
                 .to_owned(),
         ));
     }

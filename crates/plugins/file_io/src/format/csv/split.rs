@@ -8,7 +8,8 @@ pub struct Dialect {
     /// Not empty.
     pub separator: Vec<u8>,
     pub quote: Option<u8>,
-    /// Within quotes, it makes a quote or itself plain. Without a `quote`, it begins `\t`, `\n` and `\r`.
+    /// Within quotes, it makes a quote or itself plain. Without a `quote`, it begins `\t`, `\n` and
+    /// `\r`.
     pub escape: Option<u8>,
     pub trims_start: bool,
     pub trims_end: bool,

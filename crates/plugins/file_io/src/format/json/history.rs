@@ -1,4 +1,5 @@
-//! Carries the types of members from one JSON file to the next, since a registry refuses a schema in which a field changes its type.
+//! Carries the types of members from one JSON file to the next, since a registry refuses a schema
+//! in which a field changes its type.
 
 use super::{infer::MAX_FIELDS_OF_FILE, shape::Shape};
 use std::sync::Mutex;
@@ -19,7 +20,8 @@ impl TypeHistory {
         }
     }
 
-    /// Gives the shape of a file the types that it lacks, and keeps those that it has. Returns a note if some are still unknown.
+    /// Gives the shape of a file the types that it lacks, and keeps those that it has. Returns a
+    /// note if some are still unknown.
     pub(super) fn complete(&self, shape: &mut Shape) -> Option<&'static str> {
         let mut known = self
             .known
@@ -38,7 +40,9 @@ impl TypeHistory {
             Some("what is always null or empty is left out (file_reader.json.schema.evolution)")
         } else {
             Some(
-                "what is always null or empty has the type string, which a registry may not let change (file_reader.json.schema.evolution leaves it out, and file_reader.json.schema declares types)",
+                "what is always null or empty has the type string, which a registry may not let \
+                 change (file_reader.json.schema.evolution leaves it out, and \
+                 file_reader.json.schema declares types)",
             )
         }
     }

@@ -1,7 +1,8 @@
 //! Pure: gives plain JSON a schema.
 //!
-//! A survey reads the whole file first, so its records have one schema wherever reading begins. A record whose types contradict
-//! earlier ones has a schema of its own. A value that no schema fits, such as `[1, "a"]`, has none.
+//! A survey reads the whole file first, so its records have one schema wherever reading begins. A
+//! record whose types contradict earlier ones has a schema of its own. A value that no schema fits,
+//! such as `[1, "a"]`, has none.
 
 use super::shape::{Misfit, Shape};
 use crate::format::Bookmark;

@@ -2,7 +2,8 @@
 
 use schema::data::{Decimal, Value};
 
-/// A double keeps any number of so many digits, and needs at most so many to be told from its neighbours.
+/// A double keeps any number of so many digits, and needs at most so many to be told from its
+/// neighbours.
 const SAFE_DIGITS: usize = 15;
 const DOUBLE_DIGITS: usize = 17;
 
@@ -21,7 +22,8 @@ pub(super) fn parse(text: &str, prefers_decimal: bool) -> Option<Value> {
         .or_else(|| text.parse::<Decimal>().ok().map(Value::from))
 }
 
-/// Whether a number is the text of a double, also one with more digits than needed, such as `0.10000000000000001`.
+/// Whether a number is the text of a double, also one with more digits than needed, such as
+/// `0.10000000000000001`.
 pub(super) fn is_double(text: &str) -> bool {
     is_short(text)
         || text.parse().is_ok_and(|nearest: f64| {

@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 pub(super) const MAX_DEPTH: usize = 100;
 
-/// Parses JSON that lies in `buffer`. Numbers that no long or double holds are decimals, and with `is_exact` so are all fractions.
+/// Parses JSON that lies in `buffer`. Numbers that no long or double holds are decimals, and with
+/// `is_exact` so are all fractions.
 pub(super) fn parse(text: &str, buffer: &Arc<Bytes>, is_exact: bool) -> Result<Value, String> {
     let mut parser = Parser {
         reader: json::Reader::from_text(text, &Dialect::CONNECT),

@@ -289,7 +289,8 @@ fn string(bytes: &[u8], kind: Kind, row: &mut Row) -> Value {
 fn timestamp(nanos: i128, precision: Precision, row: &mut Row) -> Value {
     let problem = match precision.timestamp(nanos) {
         Some(_) if precision == Precision::Exact && nanos % 1000 != 0 => {
-            "a timestamp has nanoseconds; set time.precision.mode to nanoseconds, or to connect for milliseconds"
+            "a timestamp has nanoseconds; set time.precision.mode to nanoseconds, or to connect \
+             for milliseconds"
         }
         Some(value) => return value,
         None => "a timestamp does not fit into 64 bits; set time.precision.mode to a coarser unit",

@@ -139,7 +139,8 @@ impl Stream {
         Ok(())
     }
 
-    /// Memory grows with the bytes that the stream has, and not with the length that the file claims.
+    /// Memory grows with the bytes that the stream has, and not with the length that the file
+    /// claims.
     pub(super) fn bytes(&mut self, length: usize) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         while bytes.len() < length {
@@ -183,7 +184,8 @@ impl Stream {
         Ok(all)
     }
 
-    /// A chunk begins with three bytes, which have its length and whether it is stored without compression.
+    /// A chunk begins with three bytes, which have its length and whether it is stored without
+    /// compression.
     fn next_chunk(&mut self) -> Result<()> {
         self.chunk = match self.compression.method {
             None => {

@@ -1,4 +1,5 @@
-//! The footer of a stripe, which says where the streams of its columns are and how they are encoded.
+//! The footer of a stripe, which says where the streams of its columns are and how they are
+//! encoded.
 
 use super::{
     File, Result, damaged,

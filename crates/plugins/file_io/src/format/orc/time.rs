@@ -19,7 +19,8 @@ pub(super) struct Calendar {
 }
 
 impl Calendar {
-    /// Takes the two numbers of the footer. Java's writer, the number 0, is hybrid unless it says otherwise.
+    /// Takes the two numbers of the footer. Java's writer, the number 0, is hybrid unless it says
+    /// otherwise.
     pub(super) fn new(writer: u64, calendar: u64) -> Self {
         Self {
             is_of_java: writer == 0,
@@ -63,7 +64,8 @@ impl Clock {
         })
     }
 
-    /// Returns what the clock showed, in nanoseconds since its 1970. The last three bits of `fraction` count its zeros.
+    /// Returns what the clock showed, in nanoseconds since its 1970. The last three bits of
+    /// `fraction` count its zeros.
     pub(super) fn nanos(&self, seconds: i64, fraction: i64) -> i128 {
         let zeros = (fraction & 7) as u32;
         let nanos = i128::from(fraction >> 3) * 10_i128.pow(if zeros == 0 { 0 } else { zeros + 1 });

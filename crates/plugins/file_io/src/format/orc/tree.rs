@@ -59,7 +59,8 @@ impl Type {
         .next(0)
     }
 
-    /// Whether a value takes anything from a stream. Otherwise no end of a stream limits the number of values.
+    /// Whether a value takes anything from a stream. Otherwise no end of a stream limits the number
+    /// of values.
     pub(super) fn has_data(&self) -> bool {
         self.kind != Kind::Struct || self.children.iter().any(Self::has_data)
     }

@@ -1,4 +1,5 @@
-//! Decompresses pages. The library allocates whatever a page claims, lacks LZO, and would bring Brotli's encoder into the program.
+//! Decompresses pages. The library allocates whatever a page claims, lacks LZO, and would bring
+//! Brotli's encoder into the program.
 
 use crate::format::codec::{BlockCodec, Codec};
 use parquet::{basic::Compression, column::page::Page};

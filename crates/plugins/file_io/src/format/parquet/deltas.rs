@@ -1,11 +1,12 @@
-//! Pure: checks the counts in the delta encodings of byte arrays. The library allocates by them, and a failed allocation ends the process.
+//! Pure: checks the counts in the delta encodings of byte arrays. The library allocates by them,
+//! and a failed allocation ends the process.
 
 use super::levels::unpack;
 use crate::format::{from_zigzag, split_varint};
 use parquet::{basic::Encoding, column::page::Page};
 
-/// Returns what the lengths of a page take in memory, and the prefixes that a batch of its values repeats.
-/// `None` if a list of lengths has more entries than the page has values.
+/// Returns what the lengths of a page take in memory, and the prefixes that a batch of its values
+/// repeats. `None` if a list of lengths has more entries than the page has values.
 pub(super) fn decoded_size(page: &Page, level_kinds: usize, batch_values: usize) -> Option<usize> {
     let has_prefixes = page.encoding() == Encoding::DELTA_BYTE_ARRAY;
     if !has_prefixes && page.encoding() != Encoding::DELTA_LENGTH_BYTE_ARRAY {
@@ -24,7 +25,8 @@ pub(super) fn decoded_size(page: &Page, level_kinds: usize, batch_values: usize)
     Some(lengths * size_of::<i32>() + sum.min(max.saturating_mul(batch_values)))
 }
 
-/// Returns what follows the levels. In the first version of pages, each kind of them begins with its length.
+/// Returns what follows the levels. In the first version of pages, each kind of them begins with
+/// its length.
 fn values(page: &Page, level_kinds: usize) -> Option<&[u8]> {
     if let Page::DataPageV2 {
         buf,
@@ -62,7 +64,8 @@ impl Header {
         })
     }
 
-    /// A block has its minimum, the bit width of each miniblock, and the miniblocks that are in use.
+    /// A block has its minimum, the bit width of each miniblock, and the miniblocks that are in
+    /// use.
     fn sum_and_max(&self, rest: &mut &[u8]) -> Option<(usize, usize)> {
         let mut left = self.count.saturating_sub(1);
         let mut value = self.first;

@@ -1,7 +1,8 @@
 //! Makes a Parquet file of spooled rows, one row group at a time.
 //!
-//! An open file is only a spool, which can wait on the disk. So memory does not grow with the number of open files, and their row
-//! groups have the full size. A row in the spool has its length, and then entries: a column, two levels, and perhaps a value.
+//! An open file is only a spool, which can wait on the disk. So memory does not grow with the
+//! number of open files, and their row groups have the full size. A row in the spool has its
+//! length, and then entries: a column, two levels, and perhaps a value.
 
 use bytes::{Buf, BufMut, Bytes};
 use parquet::{

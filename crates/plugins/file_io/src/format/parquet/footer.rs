@@ -1,7 +1,7 @@
 //! Reads the footer of a Parquet file, also one with private fields.
 //!
-//! Dremio has put a field of its own into the metadata of columns, whose number the format later gave to another type. Thrift's own
-//! readers skip it, and the library does not.
+//! Dremio has put a field of its own into the metadata of columns, whose number the format later
+//! gave to another type. Thrift's own readers skip it, and the library does not.
 
 use crate::format::{Input, MAX_MEMORY_KEY, from_zigzag, split_varint};
 use bytes::Bytes;
@@ -59,8 +59,8 @@ fn fetch(input: &Input) -> Option<Bytes> {
     input.read(start..end).ok()
 }
 
-/// The library reads a known field as the type that it should have. With another type in or before the schema, it would see other
-/// elements than were counted.
+/// The library reads a known field as the type that it should have. With another type in or before
+/// the schema, it would see other elements than were counted.
 fn has_its_type(path: &[u16], kind: u8) -> bool {
     match path {
         [2, 10, 10 | 16, 1] => kind == 3,
@@ -72,7 +72,8 @@ fn has_its_type(path: &[u16], kind: u8) -> bool {
     }
 }
 
-/// Copies Thrift's compact encoding without the optional fields of columns. Stops at a schema that is too deep.
+/// Copies Thrift's compact encoding without the optional fields of columns. Stops at a schema that
+/// is too deep.
 struct Trimmer<'a> {
     rest: &'a [u8],
     out: Vec<u8>,

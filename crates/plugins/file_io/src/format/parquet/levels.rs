@@ -1,4 +1,5 @@
-//! Pure: finds in the repetition levels how many values a batch of rows has. A few bytes can stand for a list of millions.
+//! Pure: finds in the repetition levels how many values a batch of rows has. A few bytes can stand
+//! for a list of millions.
 
 use crate::format::split_varint;
 use parquet::{basic::Encoding, column::page::Page};
@@ -27,7 +28,8 @@ impl BatchSizes {
         }
     }
 
-    /// Returns the number of values in the largest batch that the next page is part of. `None` if its levels are damaged.
+    /// Returns the number of values in the largest batch that the next page is part of. `None` if
+    /// its levels are damaged.
     pub(super) fn largest(&mut self, page: &Page) -> Option<usize> {
         let count = page.num_values() as usize;
         self.max_values = self.values.max(self.batch_rows);

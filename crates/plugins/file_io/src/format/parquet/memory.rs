@@ -24,7 +24,8 @@ impl Memory {
         let needed = self.used.load(Relaxed).saturating_add(size);
         if needed > self.limit {
             return Err(ParquetError::General(format!(
-                "the file needs {} MiB of memory, and may take {}; unless it is damaged, raise {MAX_MEMORY_KEY}, or write it with smaller pages and rows",
+                "the file needs {} MiB of memory, and may take {}; unless it is damaged, raise \
+                 {MAX_MEMORY_KEY}, or write it with smaller pages and rows",
                 needed.div_ceil(1 << 20),
                 self.limit >> 20
             )));

@@ -1,4 +1,5 @@
-//! Gives the library the bytes of a file, and checks the sizes that pages claim, since it allocates by them.
+//! Gives the library the bytes of a file, and checks the sizes that pages claim, since it allocates
+//! by them.
 
 use super::{compression::decompress, deltas, levels::BatchSizes, memory::Memory};
 use crate::format::{Input, codec::MAX_BLOCK_SIZE, from_zigzag, input::Stream, split_varint};
@@ -61,7 +62,8 @@ impl ChunkReader for Chunk {
     }
 }
 
-/// A header begins with the type and the size. Thrift has a short and a long form for the number of a field.
+/// A header begins with the type and the size. Thrift has a short and a long form for the number of
+/// a field.
 fn plain_size(header: &[u8]) -> Option<usize> {
     let ([0x14..=0x16, _, rest @ ..] | [4..=6, 2, _, rest @ ..]) = header else {
         return None;

@@ -72,7 +72,8 @@ impl ParquetReader {
         })
     }
 
-    /// Restricts a new reader to the top-level fields with these ids, and returns their schema. Times keep their own units.
+    /// Restricts a new reader to the top-level fields with these ids, and returns their schema.
+    /// Times keep their own units.
     pub fn select(&mut self, ids: &[i32]) -> Result<Type, String> {
         let schema = self.file.file_metadata().schema_descr();
         let is_wanted = |field: &Type| {
@@ -304,13 +305,20 @@ impl Column {
             ColumnReader::Int96ColumnReader(reader) => batch.read(reader, &|it| {
                 let (value, is_cut) = leaf.int96(it);
                 if is_cut {
-                    input.note("timestamps are cut to microseconds (time.precision.mode=nanoseconds keeps all digits)");
+                    input.note(
+                        "timestamps are cut to microseconds (time.precision.mode=nanoseconds \
+                         keeps all digits)",
+                    );
                 }
                 value
             }),
             ColumnReader::FloatColumnReader(reader) => batch.read(reader, &|it| Some((*it).into())),
-            ColumnReader::DoubleColumnReader(reader) => batch.read(reader, &|it| Some((*it).into())),
-            ColumnReader::ByteArrayColumnReader(reader) => batch.read(reader, &|it| leaf.bytes(it.data())),
+            ColumnReader::DoubleColumnReader(reader) => {
+                batch.read(reader, &|it| Some((*it).into()))
+            }
+            ColumnReader::ByteArrayColumnReader(reader) => {
+                batch.read(reader, &|it| leaf.bytes(it.data()))
+            }
             ColumnReader::FixedLenByteArrayColumnReader(reader) => {
                 batch.read(reader, &|it| leaf.bytes(it.data()))
             }

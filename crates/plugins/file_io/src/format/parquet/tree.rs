@@ -22,8 +22,8 @@ pub(super) struct Node {
 pub(super) enum Shape {
     Leaf,
     Struct(Vec<Node>),
-    /// A list with the node of its elements, or a map with those of its keys and values. It has elements from one definition level
-    /// above its own.
+    /// A list with the node of its elements, or a map with those of its keys and values. It has
+    /// elements from one definition level above its own.
     Repeated {
         repetition: i16,
         parts: Vec<Node>,

@@ -203,8 +203,8 @@ fn precision(schema: &Schema, scale: i32) -> i32 {
         .max(scale)
 }
 
-/// Appends a value to the columns of its node. `levels` are the definition level of its parent, and the repetition level of its first
-/// entry. The error begins with the path to the wrong value.
+/// Appends a value to the columns of its node. `levels` are the definition level of its parent, and
+/// the repetition level of its first entry. The error begins with the path to the wrong value.
 fn shred(
     node: &Node,
     schema: &Schema,

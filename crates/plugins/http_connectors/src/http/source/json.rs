@@ -108,7 +108,8 @@ pub(super) fn digest(bytes: &[u8]) -> u64 {
         .map_or(0, |first| u64::from_be_bytes(*first))
 }
 
-/// Derives the schemas of one entity's records. A null or an empty array gets the type that its field has in other records.
+/// Derives the schemas of one entity's records. A null or an empty array gets the type that its
+/// field has in other records.
 #[derive(Default)]
 pub(super) struct Schemas {
     /// A record like the last one, with as few nulls as possible.
@@ -122,7 +123,8 @@ impl Schemas {
         }
     }
 
-    /// Turns objects into structs. A value that no schema holds unchanged, such as `[1, "a"]`, gets none.
+    /// Turns objects into structs. A value that no schema holds unchanged, such as `[1, "a"]`, gets
+    /// none.
     pub(super) fn apply(&self, value: Value) -> Data {
         match schema_of(&[&value, &self.sample]).or_else(|| schema_of(&[&value])) {
             Some(schema) => Data::new(schema.with_optional(value.is_null()), with_structs(value)),

@@ -15,7 +15,8 @@ use std::collections::HashMap;
 const NO_DATA: &str = "the last response has nothing at http.response.data.json.pointer";
 const NO_CURSOR: &str =
     "the first page names no next one; if there are more, correct http.next.page.json.pointer";
-const ONE_OFFSET: &str = "all records of a page have the same offset. If the page is full, others with that offset are skipped or block the rest; ask for larger pages, or use a unique field";
+const ONE_OFFSET: &str = "all records of a page have the same offset. If the page is full, others with that offset \
+     are skipped or block the rest; ask for larger pages, or use a unique field";
 const UNORDERED: &str =
     "the offsets of a page do not ascend, so new records can be missed; ask for the oldest first";
 const SAME_PAGE: &str =
@@ -39,7 +40,8 @@ enum Mode {
     PageNumber,
     /// Each record has its offset at this pointer.
     Chain(String),
-    /// Each response has the offset of the next page at this pointer. Empty means the header `Link`.
+    /// Each response has the offset of the next page at this pointer. Empty means the header
+    /// `Link`.
     Cursor(String),
 }
 
@@ -79,7 +81,8 @@ pub(super) enum History {
 }
 
 impl Page {
-    /// Lets a numbered page lead to the following one if that has begun. Some services repeat their last page for higher numbers.
+    /// Lets a numbered page lead to the following one if that has begun. Some services repeat their
+    /// last page for higher numbers.
     pub(super) fn link(&mut self, number: String, following: &Self) {
         self.is_repeated = following.checksums.first() == self.checksums.first();
         if !following.items.is_empty() && !self.is_repeated {
@@ -219,8 +222,8 @@ impl Paging {
         })
     }
 
-    /// Whether the last record is looked for by default. A cursor may be good for only one request, and new records come behind a time
-    /// also after a restore.
+    /// Whether the last record is looked for by default. A cursor may be good for only one request,
+    /// and new records come behind a time also after a restore.
     pub(super) fn checks_history(&self, position: &Position) -> bool {
         match self.mode {
             Mode::Cursor(_) => position
@@ -330,7 +333,8 @@ impl Paging {
     }
 }
 
-/// Moves a position behind a page with these offsets. Returns the notice and the warning of its batch.
+/// Moves a position behind a page with these offsets. Returns the notice and the warning of its
+/// batch.
 fn follow_chain(
     offsets: &[String],
     end: &mut Position,
@@ -426,7 +430,8 @@ fn counted(offset: &str, records: isize) -> Result<String> {
         .and_then(|offset| offset.checked_add(records.try_into().ok()?));
     let wrong = || {
         Error::new(format!(
-            "this http.offset.mode cannot count from the offset `{offset}`; set or reset the offsets"
+            "this http.offset.mode cannot count from the offset `{offset}`; set or reset the \
+             offsets"
         ))
     };
     sum.map(|sum| sum.to_string()).ok_or_else(wrong)

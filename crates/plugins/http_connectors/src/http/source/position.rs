@@ -6,7 +6,8 @@ use connect_api::{
 };
 use serde_json::Value;
 
-/// An offset stores so many checksums. After a restart, the other records of a larger page can come again.
+/// An offset stores so many checksums. After a restart, the other records of a larger page can come
+/// again.
 const MAX_STORED_CHECKSUMS: usize = 1000;
 
 #[derive(Clone, Default, PartialEq)]

@@ -17,7 +17,8 @@ pub(super) struct Service {
     headers: Vec<(String, String)>,
     login: Login,
     has_cursors: bool,
-    /// The beginning of the URL, if the cursor is the rest of it. `path` then has only the parameters.
+    /// The beginning of the URL, if the cursor is the rest of it. `path` then has only the
+    /// parameters.
     link_prefix: Option<String>,
 }
 

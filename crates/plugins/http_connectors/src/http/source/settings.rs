@@ -17,44 +17,149 @@ const SHARED: [&str; 5] = [
     "http.connect.",
     "http.request.timeout.",
 ];
-const ADDRESSES: &str = "a connector does not limit its own addresses; give it to a team, whose hosts the worker limits";
+const ADDRESSES: &str = "a connector does not limit its own addresses; give it to a team, whose hosts the worker \
+     limits";
 
 pub(in crate::http) fn definition() -> ConfigDef {
     let mut keys = vec![
-        required("url", "The URL. Its path and query can have `${offset}` and `${entityName}`. Certificates are set with Kafka's `ssl.*` settings behind `https.`."),
-        text("topic.name.pattern", "${entityName}", "The topic.").non_empty().importance(High),
-        list("entity.names", "", "The values of `${entityName}`. Each has its own offset, and the tasks share them."),
+        required(
+            "url",
+            "The URL. Its path and query can have `${offset}` and `${entityName}`. Certificates \
+             are set with Kafka's `ssl.*` settings behind `https.`.",
+        ),
+        text("topic.name.pattern", "${entityName}", "The topic.")
+            .non_empty()
+            .importance(High),
+        list(
+            "entity.names",
+            "",
+            "The values of `${entityName}`. Each has its own offset, and the tasks share them.",
+        ),
         choice(
             "http.offset.mode",
-            &["SIMPLE_INCREMENTING", "CHAINING", "CURSOR_PAGINATION", "PAGE_NUMBER"],
-            "Whether `${offset}` counts the records, comes from the last record, comes from the last response, or counts the pages.",
+            &[
+                "SIMPLE_INCREMENTING",
+                "CHAINING",
+                "CURSOR_PAGINATION",
+                "PAGE_NUMBER",
+            ],
+            "Whether `${offset}` counts the records, comes from the last record, comes from the \
+             last response, or counts the pages.",
         )
         .importance(High),
-        text("http.initial.offset", "", "The offset of the first request.").importance(High),
-        text("http.response.data.json.pointer", "", "JSON Pointer to an array of records, or to one. Empty means the whole response.").importance(High),
-        text("http.offset.json.pointer", "", "For `CHAINING`: JSON Pointer to the offset in each record."),
-        text("http.next.page.json.pointer", "", "For `CURSOR_PAGINATION`: JSON Pointer to the cursor or the link of the next page. Empty means the header `Link`."),
-        text("mainstem.id.json.pointer", "", "JSON Pointer to a unique field, by which an edited record is recognised. Empty means the whole record."),
-        int("request.interval.ms", 15_000, "Time between two polls of an entity.").at_least(1),
-        int("mainstem.page.interval.ms", -1, "That time while the offset advances. -1 means `request.interval.ms` if that is set, and else 100.").at_least(-1),
+        text(
+            "http.initial.offset",
+            "",
+            "The offset of the first request.",
+        )
+        .importance(High),
+        text(
+            "http.response.data.json.pointer",
+            "",
+            "JSON Pointer to an array of records, or to one. Empty means the whole response.",
+        )
+        .importance(High),
+        text(
+            "http.offset.json.pointer",
+            "",
+            "For `CHAINING`: JSON Pointer to the offset in each record.",
+        ),
+        text(
+            "http.next.page.json.pointer",
+            "",
+            "For `CURSOR_PAGINATION`: JSON Pointer to the cursor or the link of the next page. \
+             Empty means the header `Link`.",
+        ),
+        text(
+            "mainstem.id.json.pointer",
+            "",
+            "JSON Pointer to a unique field, by which an edited record is recognised. Empty \
+             means the whole record.",
+        ),
+        int(
+            "request.interval.ms",
+            15_000,
+            "Time between two polls of an entity.",
+        )
+        .at_least(1),
+        int(
+            "mainstem.page.interval.ms",
+            -1,
+            "That time while the offset advances. -1 means `request.interval.ms` if that is set, \
+             and else 100.",
+        )
+        .at_least(-1),
         choice(
             "mainstem.history.check",
             &["warn", "fail", "none"],
-            "What happens if the last record has changed or is gone. `fail` reports a loss. `none` saves one request for each page.",
+            "What happens if the last record has changed or is gone. `fail` reports a loss. \
+             `none` saves one request for each page.",
         ),
-        choice("mainstem.value.type", &["struct", "map"], "`struct` derives a schema from each record. `map` leaves it without one."),
-        int("mainstem.response.max.bytes", 8 << 20, "Maximum size of a response. Its records take several times as much memory.").at_least(1).at_most(64 << 20),
-        choice("http.request.method", &["GET", "POST", "PUT"], "The method of the requests."),
-        text("http.request.parameters", "", "Parameters for the query, as `NAME=VALUE`. They can have the placeholders of `url`."),
-        text("http.request.parameters.separator", "&", "The text between two parameters.").non_empty().importance(Low),
-        text("http.request.body", "", "The body. It can have the placeholders of `url`. They are escaped for JSON."),
-        secret("http.request.headers", "Headers of each request, as `NAME:VALUE`. They are hidden, because they often have a token."),
+        choice(
+            "mainstem.value.type",
+            &["struct", "map"],
+            "`struct` derives a schema from each record. `map` leaves it without one.",
+        ),
+        int(
+            "mainstem.response.max.bytes",
+            8 << 20,
+            "Maximum size of a response. Its records take several times as much memory.",
+        )
+        .at_least(1)
+        .at_most(64 << 20),
+        choice(
+            "http.request.method",
+            &["GET", "POST", "PUT"],
+            "The method of the requests.",
+        ),
+        text(
+            "http.request.parameters",
+            "",
+            "Parameters for the query, as `NAME=VALUE`. They can have the placeholders of `url`.",
+        ),
+        text(
+            "http.request.parameters.separator",
+            "&",
+            "The text between two parameters.",
+        )
+        .non_empty()
+        .importance(Low),
+        text(
+            "http.request.body",
+            "",
+            "The body. It can have the placeholders of `url`. They are escaped for JSON.",
+        ),
+        secret(
+            "http.request.headers",
+            "Headers of each request, as `NAME:VALUE`. They are hidden, because they often have \
+             a token.",
+        ),
         secret("http.request.sensitive.headers", "More headers."),
-        text("http.request.headers.separator", "|", "The text between two headers.").non_empty().importance(Low),
-        choice("auth.type", &["NONE", "BASIC", "OAUTH2", "BEARER"], "The login. `OAUTH2` is the grant `client_credentials`."),
+        text(
+            "http.request.headers.separator",
+            "|",
+            "The text between two headers.",
+        )
+        .non_empty()
+        .importance(Low),
+        choice(
+            "auth.type",
+            &["NONE", "BASIC", "OAUTH2", "BEARER"],
+            "The login. `OAUTH2` is the grant `client_credentials`.",
+        ),
         secret("bearer.token", "The token for `BEARER`."),
-        choice("oauth2.client.mode", &["header", "url"], "Whether id and secret are sent with Basic authentication, or in the form.").importance(Low),
-        flag("https.ssl.enabled", false, "`true` demands a URL with `https://`.").importance(Low),
+        choice(
+            "oauth2.client.mode",
+            &["header", "url"],
+            "Whether id and secret are sent with Basic authentication, or in the form.",
+        )
+        .importance(Low),
+        flag(
+            "https.ssl.enabled",
+            false,
+            "`true` demands a URL with `https://`.",
+        )
+        .importance(Low),
     ];
     keys.extend(
         sink::definition()

@@ -1,7 +1,8 @@
 //! Generates pairs of schemas that are alike, and records of them.
 //!
-//! Each choice depends on the number of the case and on its place in the schema alone. The reader makes a few of them
-//! differently, so it differs from the writer in one place while the rest stays.
+//! Each choice depends on the number of the case and on its place in the schema alone. The reader
+//! makes a few of them differently, so it differs from the writer in one place while the rest
+//! stays.
 
 use crate::avro::{
     binary::{count, long, prefixed},
@@ -170,7 +171,8 @@ impl Generator {
         }
 
         let index = self.names.len();
-        // A type without a namespace cannot be named from inside one before its definition has ended.
+        // A type without a namespace cannot be named from inside one before its definition has
+        // ended.
         self.names.push((
             if namespace.is_empty() {
                 "long".to_owned()

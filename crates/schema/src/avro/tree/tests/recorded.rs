@@ -1,15 +1,17 @@
-//! Compares texts, verdicts and resolved records with those of Avro's Java library, for generated pairs of schemas.
+//! Compares texts, verdicts and resolved records with those of Avro's Java library, for generated
+//! pairs of schemas.
 //!
-//! `answers.txt` has a line for each pair, with a hash of each of Java's four answers. `cargo xtask interop avro` asks
-//! Java again, shows whole answers that differ, and records the file anew.
+//! `answers.txt` has a line for each pair, with a hash of each of Java's four answers.
+//! `cargo xtask interop avro` asks Java again, shows whole answers that differ, and records the
+//! file anew.
 
 use super::pairs::{self, Dice, REFERENCED};
 use crate::avro::tree::{Resolver, Tree};
 use std::{collections::BTreeSet, fs, path::Path, process::Command, sync::Arc};
 
 const CASES: u64 = 3_000;
-/// Java first meets a pair of types of this case inside a branch of a union that has another name, and reports the path
-/// from there. We skip such branches, and report where the pair is.
+/// Java first meets a pair of types of this case inside a branch of a union that has another name,
+/// and reports the path from there. We skip such branches, and report where the pair is.
 const CASE_WITH_A_LOST_PATH: u64 = 1_679;
 
 struct Case {

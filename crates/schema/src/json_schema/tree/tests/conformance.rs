@@ -1,7 +1,7 @@
 //! Confluent's own pairs of schemas, with their verdicts and differences.
 //!
-//! Their licence keeps them out of this project. They are looked for in the folder `registry-conformance` of
-//! `$MAINSTEM_SHARED`, or of `../shared` beside the checkout.
+//! Their licence keeps them out of this project. They are looked for in the folder
+//! `registry-conformance` of `$MAINSTEM_SHARED`, or of `../shared` beside the checkout.
 
 use crate::{Policy, document::Json, json_schema::tree::Tree};
 use std::path::{Path, PathBuf};

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 pub(super) struct Handovers {
     topic: usize,
-    /// For each broker, the partitions that it could hand to each other broker. Entries go stale when a partition is handed over.
+    /// For each broker, the partitions that it could hand to each other broker. Entries go stale
+    /// when a partition is handed over.
     offers: BTreeMap<usize, BTreeMap<usize, Vec<usize>>>,
 }
 
@@ -72,7 +73,8 @@ impl Handovers {
         }
     }
 
-    /// Returns the brokers that can get a leader and have at least `gap` fewer: the nearest first, then those with the fewest.
+    /// Returns the brokers that can get a leader and have at least `gap` fewer: the nearest first,
+    /// then those with the fewest.
     pub(super) fn takers(
         &mut self,
         layout: &Layout<'_>,

@@ -132,7 +132,8 @@ pub(crate) const DELETE_GROUPS: Auditor<DeleteGroupsRequest> = Auditor {
     },
 };
 
-/// The one change of a request about the offsets of a group has happened if it has for some partition.
+/// The one change of a request about the offsets of a group has happened if it has for some
+/// partition.
 fn set_any(changes: &mut [Change], code: i16, parts: impl Iterator<Item = i16>) {
     let best = parts.min_by_key(|code| {
         (

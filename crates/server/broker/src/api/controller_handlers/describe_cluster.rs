@@ -1,6 +1,8 @@
-//! DescribeCluster (key 60, v1-v2) for tools that know only controllers (KIP-919): who they are and where they listen.
+//! DescribeCluster (key 60, v1-v2) for tools that know only controllers (KIP-919): who they are and
+//! where they listen.
 //!
-//! Errors: MISMATCHED_ENDPOINT_TYPE for brokers, which are asked on their own listener; UNSUPPORTED_ENDPOINT_TYPE.
+//! Errors: MISMATCHED_ENDPOINT_TYPE for brokers, which are asked on their own listener;
+//! UNSUPPORTED_ENDPOINT_TYPE.
 use super::{leader, voter};
 use crate::api::request::RequestContext;
 use protocol::{

@@ -1,9 +1,12 @@
-//! Envelope (key 58, v0): a client's request that a broker forwards (KIP-590), or a message of another controller.
+//! Envelope (key 58, v0): a client's request that a broker forwards (KIP-590), or a message of
+//! another controller.
 //!
-//! The sender needs ClusterAction. A forwarded request then needs its own permissions, for the client that the Envelope names.
+//! The sender needs ClusterAction. A forwarded request then needs its own permissions, for the
+//! client that the Envelope names.
 //!
-//! Errors: CLUSTER_AUTHORIZATION_FAILED, PRINCIPAL_DESERIALIZATION_FAILURE, INVALID_REQUEST for what cannot be read or is not forwarded, UNSUPPORTED_VERSION. NOT_CONTROLLER tells the broker to look for
-//! the leader. All other errors are in the response inside.
+//! Errors: CLUSTER_AUTHORIZATION_FAILED, PRINCIPAL_DESERIALIZATION_FAILURE, INVALID_REQUEST for
+//! what cannot be read or is not forwarded, UNSUPPORTED_VERSION. NOT_CONTROLLER tells the broker to
+//! look for the leader. All other errors are in the response inside.
 use super::{DECIDED, decide_forwarded, raft_voters, voter};
 use crate::{
     api::{

@@ -1,8 +1,9 @@
 //! Fetch (key 1, v4-v18) of the metadata log, by brokers (KIP-595).
 //!
-//! Only committed batches are sent. A reader that is at another epoch than the leader, or asks another controller, learns who leads.
-//! Errors: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST; for the partition UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER,
-//! FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, KAFKA_STORAGE_ERROR.
+//! Only committed batches are sent. A reader that is at another epoch than the leader, or asks
+//! another controller, learns who leads.
+//! Errors: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST; for the partition UNKNOWN_TOPIC_OR_PARTITION,
+//! NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, KAFKA_STORAGE_ERROR.
 use super::{
     leader::{self, METADATA_TOPIC, METADATA_TOPIC_ID},
     voter,

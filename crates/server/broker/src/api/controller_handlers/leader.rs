@@ -9,7 +9,8 @@ use wire::Text;
 pub(super) const METADATA_TOPIC: &str = "__cluster_metadata";
 pub(super) const METADATA_TOPIC_ID: uuid::Uuid = uuid::Uuid::from_u128(1);
 
-/// What a request for the metadata log is answered with if it is refused for its epoch or its recipient.
+/// What a request for the metadata log is answered with if it is refused for its epoch or its
+/// recipient.
 pub(super) fn check(
     context: &RequestContext,
     leader: &QuorumLeader,
@@ -26,14 +27,15 @@ pub(super) fn check(
     }
 }
 
-/// Where the leader can be reached by those who are connected to this listener. A leader without an address is not named: that would
-/// end the process of a Kafka broker.
+/// Where the leader can be reached by those who are connected to this listener. A leader without an
+/// address is not named: that would end the process of a Kafka broker.
 pub(super) fn address(
     context: &RequestContext,
     leader: &QuorumLeader,
 ) -> Option<(NodeId, Text, u16)> {
     let endpoint = endpoint(context, &leader.endpoints)?;
-    // `controller.quorum.voters` names one listener of each controller. Of its own others, a controller knows the ports.
+    // `controller.quorum.voters` names one listener of each controller. Of its own others, a
+    // controller knows the ports.
     let config = &context.node().config;
     let is_unnamed =
         leader.id == Some(context.node().node_id) && *endpoint.listener != *context.listener_name();

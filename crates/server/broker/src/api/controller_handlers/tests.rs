@@ -204,7 +204,8 @@ async fn a_broker_forwards_requests_of_its_clients() {
     assert_eq!((id, created.topics[0].error_code), (5, 0));
     assert!(server.node().image().topic_named("forwarded").is_some());
 
-    // Nothing, a request that is not for controllers, and a message of a controller from one that does not say so.
+    // Nothing, a request that is not for controllers, and a message of a controller from one that
+    // does not say so.
     for request in [
         &b""[..],
         &[0, 3, 0, 12, 0, 0, 0, 1, 0, 0],

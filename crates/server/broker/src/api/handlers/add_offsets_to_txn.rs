@@ -1,10 +1,13 @@
-//! AddOffsetsToTxn (key 25, v0-v4): adds the partition of `__consumer_offsets` that has a group to a transaction (KIP-98).
+//! AddOffsetsToTxn (key 25, v0-v4): adds the partition of `__consumer_offsets` that has a group to
+//! a transaction (KIP-98).
 //!
-//! Versions: v2 PRODUCER_FENCED; v3 flexible; v4 TRANSACTION_ABORTABLE. Producers of transactions version 2 do not send it.
+//! Versions: v2 PRODUCER_FENCED; v3 flexible; v4 TRANSACTION_ABORTABLE. Producers of transactions
+//! version 2 do not send it.
 //! Errors: INVALID_REQUEST, INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED, CONCURRENT_TRANSACTIONS,
 //! COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE.
 //!
-//! It creates `__consumer_offsets` if that is missing, because the group's partition depends on the topic.
+//! It creates `__consumer_offsets` if that is missing, because the group's partition depends on the
+//! topic.
 use super::{
     transactional::{code_for, producer},
     *,

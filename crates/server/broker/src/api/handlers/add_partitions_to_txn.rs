@@ -1,9 +1,11 @@
-//! AddPartitionsToTxn (key 24, v0-v5): adds partitions to a transaction, or checks that they are in it.
+//! AddPartitionsToTxn (key 24, v0-v5): adds partitions to a transaction, or checks that they are in
+//! it.
 //!
-//! Versions: producers send v0-v3; v2 PRODUCER_FENCED; v3 flexible. Leaders of partitions send v4 and v5, for many transactions
-//! at once, to verify those of version 1 and to add to those of version 2 (KIP-890).
-//! Errors, for each partition: UNKNOWN_TOPIC_OR_PARTITION, and then OPERATION_NOT_ATTEMPTED for the others of its transaction;
-//! INVALID_REQUEST, INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED, TRANSACTION_ABORTABLE, CONCURRENT_TRANSACTIONS,
+//! Versions: producers send v0-v3; v2 PRODUCER_FENCED; v3 flexible. Leaders of partitions send v4
+//! and v5, for many transactions at once, to verify those of version 1 and to add to those of
+//! version 2 (KIP-890). Errors, for each partition: UNKNOWN_TOPIC_OR_PARTITION, and then
+//! OPERATION_NOT_ATTEMPTED for the others of its transaction; INVALID_REQUEST,
+//! INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED, TRANSACTION_ABORTABLE, CONCURRENT_TRANSACTIONS,
 //! COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE.
 use super::{
     transactional::{code_for, producer},

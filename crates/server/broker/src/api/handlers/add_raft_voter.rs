@@ -1,7 +1,8 @@
 //! AddRaftVoter (key 80, v0-v1): lets a controller vote in the metadata quorum (KIP-853).
 //!
 //! Versions: v1 `ack_when_committed`; the response always waits for the commit.
-//! Errors: INCONSISTENT_CLUSTER_ID, NOT_CONTROLLER, REQUEST_TIMED_OUT, DUPLICATE_VOTER, INVALID_REQUEST.
+//! Errors: INCONSISTENT_CLUSTER_ID, NOT_CONTROLLER, REQUEST_TIMED_OUT, DUPLICATE_VOTER,
+//! INVALID_REQUEST.
 use super::*;
 use crate::api::raft_voters;
 use protocol::{AddRaftVoterRequest, AddRaftVoterResponse};

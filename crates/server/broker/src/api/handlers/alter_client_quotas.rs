@@ -1,4 +1,5 @@
-//! AlterClientQuotas (key 49, v0-v1): sets and removes quotas of users, client ids and addresses (KIP-546).
+//! AlterClientQuotas (key 49, v0-v1): sets and removes quotas of users, client ids and addresses
+//! (KIP-546).
 //!
 //! Versions: v1 flexible.
 //! Errors, for each entity: INVALID_REQUEST, POLICY_VIOLATION for more than 10,000 changes.

@@ -1,7 +1,8 @@
-//! AlterConfigs (key 33, v0-v2): sets all of a resource's settings at once; what is not named is removed.
+//! AlterConfigs (key 33, v0-v2): sets all of a resource's settings at once; what is not named is
+//! removed.
 //!
-//! Deprecated since Kafka 2.3 in favour of [`super::incremental_alter_configs`]. Versions: v2 flexible.
-//! Errors, for each resource: those of the incremental form.
+//! Deprecated since Kafka 2.3 in favour of [`super::incremental_alter_configs`]. Versions: v2
+//! flexible. Errors, for each resource: those of the incremental form.
 use super::*;
 use crate::api::config_changes;
 use base::CollectOrdered;

@@ -1,11 +1,13 @@
-//! AlterReplicaLogDirs (key 34, v1-v2): moves replicas of this broker to another of its log directories (KIP-113).
+//! AlterReplicaLogDirs (key 34, v1-v2): moves replicas of this broker to another of its log
+//! directories (KIP-113).
 //!
-//! The response says that a move has begun; DescribeLogDirs shows how far it is. Naming the directory that has the replica
-//! cancels its move. A replica that is not here yet gets an error, and is made in that directory when it comes.
+//! The response says that a move has begun; DescribeLogDirs shows how far it is. Naming the
+//! directory that has the replica cancels its move. A replica that is not here yet gets an error,
+//! and is made in that directory when it comes.
 //!
-//! Versions: v2 flexible.
-//! Errors, for each partition: LOG_DIR_NOT_FOUND, REPLICA_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION, and KAFKA_STORAGE_ERROR if
-//! a directory is offline or the replica does not fit.
+//! Versions: v2 flexible. Errors, for each partition: LOG_DIR_NOT_FOUND, REPLICA_NOT_AVAILABLE,
+//! UNKNOWN_TOPIC_OR_PARTITION, and KAFKA_STORAGE_ERROR if a directory is offline or the replica
+//! does not fit.
 use super::{by_topic::by_topic, *};
 use crate::context::{NodeContext, tasks};
 use protocol::{

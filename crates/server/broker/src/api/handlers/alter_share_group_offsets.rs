@@ -1,10 +1,13 @@
-//! AlterShareGroupOffsets (key 91, v0): sets the start offsets of a share group without members (KIP-932).
+//! AlterShareGroupOffsets (key 91, v0): sets the start offsets of a share group without members
+//! (KIP-932).
 //!
-//! Errors for the request: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_GROUP_ID, GROUP_ID_NOT_FOUND for a
-//! group of another kind, NON_EMPTY_GROUP, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE. For a
-//! partition: UNKNOWN_TOPIC_OR_PARTITION, INVALID_REQUEST for an offset below -1.
+//! Errors for the request: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_GROUP_ID,
+//! GROUP_ID_NOT_FOUND for a group of another kind, NON_EMPTY_GROUP, NOT_COORDINATOR,
+//! COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE. For a partition:
+//! UNKNOWN_TOPIC_OR_PARTITION, INVALID_REQUEST for an offset below -1.
 //!
-//! The group is created if it does not exist. The delivery states and counts of an altered partition are discarded.
+//! The group is created if it does not exist. The delivery states and counts of an altered
+//! partition are discarded.
 use super::{share_requests as shared, *};
 use crate::{api::share_offsets, coordinators::persister::ShareError};
 use group::share::{BeginAlter, Initialized, state::Operation};

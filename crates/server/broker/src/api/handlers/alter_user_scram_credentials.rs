@@ -1,6 +1,7 @@
 //! AlterUserScramCredentials (key 51, v0): sets and deletes the passwords of users (KIP-554).
 //!
-//! Errors, for each user: UNACCEPTABLE_CREDENTIAL, UNSUPPORTED_SASL_MECHANISM, DUPLICATE_RESOURCE, RESOURCE_NOT_FOUND.
+//! Errors, for each user: UNACCEPTABLE_CREDENTIAL, UNSUPPORTED_SASL_MECHANISM, DUPLICATE_RESOURCE,
+//! RESOURCE_NOT_FOUND.
 use super::*;
 use protocol::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 

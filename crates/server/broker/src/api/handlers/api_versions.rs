@@ -1,8 +1,9 @@
 //! ApiVersions (key 18, v0-v5): which APIs and versions, and which features, this broker has.
 //!
-//! Versions: v3 flexible, client software name and version (KIP-511), features (KIP-584); v4 features whose
-//! lowest level is zero (KAFKA-17011); v5 cluster and node id, so that a client that reached a wrong broker
-//! bootstraps again (KIP-1242). The response header is always v0, so that any client can read it.
+//! Versions: v3 flexible, client software name and version (KIP-511), features (KIP-584); v4
+//! features whose lowest level is zero (KAFKA-17011); v5 cluster and node id, so that a client that
+//! reached a wrong broker bootstraps again (KIP-1242). The response header is always v0, so that
+//! any client can read it.
 //! Errors: UNSUPPORTED_VERSION (in a v0 body), INVALID_REQUEST, REBOOTSTRAP_REQUIRED.
 use super::*;
 use crate::{
@@ -22,11 +23,12 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::Anyone,
 };
 
-/// librdkafka before 2.8 takes a Produce range that starts above 0 for a broker without compression and
-/// message format v2, so Kafka advertises versions it refuses (KAFKA-18659).
+/// librdkafka before 2.8 takes a Produce range that starts above 0 for a broker without compression
+/// and message format v2, so Kafka advertises versions it refuses (KAFKA-18659).
 const ADVERTISED_PRODUCE_MINIMUM: i16 = 0;
 
-/// Kafka advertises these only if a plug-in receives the metrics. Here, a subscription takes its place.
+/// Kafka advertises these only if a plug-in receives the metrics. Here, a subscription takes its
+/// place.
 const TELEMETRY: [ApiKey; 2] = [ApiKey::GetTelemetrySubscriptions, ApiKey::PushTelemetry];
 
 pub(crate) async fn handle(
@@ -47,7 +49,8 @@ pub(crate) async fn handle(
         *context.connection.client_software.lock() = Some(software);
     }
     let node = context.node();
-    // A client that does not know its cluster yet may have a number of its own for the address that it was given.
+    // A client that does not know its cluster yet may have a number of its own for the address that
+    // it was given.
     let is_elsewhere = request.cluster_id.as_ref().is_some_and(|cluster| {
         let is_other_node = request.node_id != -1 && request.node_id != node.node_id.0;
         **cluster != *node.cluster_id || is_other_node
@@ -104,7 +107,8 @@ pub(crate) async fn handle(
     }
 }
 
-/// The answer to a version of ApiVersions that is not known here: a v0 body that says which ones are.
+/// The answer to a version of ApiVersions that is not known here: a v0 body that says which ones
+/// are.
 pub(crate) fn refuse_version(connection: &ConnectionContext, frame: &Bytes) -> Option<Response> {
     let correlation_id = i32::from_be_bytes(*frame.get(4..)?.first_chunk()?);
     let own = advertised(connection.served)

@@ -1,11 +1,11 @@
 //! ConsumerGroupDescribe (key 69, v0-v1): epochs, members and assignments of consumer groups.
 //!
-//! Versions: v1 the protocol of each member (KIP-1099).
-//! Errors, for each group: INVALID_GROUP_ID, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, and GROUP_ID_NOT_FOUND, after
-//! which admin clients ask for a classic group of that name.
+//! Versions: v1 the protocol of each member (KIP-1099). Errors, for each group: INVALID_GROUP_ID,
+//! COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, and GROUP_ID_NOT_FOUND, after which admin clients
+//! ask for a classic group of that name.
 //!
-//! It is also served while consumer groups are turned off. Kafka then says UNSUPPORTED_VERSION, after which earlier
-//! releases of the Rust client do not ask for the classic group.
+//! It is also served while consumer groups are turned off. Kafka then says UNSUPPORTED_VERSION,
+//! after which earlier releases of the Rust client do not ask for the classic group.
 use super::*;
 use crate::{api::authorization::ResourceType, context::error_message::error_message};
 use group::{

@@ -1,10 +1,12 @@
-//! ConsumerGroupHeartbeat (key 68, v0-v1): a member of a consumer group joins, stays or leaves, and learns its partitions.
+//! ConsumerGroupHeartbeat (key 68, v0-v1): a member of a consumer group joins, stays or leaves, and
+//! learns its partitions.
 //!
 //! Versions: v1 subscription by pattern, and the member chooses its own id (KIP-1082).
-//! Errors: INVALID_REQUEST, UNSUPPORTED_ASSIGNOR, INVALID_REGULAR_EXPRESSION, GROUP_ID_NOT_FOUND, GROUP_MAX_SIZE_REACHED,
-//! UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH, FENCED_INSTANCE_ID, UNRELEASED_INSTANCE_ID, COORDINATOR_LOAD_IN_PROGRESS,
-//! NOT_COORDINATOR. UNSUPPORTED_VERSION while consumer groups are turned off: it is fatal to the consumers of Java and
-//! librdkafka, and franz-go falls back to the classic protocol on exactly this error.
+//! Errors: INVALID_REQUEST, UNSUPPORTED_ASSIGNOR, INVALID_REGULAR_EXPRESSION, GROUP_ID_NOT_FOUND,
+//! GROUP_MAX_SIZE_REACHED, UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH, FENCED_INSTANCE_ID,
+//! UNRELEASED_INSTANCE_ID, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR. UNSUPPORTED_VERSION while
+//! consumer groups are turned off: it is fatal to the consumers of Java and librdkafka, and
+//! franz-go falls back to the classic protocol on exactly this error.
 use super::*;
 use crate::context::{error_message::error_message, tasks};
 use group::{
@@ -28,8 +30,9 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 const OWN_MEMBER_ID_FROM_VERSION: i16 = 1;
 
 const TURNED_OFF: Text = Text::from_static(
-    "consumer groups are turned off here: they need the feature group.version at level 1, and `consumer` in \
-     group.coordinator.rebalance.protocols; turn them on, or set group.protocol=classic",
+    "consumer groups are turned off here: they need the feature group.version at level 1, and \
+     `consumer` in group.coordinator.rebalance.protocols; turn them on, or set \
+     group.protocol=classic",
 );
 
 pub(crate) async fn handle(

@@ -1,8 +1,8 @@
 //! CreatePartitions (key 37, v0-v3): gives topics more partitions.
 //!
-//! Versions: v2 flexible; v3 quota errors (KIP-599).
-//! Errors, for each topic: UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS, INVALID_REPLICA_ASSIGNMENT,
-//! INVALID_REQUEST, THROTTLING_QUOTA_EXCEEDED.
+//! Versions: v2 flexible; v3 quota errors (KIP-599). Errors, for each topic:
+//! UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS, INVALID_REPLICA_ASSIGNMENT, INVALID_REQUEST,
+//! THROTTLING_QUOTA_EXCEEDED.
 use super::*;
 use protocol::{CreatePartitionsRequest, CreatePartitionsResponse};
 

@@ -1,10 +1,10 @@
 //! CreateTopics (key 19, v2-v7).
 //!
-//! Versions: v4 -1 for the cluster's defaults (KIP-464); v5 flexible, the effective configuration in the
-//! answer (KIP-525); v6 quota errors (KIP-599); v7 topic id (KIP-516).
-//! Errors, for each topic: TOPIC_ALREADY_EXISTS, INVALID_TOPIC_EXCEPTION, INVALID_PARTITIONS,
-//! INVALID_REPLICATION_FACTOR, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG, INVALID_REQUEST, POLICY_VIOLATION,
-//! REQUEST_TIMED_OUT, THROTTLING_QUOTA_EXCEEDED.
+//! Versions: v4 -1 for the cluster's defaults (KIP-464); v5 flexible, the effective configuration
+//! in the answer (KIP-525); v6 quota errors (KIP-599); v7 topic id (KIP-516). Errors, for each
+//! topic: TOPIC_ALREADY_EXISTS, INVALID_TOPIC_EXCEPTION, INVALID_PARTITIONS,
+//! INVALID_REPLICATION_FACTOR, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG, INVALID_REQUEST,
+//! POLICY_VIOLATION, REQUEST_TIMED_OUT, THROTTLING_QUOTA_EXCEEDED.
 use super::*;
 use protocol::{CreateTopicsRequest, CreateTopicsResponse};
 

@@ -1,5 +1,5 @@
-//! Who leads a partition, told beside an error to a client that asked the wrong broker or is behind, so that it need
-//! not ask for metadata first (KIP-951).
+//! Who leads a partition, told beside an error to a client that asked the wrong broker or is
+//! behind, so that it need not ask for metadata first (KIP-951).
 use super::*;
 use ::metadata::{Endpoint, MetadataImage, Topic};
 

@@ -1,7 +1,8 @@
-//! DeleteAcls (key 31, v1-v3): deletes the ACLs that match filters. The response waits until they are gone on this broker.
+//! DeleteAcls (key 31, v1-v3): deletes the ACLs that match filters. The response waits until they
+//! are gone on this broker.
 //!
-//! Versions: v2 flexible; v3 the resource type `User` (KIP-373).
-//! Errors, for each filter: SECURITY_DISABLED without an authorizer, INVALID_REQUEST, also for more than 10,000 ACLs.
+//! Versions: v2 flexible; v3 the resource type `User` (KIP-373). Errors, for each filter:
+//! SECURITY_DISABLED without an authorizer, INVALID_REQUEST, also for more than 10,000 ACLs.
 use super::*;
 use protocol::{DeleteAclsRequest, DeleteAclsResponse};
 

@@ -4,8 +4,8 @@
 //! Errors, for each group: INVALID_GROUP_ID, GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP,
 //! COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE.
 //!
-//! A share group goes only after its state in the share coordinators. If that fails, the group stays, and the request can be
-//! repeated.
+//! A share group goes only after its state in the share coordinators. If that fails, the group
+//! stays, and the request can be repeated.
 use super::*;
 use crate::{api::share_offsets, coordinators::persister::ShareError};
 use group::{DeleteGroup, Failure, GroupId};

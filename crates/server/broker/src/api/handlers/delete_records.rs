@@ -1,12 +1,12 @@
 //! DeleteRecords (key 21, v0-v2): moves the start of partitions up (KIP-107).
 //!
-//! Versions: v2 flexible.
-//! Errors, for each partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE beyond
-//! the high watermark, POLICY_VIOLATION for a topic that is only compacted, INVALID_TOPIC_EXCEPTION for an
-//! internal one, KAFKA_STORAGE_ERROR.
+//! Versions: v2 flexible. Errors, for each partition: UNKNOWN_TOPIC_OR_PARTITION,
+//! NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE beyond the high watermark, POLICY_VIOLATION for a
+//! topic that is only compacted, INVALID_TOPIC_EXCEPTION for an internal one, KAFKA_STORAGE_ERROR.
 //!
-//! The new starts are on the disk before the answer: one write for all partitions of a request. The answer also waits until the
-//! followers have removed the records, as far as their brokers are alive; if the time is over before, it is REQUEST_TIMED_OUT.
+//! The new starts are on the disk before the answer: one write for all partitions of a request. The
+//! answer also waits until the followers have removed the records, as far as their brokers are
+//! alive; if the time is over before, it is REQUEST_TIMED_OUT.
 use super::*;
 use crate::{
     context::tasks,
@@ -78,7 +78,8 @@ pub(crate) async fn handle(
     }
 }
 
-/// Waits until no live replica has records below `start`. Returns where the log begins on all of them.
+/// Waits until no live replica has records below `start`. Returns where the log begins on all of
+/// them.
 async fn removed_everywhere(
     context: &RequestContext,
     partition: &Arc<Partition>,

@@ -1,8 +1,10 @@
-//! DeleteShareGroupOffsets (key 92, v0): makes a share group without members forget topics (KIP-932).
+//! DeleteShareGroupOffsets (key 92, v0): makes a share group without members forget topics
+//! (KIP-932).
 //!
-//! Errors for the request: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_GROUP_ID, GROUP_ID_NOT_FOUND,
-//! NON_EMPTY_GROUP, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS. For a topic: UNKNOWN_TOPIC_OR_PARTITION (also if the
-//! group has no state for it), COORDINATOR_NOT_AVAILABLE. A deletion that failed can be repeated.
+//! Errors for the request: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_GROUP_ID,
+//! GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS. For a topic:
+//! UNKNOWN_TOPIC_OR_PARTITION (also if the group has no state for it), COORDINATOR_NOT_AVAILABLE. A
+//! deletion that failed can be repeated.
 use super::{share_requests as shared, *};
 use crate::{api::share_offsets, coordinators::persister::ShareError};
 use base::CollectOrdered;

@@ -1,8 +1,8 @@
 //! DeleteTopics (key 20, v1-v6).
 //!
-//! Versions: v4 flexible; v5 error message; v6 topics by id (KIP-516).
-//! Errors, for each topic: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_DELETION_DISABLED (from v3,
-//! before INVALID_REQUEST), INVALID_REQUEST for a topic named by both or twice, THROTTLING_QUOTA_EXCEEDED.
+//! Versions: v4 flexible; v5 error message; v6 topics by id (KIP-516). Errors, for each topic:
+//! UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_DELETION_DISABLED (from v3, before
+//! INVALID_REQUEST), INVALID_REQUEST for a topic named by both or twice, THROTTLING_QUOTA_EXCEEDED.
 use super::*;
 use protocol::{DeleteTopicsRequest, DeleteTopicsResponse};
 

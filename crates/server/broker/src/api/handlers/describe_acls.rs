@@ -1,7 +1,8 @@
 //! DescribeAcls (key 29, v1-v3): the ACLs that match a filter, by resource pattern.
 //!
 //! Versions: v2 flexible; v3 the resource type `User` (KIP-373).
-//! Errors: SECURITY_DISABLED without an authorizer, INVALID_REQUEST for an unknown number in the filter.
+//! Errors: SECURITY_DISABLED without an authorizer, INVALID_REQUEST for an unknown number in the
+//! filter.
 //!
 //! The host [`IDENTITY_FILTER`] asks for the sender's own principal and groups instead.
 use super::*;
@@ -17,7 +18,8 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::AllOf(&[permission!(Describe on Cluster)]),
 };
 
-pub(crate) const NO_AUTHORIZER: &str = "this node has no authorizer, so there are no ACLs; set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub(crate) const NO_AUTHORIZER: &str = "this node has no authorizer, so there are no ACLs; set \
+     authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 pub(crate) async fn handle(
     context: &RequestContext,

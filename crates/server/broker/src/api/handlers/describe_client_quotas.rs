@@ -1,7 +1,8 @@
 //! DescribeClientQuotas (key 48, v0-v1): the quotas that match a filter (KIP-546).
 //!
 //! Versions: v1 flexible.
-//! Errors: INVALID_REQUEST for an entity type that is unknown or named twice, `ip` beside another one, or a match type that is unknown.
+//! Errors: INVALID_REQUEST for an entity type that is unknown or named twice, `ip` beside another
+//! one, or a match type that is unknown.
 use super::*;
 use protocol::{
     DescribeClientQuotasRequest, DescribeClientQuotasResponse,

@@ -1,11 +1,14 @@
-//! DescribeConfigs (key 32, v1-v4): every setting of a resource, where its value comes from, what it means.
+//! DescribeConfigs (key 32, v1-v4): every setting of a resource, where its value comes from, what
+//! it means.
 //!
-//! The broker also has two entries that are no settings, and that only those get who ask for them by name: `mainstem doctor` learns from
-//! [`CLEANER_PROBLEMS`] what keeps logs from being compacted, and from [`BROKER_PROBLEMS`] what else the broker knows to be wrong.
-//! Other brokers ask about transactions with keys that begin with [`INQUIRY`], and make restore points with [`BACKUP_REQUEST`].
+//! The broker also has two entries that are no settings, and that only those get who ask for them
+//! by name: `mainstem doctor` learns from [`CLEANER_PROBLEMS`] what keeps logs from being
+//! compacted, and from [`BROKER_PROBLEMS`] what else the broker knows to be wrong. Other brokers
+//! ask about transactions with keys that begin with [`INQUIRY`], and make restore points with
+//! [`BACKUP_REQUEST`].
 //!
-//! Versions: v1 synonyms; v3 type and documentation (KIP-524, KIP-569); v4 flexible.
-//! Errors, for each resource: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, INVALID_REQUEST for a broker
+//! Versions: v1 synonyms; v3 type and documentation (KIP-524, KIP-569); v4 flexible. Errors, for
+//! each resource: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, INVALID_REQUEST for a broker
 //! that is not this one or a resource type that is unknown.
 use super::*;
 use crate::{

@@ -1,4 +1,5 @@
-//! DescribeDelegationToken (key 41, v1-v3): tokens with their HMACs. Its rule leaves only those that the sender may see.
+//! DescribeDelegationToken (key 41, v1-v3): tokens with their HMACs. Its rule leaves only those
+//! that the sender may see.
 //!
 //! Versions: v2 flexible; v3 the requester (KIP-373).
 //! Errors: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, DELEGATION_TOKEN_AUTH_DISABLED.

@@ -1,8 +1,8 @@
 //! DescribeGroups (key 15, v0-v6): state, protocol and members of classic groups.
 //!
-//! Versions: v3 authorised operations; v4 `group_instance_id`; v5 flexible; v6 says GROUP_ID_NOT_FOUND with a
-//! message (KIP-1043) where older versions show a dead group without an error.
-//! Errors, for each group: INVALID_GROUP_ID, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR,
+//! Versions: v3 authorised operations; v4 `group_instance_id`; v5 flexible; v6 says
+//! GROUP_ID_NOT_FOUND with a message (KIP-1043) where older versions show a dead group without an
+//! error. Errors, for each group: INVALID_GROUP_ID, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR,
 //! GROUP_ID_NOT_FOUND, also for a group of another kind.
 use super::*;
 use crate::{api::authorization::ResourceType, context::error_message::error_message};

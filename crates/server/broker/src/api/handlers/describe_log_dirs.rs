@@ -1,10 +1,11 @@
 //! DescribeLogDirs (key 35, v1-v5): what lies in each log directory, and how much room is left.
 //!
-//! A replica that moves to another directory is in both. The copy is marked as future, and has its lag (KIP-113).
+//! A replica that moves to another directory is in both. The copy is marked as future, and has its
+//! lag (KIP-113).
 //!
-//! Versions: v2 flexible; v3 an error for the request; v4 total and usable bytes (KIP-827); v5 cordoned
-//! directories (KIP-1066).
-//! Errors, for each directory: KAFKA_STORAGE_ERROR where it is offline.
+//! Versions: v2 flexible; v3 an error for the request; v4 total and usable bytes (KIP-827); v5
+//! cordoned directories (KIP-1066). Errors, for each directory: KAFKA_STORAGE_ERROR where it is
+//! offline.
 use super::*;
 use protocol::{
     DescribeLogDirsRequest, DescribeLogDirsResponse,

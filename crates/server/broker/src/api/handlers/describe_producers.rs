@@ -1,4 +1,5 @@
-//! DescribeProducers (key 61, v0): the producers that partitions remember (KIP-664). Followers respond, too.
+//! DescribeProducers (key 61, v0): the producers that partitions remember (KIP-664). Followers
+//! respond, too.
 //!
 //! Errors, for each partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER.
 use super::*;

@@ -1,4 +1,5 @@
-//! DescribeQuorum (key 55, v0-v2): who votes in the metadata quorum, who leads it, how far each has come.
+//! DescribeQuorum (key 55, v0-v2): who votes in the metadata quorum, who leads it, how far each has
+//! come.
 //!
 //! Versions: v1 times of the last fetch (KIP-836); v2 directory ids and endpoints (KIP-853).
 //! Errors: UNKNOWN_TOPIC_OR_PARTITION for anything but partition 0 of `__cluster_metadata`.
@@ -20,7 +21,8 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 const NODES_FROM_VERSION: i16 = 2;
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// Only the leader knows how far the others are. Any other node asks it, and says what it knows itself while there is none.
+/// Only the leader knows how far the others are. Any other node asks it, and says what it knows
+/// itself while there is none.
 pub(crate) async fn handle(
     context: &RequestContext,
     request: DescribeQuorumRequest,

@@ -1,9 +1,10 @@
 //! DescribeShareGroupOffsets (key 90, v0-v1): the start offsets of share groups (KIP-932).
 //!
-//! Versions: v1 lag (KIP-1226).
-//! Errors, for each group: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_GROUP_ID, NOT_COORDINATOR,
-//! COORDINATOR_LOAD_IN_PROGRESS, and COORDINATOR_NOT_AVAILABLE if a share coordinator cannot be asked. For a partition, the
-//! error of its leader if that does not tell the high watermark. What a group has not begun to read has start offset -1.
+//! Versions: v1 lag (KIP-1226). Errors, for each group: UNSUPPORTED_VERSION while `share.version`
+//! is 0, INVALID_GROUP_ID, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, and
+//! COORDINATOR_NOT_AVAILABLE if a share coordinator cannot be asked. For a partition, the error of
+//! its leader if that does not tell the high watermark. What a group has not begun to read has
+//! start offset -1.
 use super::{share_requests as shared, *};
 use crate::{
     api::share_offsets::{self, Progress},

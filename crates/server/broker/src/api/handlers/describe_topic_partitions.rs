@@ -1,7 +1,9 @@
-//! DescribeTopicPartitions (key 75, v0): topics and partitions page by page, in order of name (KIP-966).
+//! DescribeTopicPartitions (key 75, v0): topics and partitions page by page, in order of name
+//! (KIP-966).
 //!
-//! Errors, for each topic: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, TOPIC_AUTHORIZATION_FAILED. A cursor that names a topic
-//! which was not asked for, or a negative partition, is INVALID_REQUEST for every topic.
+//! Errors, for each topic: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION,
+//! TOPIC_AUTHORIZATION_FAILED. A cursor that names a topic which was not asked for, or a negative
+//! partition, is INVALID_REQUEST for every topic.
 use super::*;
 use crate::{api::authorization::ResourceType, context::internal_topics};
 use ::metadata::{MetadataImage, Topic};

@@ -1,6 +1,8 @@
-//! DescribeTransactions (key 65, v0): the producer, state and partitions of transactional ids (KIP-664).
+//! DescribeTransactions (key 65, v0): the producer, state and partitions of transactional ids
+//! (KIP-664).
 //!
-//! Errors, for each id: TRANSACTIONAL_ID_NOT_FOUND, INVALID_REQUEST, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
+//! Errors, for each id: TRANSACTIONAL_ID_NOT_FOUND, INVALID_REQUEST, COORDINATOR_LOAD_IN_PROGRESS,
+//! NOT_COORDINATOR.
 use super::*;
 use protocol::{
     DescribeTransactionsRequest, DescribeTransactionsResponse,

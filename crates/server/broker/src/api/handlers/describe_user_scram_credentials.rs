@@ -1,4 +1,5 @@
-//! DescribeUserScramCredentials (key 50, v0): which SCRAM credentials users have, without the secrets (KIP-554).
+//! DescribeUserScramCredentials (key 50, v0): which SCRAM credentials users have, without the
+//! secrets (KIP-554).
 //!
 //! Errors, for each named user: RESOURCE_NOT_FOUND, DUPLICATE_RESOURCE.
 use super::*;

@@ -1,8 +1,9 @@
-//! ExpireDelegationToken (key 40, v1-v2): the owner or a renewer sets when a token expires. A negative period removes it (KIP-48).
+//! ExpireDelegationToken (key 40, v1-v2): the owner or a renewer sets when a token expires. A
+//! negative period removes it (KIP-48).
 //!
 //! Versions: v2 flexible.
-//! Errors: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, DELEGATION_TOKEN_AUTH_DISABLED, DELEGATION_TOKEN_NOT_FOUND,
-//! DELEGATION_TOKEN_OWNER_MISMATCH, DELEGATION_TOKEN_EXPIRED.
+//! Errors: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, DELEGATION_TOKEN_AUTH_DISABLED,
+//! DELEGATION_TOKEN_NOT_FOUND, DELEGATION_TOKEN_OWNER_MISMATCH, DELEGATION_TOKEN_EXPIRED.
 use super::*;
 use protocol::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
 

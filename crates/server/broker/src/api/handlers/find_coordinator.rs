@@ -1,10 +1,13 @@
-//! FindCoordinator (key 10, v0-v6): the broker that coordinates a group, a transaction or the state of a share partition.
+//! FindCoordinator (key 10, v0-v6): the broker that coordinates a group, a transaction or the state
+//! of a share partition.
 //!
-//! Versions: v1 key type; v3 flexible; v4 several keys; v5 transactions version 2; v6 share groups (KIP-932).
-//! Errors, for each key: COORDINATOR_NOT_AVAILABLE, INVALID_REQUEST for an unknown key type or a malformed share key,
-//! TRANSACTIONAL_ID_AUTHORIZATION_FAILED while a broker without transactions is registered. That error is final to clients.
+//! Versions: v1 key type; v3 flexible; v4 several keys; v5 transactions version 2; v6 share groups
+//! (KIP-932). Errors, for each key: COORDINATOR_NOT_AVAILABLE, INVALID_REQUEST for an unknown key
+//! type or a malformed share key, TRANSACTIONAL_ID_AUTHORIZATION_FAILED while a broker without
+//! transactions is registered. That error is final to clients.
 //!
-//! It creates the coordinator's internal topic where that does not exist, and waits for it: the client would only ask again.
+//! It creates the coordinator's internal topic where that does not exist, and waits for it: the
+//! client would only ask again.
 use super::*;
 use crate::context::internal_topics::{
     OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC, coordinator_of,

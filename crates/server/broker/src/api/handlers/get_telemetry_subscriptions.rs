@@ -1,4 +1,5 @@
-//! GetTelemetrySubscriptions (key 71, v0): which metrics a client must push, and how often (KIP-714).
+//! GetTelemetrySubscriptions (key 71, v0): which metrics a client must push, and how often
+//! (KIP-714).
 //!
 //! Errors: THROTTLING_QUOTA_EXCEEDED if the client asks again before its interval has passed.
 use super::*;

@@ -1,9 +1,9 @@
 //! Heartbeat (key 12, v0-v4): a member of a classic group reports that it is alive.
 //!
 //! Versions: v1 throttle time; v3 `group_instance_id` (KIP-345); v4 flexible (KIP-482).
-//! Errors: INVALID_GROUP_ID, NOT_COORDINATOR, UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION, FENCED_INSTANCE_ID,
-//! REBALANCE_IN_PROGRESS. While the group is still loading the answer is NONE, so that no member leaves
-//! because its coordinator moved.
+//! Errors: INVALID_GROUP_ID, NOT_COORDINATOR, UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION,
+//! FENCED_INSTANCE_ID, REBALANCE_IN_PROGRESS. While the group is still loading the answer is NONE,
+//! so that no member leaves because its coordinator moved.
 use super::*;
 use group::{Generation, InstanceId};
 use protocol::{HeartbeatRequest, HeartbeatResponse};

@@ -1,9 +1,9 @@
-//! IncrementalAlterConfigs (key 44, v0-v1): sets, removes, appends to or subtracts from single settings
-//! (KIP-339).
+//! IncrementalAlterConfigs (key 44, v0-v1): sets, removes, appends to or subtracts from single
+//! settings (KIP-339).
 //!
-//! Versions: v1 flexible.
-//! Errors, for each resource: UNKNOWN_TOPIC_OR_PARTITION, INVALID_CONFIG for an unknown key or a bad value,
-//! INVALID_REQUEST for a key named twice, an unknown operation or resource type, or a missing value.
+//! Versions: v1 flexible. Errors, for each resource: UNKNOWN_TOPIC_OR_PARTITION, INVALID_CONFIG for
+//! an unknown key or a bad value, INVALID_REQUEST for a key named twice, an unknown operation or
+//! resource type, or a missing value.
 use super::*;
 use crate::api::{config_changes, log_levels};
 use ::metadata::{ConfigResourceType, controller::repeated};

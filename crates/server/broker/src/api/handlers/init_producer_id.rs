@@ -1,11 +1,14 @@
-//! InitProducerId (key 22, v0-v5): gives a producer its id and epoch, and fences whoever had its transactional id (KIP-98).
+//! InitProducerId (key 22, v0-v5): gives a producer its id and epoch, and fences whoever had its
+//! transactional id (KIP-98).
 //!
-//! Versions: v2 flexible; v3 producer id and epoch of a producer that recovers (KIP-360); v4 PRODUCER_FENCED;
-//! v5 TRANSACTION_ABORTABLE (KIP-890). As in Kafka 4.4, v6 with two-phase commit (KIP-939) is not served.
-//! Errors: INVALID_REQUEST for an empty transactional id, or one of producer id and epoch without the other;
-//! INVALID_TRANSACTION_TIMEOUT, PRODUCER_FENCED, CONCURRENT_TRANSACTIONS, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR,
-//! COORDINATOR_NOT_AVAILABLE; TRANSACTIONAL_ID_AUTHORIZATION_FAILED while a broker without transactions is registered;
-//! without a transactional id, those of the metadata quorum.
+//! Versions: v2 flexible; v3 producer id and epoch of a producer that recovers (KIP-360); v4
+//! PRODUCER_FENCED; v5 TRANSACTION_ABORTABLE (KIP-890). As in Kafka 4.4, v6 with two-phase commit
+//! (KIP-939) is not served.
+//! Errors: INVALID_REQUEST for an empty transactional id, or one of producer id and epoch without
+//! the other; INVALID_TRANSACTION_TIMEOUT, PRODUCER_FENCED, CONCURRENT_TRANSACTIONS,
+//! COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE;
+//! TRANSACTIONAL_ID_AUTHORIZATION_FAILED while a broker without transactions is registered; without
+//! a transactional id, those of the metadata quorum.
 use super::{
     transactional::{code_for, producer},
     *,
@@ -63,7 +66,8 @@ async fn init(
 
     let services = context.services();
     let Some(id) = transactional_id else {
-        // A producer without transactions that lost its state starts over with another id (KIP-360).
+        // A producer without transactions that lost its state starts over with another id
+        // (KIP-360).
         return services
             .producer_ids
             .next()

@@ -1,11 +1,12 @@
-//! JoinGroup (key 11, v0-v9): a member enters a round of its classic group and waits until the round ends.
+//! JoinGroup (key 11, v0-v9): a member enters a round of its classic group and waits until the
+//! round ends.
 //!
 //! Versions: v1 rebalance timeout; v4 a dynamic member must know its id first (KIP-394); v5
 //! `group_instance_id` (KIP-345); v6 flexible; v7 protocol type (KIP-559); v8 reason (KIP-800); v9
 //! `skip_assignment` (KIP-814).
 //! Errors: INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT, MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID,
-//! FENCED_INSTANCE_ID, INCONSISTENT_GROUP_PROTOCOL, GROUP_MAX_SIZE_REACHED, COORDINATOR_LOAD_IN_PROGRESS,
-//! NOT_COORDINATOR, REBALANCE_IN_PROGRESS.
+//! FENCED_INSTANCE_ID, INCONSISTENT_GROUP_PROTOCOL, GROUP_MAX_SIZE_REACHED,
+//! COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, REBALANCE_IN_PROGRESS.
 use super::*;
 use group::{InstanceId, Join, MemberId, Protocol};
 use protocol::{

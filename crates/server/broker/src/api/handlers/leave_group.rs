@@ -1,6 +1,7 @@
 //! LeaveGroup (key 13, v0-v5): members leave their classic group.
 //!
-//! Versions: v0-v2 one member; v3 several, also by instance id (KIP-345); v4 flexible; v5 reason (KIP-800).
+//! Versions: v0-v2 one member; v3 several, also by instance id (KIP-345); v4 flexible; v5 reason
+//! (KIP-800).
 //! Errors: INVALID_GROUP_ID, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, COORDINATOR_LOAD_IN_PROGRESS,
 //! NOT_COORDINATOR; from v3 those of a member stand beside it.
 use super::*;

@@ -1,13 +1,15 @@
 //! ListOffsets (key 2, v1-v11): the offset that belongs to a point in time.
 //!
-//! Versions: v2 isolation level; v4 leader epoch; v6 flexible; v7 greatest timestamp (KIP-734); v8 earliest
-//! local (KIP-405); v9 latest tiered (KIP-1005); v10 timeout; v11 earliest pending upload (KIP-1023).
-//! Errors, for each partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH,
-//! UNKNOWN_LEADER_EPOCH, OFFSET_NOT_AVAILABLE as long as a new leader does not know how far its predecessor let consumers
-//! read, INVALID_REQUEST for a partition named twice, UNSUPPORTED_VERSION for a marker that
-//! the version does not have, KAFKA_STORAGE_ERROR. A time after the last record is -1 without an error.
+//! Versions: v2 isolation level; v4 leader epoch; v6 flexible; v7 greatest timestamp (KIP-734); v8
+//! earliest local (KIP-405); v9 latest tiered (KIP-1005); v10 timeout; v11 earliest pending upload
+//! (KIP-1023). Errors, for each partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER,
+//! FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, OFFSET_NOT_AVAILABLE as long as a new leader does not
+//! know how far its predecessor let consumers read, INVALID_REQUEST for a partition named twice,
+//! UNSUPPORTED_VERSION for a marker that the version does not have, KAFKA_STORAGE_ERROR. A time
+//! after the last record is -1 without an error.
 //!
-//! To find a time, batches are read and inflated, which may take long; that is done on another thread.
+//! To find a time, batches are read and inflated, which may take long; that is done on another
+//! thread.
 mod remote;
 
 use super::*;

@@ -1,7 +1,7 @@
 //! ListPartitionReassignments (key 46, v0): partitions that move to other brokers (KIP-455).
 //!
-//! The controller answers, so whoever has just started a reassignment finds it. Partitions that do not exist are passed over, as in
-//! Kafka.
+//! The controller answers, so whoever has just started a reassignment finds it. Partitions that do
+//! not exist are passed over, as in Kafka.
 use super::*;
 use protocol::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 

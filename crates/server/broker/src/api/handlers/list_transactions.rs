@@ -3,8 +3,9 @@
 //! Versions: v1 by duration (KIP-994); v2 by a pattern that matches the whole id (KIP-1152).
 //! Errors: COORDINATOR_LOAD_IN_PROGRESS, INVALID_REGULAR_EXPRESSION.
 //!
-//! Shards are read in pages, so producers get their turn in between. A pattern has a limited size and takes time in proportion to
-//! the id. It is compiled and matched on a thread that serves no connections.
+//! Shards are read in pages, so producers get their turn in between. A pattern has a limited size
+//! and takes time in proportion to the id. It is compiled and matched on a thread that serves no
+//! connections.
 use super::*;
 use crate::{context::tasks, coordinators::transactions::TransactionCoordinator};
 use base::{CollectOrdered, ProducerId};

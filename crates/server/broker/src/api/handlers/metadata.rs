@@ -1,17 +1,19 @@
 //! Metadata (key 3, v0-v13): brokers, topics, and who leads each partition.
 //!
-//! Versions: v1 null for all topics, controller, rack; v2 cluster id; v4 auto-creation can be declined; v5
-//! offline replicas; v7 leader epoch; v8 authorised operations; v9 flexible; v10 topic ids in the answer; v11
-//! without the cluster's operations; v12 topics by id; v13 an error for the whole answer (KIP-1102).
-//! Errors, for each topic: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, INVALID_TOPIC_EXCEPTION,
-//! INVALID_REQUEST, TOPIC_AUTHORIZATION_FAILED, and those of an automatic creation; for a partition LEADER_NOT_AVAILABLE,
-//! LISTENER_NOT_FOUND.
+//! Versions: v1 null for all topics, controller, rack; v2 cluster id; v4 auto-creation can be
+//! declined; v5 offline replicas; v7 leader epoch; v8 authorised operations; v9 flexible; v10 topic
+//! ids in the answer; v11 without the cluster's operations; v12 topics by id; v13 an error for the
+//! whole answer (KIP-1102). Errors, for each topic: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID,
+//! INVALID_TOPIC_EXCEPTION, INVALID_REQUEST, TOPIC_AUTHORIZATION_FAILED, and those of an automatic
+//! creation; for a partition LEADER_NOT_AVAILABLE, LISTENER_NOT_FOUND.
 //!
-//! The endpoints are those of the listener that was asked. A broker that is cut off from its cluster names other leaders in its own place
-//! (`context::contact`), and another broker as the controller.
+//! The endpoints are those of the listener that was asked. A broker that is cut off from its
+//! cluster names other leaders in its own place (`context::contact`), and another broker as the
+//! controller.
 //!
 //! A topic that is created because of the question is in the answer, ready to use. Kafka answers
-//! UNKNOWN_TOPIC_OR_PARTITION first and has the topic a moment later, which costs its clients a second question.
+//! UNKNOWN_TOPIC_OR_PARTITION first and has the topic a moment later, which costs its clients a
+//! second question.
 use super::*;
 use crate::{
     api::{access::Access, audit::ChangeLog, authorization::ResourceType},
@@ -93,7 +95,8 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
     }
 
     if request.include_topic_authorized_operations {
-        // Also for a topic that does not exist, so that a client can learn its rights before it creates one.
+        // Also for a topic that does not exist, so that a client can learn its rights before it
+        // creates one.
         let access = context.access();
         for topic in topics
             .iter_mut()
@@ -129,7 +132,8 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
     }
 }
 
-/// Takes out the topics that the sender may not describe, and answers for them. The answer has no more than the question had.
+/// Takes out the topics that the sender may not describe, and answers for them. The answer has no
+/// more than the question had.
 fn take_hidden(
     access: &Access<'_>,
     named: &mut Vec<MetadataRequestTopic>,

@@ -1,12 +1,14 @@
 //! OffsetCommit (key 8, v2-v10): a consumer says how far it has read.
 //!
-//! Versions: v5 no retention time (KIP-211); v6 leader epoch; v7 `group_instance_id`; v8 flexible; v9 member
-//! epoch and the errors of KIP-848; v10 topic ids (KIP-848).
-//! Errors, for each partition: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, OFFSET_METADATA_TOO_LARGE, and
-//! those of the group: INVALID_GROUP_ID, UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION, FENCED_INSTANCE_ID,
-//! REBALANCE_IN_PROGRESS, STALE_MEMBER_EPOCH, GROUP_ID_NOT_FOUND, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
+//! Versions: v5 no retention time (KIP-211); v6 leader epoch; v7 `group_instance_id`; v8 flexible;
+//! v9 member epoch and the errors of KIP-848; v10 topic ids (KIP-848). Errors, for each partition:
+//! UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, OFFSET_METADATA_TOO_LARGE, and those of the group:
+//! INVALID_GROUP_ID, UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION, FENCED_INSTANCE_ID,
+//! REBALANCE_IN_PROGRESS, STALE_MEMBER_EPOCH, GROUP_ID_NOT_FOUND, COORDINATOR_LOAD_IN_PROGRESS,
+//! NOT_COORDINATOR.
 //!
-//! Two phases: the commit takes its place in the group's order at once, the answer waits until it is safe.
+//! Two phases: the commit takes its place in the group's order at once, the answer waits until it
+//! is safe.
 use super::*;
 use group::{
     Commit, CommitPartition, CommitTopic, CommitWithoutEpoch, Failure, Generation, GroupId,
@@ -27,7 +29,8 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 };
 
 pub(crate) const TOPIC_IDS_FROM_VERSION: i16 = 10;
-/// Before this version a commit has no member epoch, and one to a group that does not exist is ILLEGAL_GENERATION.
+/// Before this version a commit has no member epoch, and one to a group that does not exist is
+/// ILLEGAL_GENERATION.
 const MEMBER_EPOCH_FROM_VERSION: i16 = 9;
 
 pub(crate) fn begin(

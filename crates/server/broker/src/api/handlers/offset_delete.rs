@@ -1,7 +1,8 @@
-//! OffsetDelete (key 47, v0): forgets offsets of a group, for partitions that it does not read now (KIP-496).
+//! OffsetDelete (key 47, v0): forgets offsets of a group, for partitions that it does not read now
+//! (KIP-496).
 //!
-//! Errors for the group: INVALID_GROUP_ID, GROUP_ID_NOT_FOUND, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR.
-//! For a partition: UNKNOWN_TOPIC_OR_PARTITION, GROUP_SUBSCRIBED_TO_TOPIC.
+//! Errors for the group: INVALID_GROUP_ID, GROUP_ID_NOT_FOUND, COORDINATOR_LOAD_IN_PROGRESS,
+//! NOT_COORDINATOR. For a partition: UNKNOWN_TOPIC_OR_PARTITION, GROUP_SUBSCRIBED_TO_TOPIC.
 use super::{by_topic::by_topic, *};
 use group::{DeleteOffsets, GroupId};
 use protocol::{

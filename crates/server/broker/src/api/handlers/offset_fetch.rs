@@ -1,13 +1,14 @@
 //! OffsetFetch (key 9, v1-v10): how far groups have read.
 //!
-//! Versions: v2 all topics by null, an error for the group; v5 leader epoch; v6 flexible; v7 stable offsets
-//! only (KIP-447); v8 several groups; v9 member epoch (KIP-848); v10 topic ids.
-//! Errors for a group: INVALID_GROUP_ID, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, UNKNOWN_MEMBER_ID,
-//! STALE_MEMBER_EPOCH. For a partition: UNSTABLE_OFFSET_COMMIT, UNKNOWN_TOPIC_ID. An offset that was never committed is
-//! -1, without an error.
+//! Versions: v2 all topics by null, an error for the group; v5 leader epoch; v6 flexible; v7 stable
+//! offsets only (KIP-447); v8 several groups; v9 member epoch (KIP-848); v10 topic ids. Errors for
+//! a group: INVALID_GROUP_ID, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, UNKNOWN_MEMBER_ID,
+//! STALE_MEMBER_EPOCH. For a partition: UNSTABLE_OFFSET_COMMIT, UNKNOWN_TOPIC_ID. An offset that
+//! was never committed is -1, without an error.
 //!
-//! After NOT_COORDINATOR, librdkafka never asks for the offsets again, and its partitions stay unread. So a broker that is the
-//! coordinator, and only cannot respond yet, says COORDINATOR_LOAD_IN_PROGRESS.
+//! After NOT_COORDINATOR, librdkafka never asks for the offsets again, and its partitions stay
+//! unread. So a broker that is the coordinator, and only cannot respond yet, says
+//! COORDINATOR_LOAD_IN_PROGRESS.
 use super::*;
 use crate::{
     context::internal_topics::{OFFSETS_TOPIC, coordinator_of},
@@ -39,7 +40,8 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 const NO_MEMBER_EPOCH: i32 = -1;
 const SEVERAL_GROUPS_FROM_VERSION: i16 = 8;
 const TOPIC_IDS_FROM_VERSION: i16 = 10;
-/// How long a request waits for the offsets topic, which another broker may have created a moment ago.
+/// How long a request waits for the offsets topic, which another broker may have created a moment
+/// ago.
 const NEW_TOPIC_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 pub(crate) async fn handle(

@@ -1,8 +1,8 @@
 //! OffsetForLeaderEpoch (key 23, v2-v4): where the log of a leader epoch ends (KIP-101, KIP-320).
 //!
-//! Versions: v3 replica id; v4 flexible.
-//! Errors, for each partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH,
-//! UNKNOWN_LEADER_EPOCH. An epoch that is not in the log is -1 and -1 without an error.
+//! Versions: v3 replica id; v4 flexible. Errors, for each partition: UNKNOWN_TOPIC_OR_PARTITION,
+//! NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH. An epoch that is not in the
+//! log is -1 and -1 without an error.
 use super::*;
 use protocol::{
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,

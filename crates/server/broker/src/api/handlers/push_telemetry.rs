@@ -1,7 +1,8 @@
 //! PushTelemetry (key 72, v0): the metrics of a client, in the format of OpenTelemetry (KIP-714).
 //!
-//! Errors: INVALID_REQUEST without an instance id or after the last push, THROTTLING_QUOTA_EXCEEDED before the interval has passed,
-//! UNKNOWN_SUBSCRIPTION_ID, UNSUPPORTED_COMPRESSION_TYPE, TELEMETRY_TOO_LARGE, INVALID_RECORD for metrics that cannot be read.
+//! Errors: INVALID_REQUEST without an instance id or after the last push, THROTTLING_QUOTA_EXCEEDED
+//! before the interval has passed, UNKNOWN_SUBSCRIPTION_ID, UNSUPPORTED_COMPRESSION_TYPE,
+//! TELEMETRY_TOO_LARGE, INVALID_RECORD for metrics that cannot be read.
 use super::{get_telemetry_subscriptions::sender, *};
 use protocol::{PushTelemetryRequest, PushTelemetryResponse};
 

@@ -1,6 +1,7 @@
 //! RemoveRaftVoter (key 81, v0): takes the vote of a controller away (KIP-853).
 //!
-//! Errors: INCONSISTENT_CLUSTER_ID, NOT_CONTROLLER, REQUEST_TIMED_OUT, VOTER_NOT_FOUND, INVALID_REQUEST for the last voter.
+//! Errors: INCONSISTENT_CLUSTER_ID, NOT_CONTROLLER, REQUEST_TIMED_OUT, VOTER_NOT_FOUND,
+//! INVALID_REQUEST for the last voter.
 use super::*;
 use crate::api::raft_voters;
 use protocol::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};

@@ -1,4 +1,5 @@
-//! SaslAuthenticate (key 36, v0-v2), where no authentication is under way. The connection answers the others itself.
+//! SaslAuthenticate (key 36, v0-v2), where no authentication is under way. The connection answers
+//! the others itself.
 //!
 //! Errors: always ILLEGAL_SASL_STATE.
 use super::*;

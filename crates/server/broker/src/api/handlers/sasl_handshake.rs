@@ -1,4 +1,5 @@
-//! SaslHandshake (key 17, v0-v1), where no authentication is under way. The connection answers the others itself.
+//! SaslHandshake (key 17, v0-v1), where no authentication is under way. The connection answers the
+//! others itself.
 //!
 //! Errors: always ILLEGAL_SASL_STATE.
 use super::*;

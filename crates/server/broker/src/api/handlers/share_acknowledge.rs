@@ -1,11 +1,13 @@
-//! ShareAcknowledge (key 79, v1-v2): accepts, releases, rejects or renews records that a member holds (KIP-932).
+//! ShareAcknowledge (key 79, v1-v2): accepts, releases, rejects or renews records that a member
+//! holds (KIP-932).
 //!
-//! Versions: v2 renewal of locks (KIP-1222).
-//! Errors for the request: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_REQUEST, SHARE_SESSION_NOT_FOUND,
-//! INVALID_SHARE_SESSION_EPOCH. For a partition: INVALID_RECORD_STATE, INVALID_REQUEST, UNKNOWN_TOPIC_ID,
+//! Versions: v2 renewal of locks (KIP-1222). Errors for the request: UNSUPPORTED_VERSION while
+//! `share.version` is 0, INVALID_REQUEST, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH. For
+//! a partition: INVALID_RECORD_STATE, INVALID_REQUEST, UNKNOWN_TOPIC_ID,
 //! UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, COORDINATOR_NOT_AVAILABLE.
 //!
-//! The acknowledgements of a partition count all or not at all. Success means that the share coordinator has them.
+//! The acknowledgements of a partition count all or not at all. Success means that the share
+//! coordinator has them.
 use super::{share_requests as shared, *};
 use crate::coordinators::persister::ShareError;
 use group::share::{locks::Acknowledgements, sessions::CLOSE_EPOCH};

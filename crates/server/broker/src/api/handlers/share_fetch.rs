@@ -1,13 +1,16 @@
-//! ShareFetch (key 78, v1-v2): acknowledges records and acquires the next ones for a member of a share group (KIP-932).
+//! ShareFetch (key 78, v1-v2): acknowledges records and acquires the next ones for a member of a
+//! share group (KIP-932).
 //!
-//! Versions: v2 renewal of locks (KIP-1222) and the acquire mode (KIP-1206).
-//! Errors for the request: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_REQUEST, SHARE_SESSION_NOT_FOUND,
-//! INVALID_SHARE_SESSION_EPOCH, SHARE_SESSION_LIMIT_REACHED. For a partition: UNKNOWN_TOPIC_ID,
-//! UNKNOWN_TOPIC_OR_PARTITION (also while the group has no state for it), NOT_LEADER_OR_FOLLOWER, CORRUPT_MESSAGE,
-//! KAFKA_STORAGE_ERROR. For its acknowledgements, those of [`super::share_acknowledge`].
+//! Versions: v2 renewal of locks (KIP-1222) and the acquire mode (KIP-1206). Errors for the
+//! request: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_REQUEST,
+//! SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH, SHARE_SESSION_LIMIT_REACHED. For a
+//! partition: UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION (also while the group has no state for
+//! it), NOT_LEADER_OR_FOLLOWER, CORRUPT_MESSAGE, KAFKA_STORAGE_ERROR. For its acknowledgements,
+//! those of [`super::share_acknowledge`].
 //!
-//! The response has the partitions with records, errors or acknowledgements; the first one of a session has all. It waits
-//! until the acknowledgements are stored. A request that renews locks or closes its session acquires nothing.
+//! The response has the partitions with records, errors or acknowledgements; the first one of a
+//! session has all. It waits until the acknowledgements are stored. A request that renews locks or
+//! closes its session acquires nothing.
 use super::{share_requests as shared, *};
 use crate::coordinators::{
     persister::ShareError,
@@ -32,7 +35,8 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::AllOf(&[permission!(Read on Group), permission!(Read on Topic)]),
 };
 
-/// A session keeps this many partitions beyond those that this broker knows of: its metadata can be behind the member's.
+/// A session keeps this many partitions beyond those that this broker knows of: its metadata can be
+/// behind the member's.
 const MAX_UNKNOWN_PARTITIONS: usize = 10_000;
 
 pub(crate) async fn handle(
@@ -166,7 +170,8 @@ fn limits(
         ] != [0; 4]
     {
         return Err(invalid(
-            "a request that renews locks must set max_bytes, min_bytes, max_records and max_wait_ms to 0",
+            "a request that renews locks must set max_bytes, min_bytes, max_records and \
+             max_wait_ms to 0",
         ));
     }
 
@@ -184,7 +189,8 @@ fn limits(
     let max_bytes =
         bytes(request.max_bytes).min(context.node().config.network.fetch_max_bytes.as_usize());
 
-    // Above its quota a member acquires nothing, also on a new connection. Its acknowledgements still count.
+    // Above its quota a member acquires nothing, also on a new connection. Its acknowledgements
+    // still count.
     let (max_bytes, max_records, max_wait_ms) = match throttling::admit_fetch(context, false) {
         Ok(allowance) => (
             max_bytes.min(allowance),

@@ -1,7 +1,8 @@
 //! ShareGroupDescribe (key 77, v1): the members of share groups and their assignments (KIP-932).
 //!
-//! Errors, for each group: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_GROUP_ID, GROUP_ID_NOT_FOUND (also for
-//! a group of another kind), NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS.
+//! Errors, for each group: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_GROUP_ID,
+//! GROUP_ID_NOT_FOUND (also for a group of another kind), NOT_COORDINATOR,
+//! COORDINATOR_LOAD_IN_PROGRESS.
 use super::{share_requests as shared, *};
 use crate::{api::authorization::ResourceType, coordinators::persister::ShareError};
 use group::share::{Describe, MemberDescription};

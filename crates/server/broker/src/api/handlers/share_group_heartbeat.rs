@@ -1,10 +1,12 @@
 //! ShareGroupHeartbeat (key 76, v1): joins, stays in or leaves a share group (KIP-932).
 //!
-//! Errors: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_REQUEST, GROUP_ID_NOT_FOUND (also for a group of
-//! another kind), UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH, GROUP_MAX_SIZE_REACHED, NOT_COORDINATOR,
-//! COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE.
+//! Errors: UNSUPPORTED_VERSION while `share.version` is 0, INVALID_REQUEST, GROUP_ID_NOT_FOUND
+//! (also for a group of another kind), UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH,
+//! GROUP_MAX_SIZE_REACHED, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS,
+//! COORDINATOR_NOT_AVAILABLE.
 //!
-//! A partition is assigned once its state is initialized, so the first member of a group gets it with a later heartbeat.
+//! A partition is assigned once its state is initialized, so the first member of a group gets it
+//! with a later heartbeat.
 use super::{share_requests as shared, *};
 use crate::coordinators::persister::ShareError;
 use group::{GroupId, share::Heartbeat};

@@ -141,7 +141,8 @@ pub(super) fn lock_timeout_ms(context: &RequestContext, session: &SessionKey) ->
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }
 
-/// Returns who leads a partition, if one of these error codes says that this broker does not (KIP-951).
+/// Returns who leads a partition, if one of these error codes says that this broker does not
+/// (KIP-951).
 pub(super) fn other_leader(
     context: &RequestContext,
     (topic_id, index): PartitionId,

@@ -1,12 +1,14 @@
-//! The requests between brokers to a share coordinator (KIP-932): InitializeShareGroupState (key 83, v0),
-//! ReadShareGroupState (84, v0), WriteShareGroupState (85, v0-v1), DeleteShareGroupState (86, v0) and
-//! ReadShareGroupStateSummary (87, v0-v1).
+//! The requests between brokers to a share coordinator (KIP-932): InitializeShareGroupState (key
+//! 83, v0), ReadShareGroupState (84, v0), WriteShareGroupState (85, v0-v1), DeleteShareGroupState
+//! (86, v0) and ReadShareGroupStateSummary (87, v0-v1).
 //!
-//! Versions: v1 the count of complete deliveries (KIP-1226).
-//! Errors, for each partition: INVALID_REQUEST (also for state that is not initialized), UNKNOWN_TOPIC_OR_PARTITION,
-//! FENCED_LEADER_EPOCH, FENCED_STATE_EPOCH, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE.
+//! Versions: v1 the count of complete deliveries (KIP-1226). Errors, for each partition:
+//! INVALID_REQUEST (also for state that is not initialized), UNKNOWN_TOPIC_OR_PARTITION,
+//! FENCED_LEADER_EPOCH, FENCED_STATE_EPOCH, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS,
+//! COORDINATOR_NOT_AVAILABLE.
 //!
-//! All have two phases, so that the writes of many partitions on one connection wait for their commits together.
+//! All have two phases, so that the writes of many partitions on one connection wait for their
+//! commits together.
 use super::*;
 use crate::coordinators::persister::ShareError;
 use group::{
@@ -23,7 +25,8 @@ use protocol::{
     WriteShareGroupStateRequest, WriteShareGroupStateResponse,
 };
 
-/// Makes the module of one API from its types, the operation for a partition, and the fields of its result.
+/// Makes the module of one API from its types, the operation for a partition, and the fields of its
+/// result.
 macro_rules! handler {
     (
         $api:ident: $request:ident => $response:ident, $versions:expr, $topic:ident,

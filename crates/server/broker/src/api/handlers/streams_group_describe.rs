@@ -1,8 +1,9 @@
-//! StreamsGroupDescribe (key 89, v0-v1): the topology, members and tasks of streams groups (KIP-1071).
+//! StreamsGroupDescribe (key 89, v0-v1): the topology, members and tasks of streams groups
+//! (KIP-1071).
 //!
-//! Versions: v1 the name of the assignor (KIP-1357), and a description of the topology (KIP-1331). No description is
-//! ever stored, as in a Kafka without a plugin for them.
-//! Errors, for each group: UNSUPPORTED_VERSION while streams groups are turned off, INVALID_GROUP_ID,
+//! Versions: v1 the name of the assignor (KIP-1357), and a description of the topology (KIP-1331).
+//! No description is ever stored, as in a Kafka without a plugin for them. Errors, for each group:
+//! UNSUPPORTED_VERSION while streams groups are turned off, INVALID_GROUP_ID,
 //! COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, GROUP_ID_NOT_FOUND.
 use super::{streams_group_heartbeat::TURNED_OFF, *};
 use crate::{api::authorization::ResourceType, context::error_message::error_message};

@@ -1,13 +1,15 @@
-//! StreamsGroupHeartbeat (key 88, v0-v1): an instance of a Streams application joins, stays in or leaves its group, and
-//! learns its tasks (KIP-1071).
+//! StreamsGroupHeartbeat (key 88, v0-v1): an instance of a Streams application joins, stays in or
+//! leaves its group, and learns its tasks (KIP-1071).
 //!
-//! Versions: v1 has the acceptable recovery lag as a 64-bit number, and the status MISSING_CLIENT_TAGS.
-//! Errors: UNSUPPORTED_VERSION while streams groups are turned off, COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR,
-//! INVALID_REQUEST, STREAMS_INVALID_TOPOLOGY, GROUP_ID_NOT_FOUND, UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH,
-//! FENCED_INSTANCE_ID, UNRELEASED_INSTANCE_ID, GROUP_MAX_SIZE_REACHED.
+//! Versions: v1 has the acceptable recovery lag as a 64-bit number, and the status
+//! MISSING_CLIENT_TAGS.
+//! Errors: UNSUPPORTED_VERSION while streams groups are turned off, COORDINATOR_LOAD_IN_PROGRESS,
+//! NOT_COORDINATOR, INVALID_REQUEST, STREAMS_INVALID_TOPOLOGY, GROUP_ID_NOT_FOUND,
+//! UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH, FENCED_INSTANCE_ID, UNRELEASED_INSTANCE_ID,
+//! GROUP_MAX_SIZE_REACHED.
 //!
-//! Missing internal topics are created in the member's name once the heartbeat is committed. The response does not wait
-//! for them.
+//! Missing internal topics are created in the member's name once the heartbeat is committed. The
+//! response does not wait for them.
 mod internal_topics;
 mod request;
 
@@ -35,8 +37,8 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 
 /// Why a request to a streams group gets UNSUPPORTED_VERSION.
 pub(super) const TURNED_OFF: Text = Text::from_static(
-    "streams groups are turned off; upgrade the feature streams.version to 1 and list `streams` in \
-     group.coordinator.rebalance.protocols, or set group.protocol=classic",
+    "streams groups are turned off; upgrade the feature streams.version to 1 and list `streams` \
+     in group.coordinator.rebalance.protocols, or set group.protocol=classic",
 );
 
 pub(crate) async fn handle(

@@ -1,7 +1,8 @@
-//! StreamsGroupTopologyDescriptionUpdate (key 93, v0): a member describes its processors, for tools to show (KIP-1331).
+//! StreamsGroupTopologyDescriptionUpdate (key 93, v0): a member describes its processors, for tools
+//! to show (KIP-1331).
 //!
-//! Kafka hands the description to a Java plugin, and has none by default. Members send one only when a heartbeat's
-//! response asks for it, which this broker's never do.
+//! Kafka hands the description to a Java plugin, and has none by default. Members send one only
+//! when a heartbeat's response asks for it, which this broker's never do.
 //! Errors: always UNSUPPORTED_VERSION, as from a Kafka without the plugin.
 use super::*;
 use protocol::{

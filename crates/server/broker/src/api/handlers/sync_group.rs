@@ -1,10 +1,13 @@
-//! SyncGroup (key 14, v0-v5): the leader of a round hands in the assignment, every member gets its own.
+//! SyncGroup (key 14, v0-v5): the leader of a round hands in the assignment, every member gets its
+//! own.
 //!
 //! Versions: v3 `group_instance_id` (KIP-345); v4 flexible; v5 protocol type and name (KIP-559).
 //! Errors: INVALID_GROUP_ID, UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION, FENCED_INSTANCE_ID,
-//! INCONSISTENT_GROUP_PROTOCOL, REBALANCE_IN_PROGRESS, NOT_COORDINATOR. A loading coordinator answers
-//! REBALANCE_IN_PROGRESS: the round is over for it, and the member should join again. Kafka 4's brokers answer
-//! COORDINATOR_LOAD_IN_PROGRESS, which Kafka's own Java consumer takes for a fatal error here.
+//! INCONSISTENT_GROUP_PROTOCOL, REBALANCE_IN_PROGRESS, NOT_COORDINATOR. A loading coordinator
+//! answers
+//! REBALANCE_IN_PROGRESS: the round is over for it, and the member should join again. Kafka 4's
+//! brokers answer COORDINATOR_LOAD_IN_PROGRESS, which Kafka's own Java consumer takes for a fatal
+//! error here.
 use super::*;
 use group::{Generation, InstanceId, MemberId, Sync};
 use protocol::{SyncGroupRequest, SyncGroupResponse};

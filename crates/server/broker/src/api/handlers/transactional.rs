@@ -18,7 +18,8 @@ pub(super) fn end(is_commit: bool) -> EndOfTransaction {
     }
 }
 
-/// Returns the code for a request of `version`. Clients know PRODUCER_FENCED from `fenced_from_version` on (KIP-588).
+/// Returns the code for a request of `version`. Clients know PRODUCER_FENCED from
+/// `fenced_from_version` on (KIP-588).
 pub(super) fn code_for(code: ErrorCode, version: i16, fenced_from_version: i16) -> i16 {
     match code {
         ErrorCode::PRODUCER_FENCED if version < fenced_from_version => {

@@ -1,11 +1,13 @@
 //! TxnOffsetCommit (key 28, v0-v6): commits a group's offsets as part of a transaction (KIP-98).
 //!
-//! Versions: v2 leader epoch; v3 member and generation (KIP-447); v4 TRANSACTION_ABORTABLE; v5 adds the group's partition to the
-//! transaction (KIP-890); v6 topic ids, GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH (KIP-1319).
-//! Errors, for each partition: those of OffsetCommit; INVALID_PRODUCER_ID_MAPPING, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE,
-//! TRANSACTION_ABORTABLE, CONCURRENT_TRANSACTIONS.
+//! Versions: v2 leader epoch; v3 member and generation (KIP-447); v4 TRANSACTION_ABORTABLE; v5 adds
+//! the group's partition to the transaction (KIP-890); v6 topic ids, GROUP_ID_NOT_FOUND and
+//! STALE_MEMBER_EPOCH (KIP-1319). Errors, for each partition: those of OffsetCommit;
+//! INVALID_PRODUCER_ID_MAPPING, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE, TRANSACTION_ABORTABLE,
+//! CONCURRENT_TRANSACTIONS.
 //!
-//! The offsets pass the same gate as produced records. They count when the transaction's marker follows them.
+//! The offsets pass the same gate as produced records. They count when the transaction's marker
+//! follows them.
 use super::{transactional::producer, *};
 use crate::{
     context::internal_topics::OFFSETS_TOPIC,
@@ -130,7 +132,8 @@ async fn admit_and_commit(
             .await
             .map_err(|error| error.code()),
         ErrorCode::NOT_LEADER_OR_FOLLOWER => Err(ErrorCode::NOT_COORDINATOR),
-        // The transaction's coordinator is missing, so the client need not look for the group's again.
+        // The transaction's coordinator is missing, so the client need not look for the group's
+        // again.
         ErrorCode::COORDINATOR_NOT_AVAILABLE => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         code => Err(code),
     }

@@ -1,5 +1,5 @@
-//! UnregisterBroker (key 64, v0): forgets a broker that is gone for good (KIP-500). One that still runs cannot come back before it is
-//! started again.
+//! UnregisterBroker (key 64, v0): forgets a broker that is gone for good (KIP-500). One that still
+//! runs cannot come back before it is started again.
 //!
 //! Errors: BROKER_ID_NOT_REGISTERED.
 use super::*;

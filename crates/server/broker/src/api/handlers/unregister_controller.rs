@@ -1,6 +1,8 @@
-//! UnregisterController (key 94, v0): forgets the registration of a controller that is gone for good.
+//! UnregisterController (key 94, v0): forgets the registration of a controller that is gone for
+//! good.
 //!
-//! Errors: CONTROLLER_ID_NOT_REGISTERED, INVALID_REQUEST for the leading controller, UNSUPPORTED_VERSION below `metadata.version` 4.4-IV2.
+//! Errors: CONTROLLER_ID_NOT_REGISTERED, INVALID_REQUEST for the leading controller,
+//! UNSUPPORTED_VERSION below `metadata.version` 4.4-IV2.
 use super::*;
 use protocol::{UnregisterControllerRequest, UnregisterControllerResponse};
 

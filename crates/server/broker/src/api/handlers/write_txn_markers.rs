@@ -1,10 +1,10 @@
 //! WriteTxnMarkers (key 27, v1-v2): ends transactions in partitions that this broker leads.
 //!
 //! Coordinators send it, and so does an administrator who aborts a hanging transaction (KIP-664).
-//! Versions: v2 the version of each transaction (KIP-1228).
-//! Errors, for each partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER (also while its groups are loading),
-//! INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED, INVALID_REQUEST, NOT_ENOUGH_REPLICAS, REQUEST_TIMED_OUT,
-//! KAFKA_STORAGE_ERROR.
+//! Versions: v2 the version of each transaction (KIP-1228). Errors, for each partition:
+//! UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER (also while its groups are loading),
+//! INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED, INVALID_REQUEST, NOT_ENOUGH_REPLICAS,
+//! REQUEST_TIMED_OUT, KAFKA_STORAGE_ERROR.
 use super::{
     transactional::{end, producer},
     *,

@@ -163,7 +163,8 @@ fn credentials(
     refused!(DescribeUserScramCredentialsResponse, code, error_message: message(code), results: results.collect())
 }
 
-/// Changes of ACLs. A node without an authorizer refuses them, because they would protect nothing there.
+/// Changes of ACLs. A node without an authorizer refuses them, because they would protect nothing
+/// there.
 macro_rules! acl_changes {
     ($($request:ident, $auditor:ident;)*) => {$(
         impl Rule for $request {
@@ -190,7 +191,8 @@ acl_changes! {
 
 impl Rule for DescribeClusterRequest {
     fn check(&mut self, access: &Access<'_>) -> Ruling<DescribeClusterResponse> {
-        // A broker that was not formatted asks for the id of the cluster. It may read all metadata anyway.
+        // A broker that was not formatted asks for the id of the cluster. It may read all metadata
+        // anyway.
         let is_node = || access.has_on_cluster(permission!(ClusterAction on Cluster));
         if access.context.connection.is_for_controllers && !is_node() {
             let allowed = access.require_on_cluster(permission!(Alter on Cluster));

@@ -1,4 +1,5 @@
-//! Requests about settings. Those of topics and groups have ACLs of their own, and all others belong to the cluster.
+//! Requests about settings. Those of topics and groups have ACLs of their own, and all others
+//! belong to the cluster.
 use super::{Access, Auditor, Permission, Rule, Ruling, each, message, permission, refused};
 use crate::api::{
     audit,
@@ -57,8 +58,9 @@ fn changes_fixed_setting(
         .any(|config| !AuditTopic::is_alterable(&config.name))
 }
 
-/// The rule of a request that needs one operation on each of its resources. Their results are in the field `$list` of the response.
-/// `$is_change` says whether the audit topic must be protected from what the request does to a resource.
+/// The rule of a request that needs one operation on each of its resources. Their results are in
+/// the field `$list` of the response. `$is_change` says whether the audit topic must be protected
+/// from what the request does to a resource.
 macro_rules! rule {
     ($request:ident, $operation:ident, $auditor:expr, $is_change:expr, $list:ident: $($result:ident)::+) => {
         impl Rule for $request {

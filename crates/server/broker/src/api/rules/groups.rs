@@ -4,7 +4,8 @@ use crate::api::audit;
 use protocol::*;
 use wire::Text;
 
-/// Requests of a member, which need Read on its group. Those with topics also need Describe on each of these.
+/// Requests of a member, which need Read on its group. Those with topics also need Describe on each
+/// of these.
 macro_rules! of_member {
     ($($request:ident => $response:ident $(with $message:ident)? $(, $topics:expr)?;)*) => {$(
         impl Rule for $request {

@@ -1,4 +1,5 @@
-//! Requests about the offsets of groups. They need a permission on the group, and one on each topic.
+//! Requests about the offsets of groups. They need a permission on the group, and one on each
+//! topic.
 use super::{
     Access, Auditor, Rule, Ruling, amend, each, message, permission, refused, require_topic,
     take_refused,
@@ -63,7 +64,8 @@ fn unless_denied<R: Default>(allowed: Result<(), ErrorCode>, ruling: Ruling<R>) 
     ruling.and_then(|amendment| allowed.map(|()| amendment).map_err(|_| R::default()))
 }
 
-/// Topics that the sender has named get an error. From a list of all topics, those that it may not describe are left out.
+/// Topics that the sender has named get an error. From a list of all topics, those that it may not
+/// describe are left out.
 impl Rule for OffsetFetchRequest {
     fn check(&mut self, access: &Access<'_>) -> Ruling<OffsetFetchResponse> {
         use offset_fetch::response::{
@@ -105,7 +107,8 @@ impl Rule for OffsetFetchRequest {
             })
             .collect();
         amend(move |access, response: &mut OffsetFetchResponse| {
-            // The handler keeps the order of groups, and fills in names also where the version has only ids.
+            // The handler keeps the order of groups, and fills in names also where the version has
+            // only ids.
             for (group, refused) in response.groups.iter_mut().zip(refused_topics) {
                 match refused {
                     None => group

@@ -1,4 +1,5 @@
-//! Requests about delegation tokens. Only a client that has authenticated may send them, and not with a token.
+//! Requests about delegation tokens. Only a client that has authenticated may send them, and not
+//! with a token.
 use super::{Access, Auditor, Rule, Ruling, amend, permission, refused};
 use crate::api::audit;
 use ::metadata::controller::Decide;
@@ -16,7 +17,8 @@ fn require_login(access: &Access<'_>) -> Result<(), ErrorCode> {
     Ok(())
 }
 
-/// A delegation token lacks the groups of the login, so it would escape an ACL that denies one of them.
+/// A delegation token lacks the groups of the login, so it would escape an ACL that denies one of
+/// them.
 fn is_in_denied_group(access: &Access<'_>) -> bool {
     let groups = &access.context.requester().principal.identity.groups;
     let image = access.context.node().image();

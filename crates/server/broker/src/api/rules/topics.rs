@@ -18,7 +18,8 @@ macro_rules! checked_by_handler {
 
 checked_by_handler!(MetadataRequest, DescribeTopicPartitionsRequest);
 
-/// Nodes need ClusterAction. The handler checks the topics of a consumer, because they are in its session.
+/// Nodes need ClusterAction. The handler checks the topics of a consumer, because they are in its
+/// session.
 impl Rule for FetchRequest {
     fn check(&mut self, access: &Access<'_>) -> Ruling<FetchResponse> {
         use fetch::response::{FetchableTopicResponse, PartitionData};
@@ -36,7 +37,8 @@ impl Rule for FetchRequest {
                 return Err(refused!(FetchResponse, denied));
             }
             true => (denied, denied),
-            // An incremental fetch may name nothing. The error makes the follower begin anew, with a request that does.
+            // An incremental fetch may name nothing. The error makes the follower begin anew, with
+            // a request that does.
             false if self.session_epoch > 0 => (
                 ErrorCode::FETCH_SESSION_ID_NOT_FOUND,
                 ErrorCode::TOPIC_AUTHORIZATION_FAILED,

@@ -1,7 +1,7 @@
 //! The quota of controller mutations (KIP-599): partitions that a client creates or deletes.
 //!
-//! Each topic of a request is charged before the controller sees it, so that requests in parallel cannot all pass. What the controller
-//! then refuses is given back.
+//! Each topic of a request is charged before the controller sees it, so that requests in parallel
+//! cannot all pass. What the controller then refuses is given back.
 use super::{ThrottleTime, client, millis};
 use crate::{
     api::request::RequestContext,
@@ -26,14 +26,17 @@ pub(crate) trait Mutation: Request<Response: ThrottleTime> {
     /// The first version whose clients know THROTTLING_QUOTA_EXCEEDED. Older ones are only muted.
     const REFUSABLE_FROM_VERSION: i16;
 
-    /// Keeps the topics for which `admit` returns true. It gets the number of partitions that change.
+    /// Keeps the topics for which `admit` returns true. It gets the number of partitions that
+    /// change.
     fn retain(&mut self, node: &NodeContext, admit: &mut dyn FnMut(Name, usize) -> bool);
-    /// Returns each topic of a response with its error code, under every name that a request can have for it.
+    /// Returns each topic of a response with its error code, under every name that a request can
+    /// have for it.
     fn results(response: &Self::Response) -> impl Iterator<Item = (Name, i16)>;
     fn add_refused(response: &mut Self::Response, refused: Vec<Name>);
 }
 
-/// Lets `handle` see the topics of a request that are within the client's quota, and refuses the others.
+/// Lets `handle` see the topics of a request that are within the client's quota, and refuses the
+/// others.
 pub(crate) async fn within_mutation_quota<R: Mutation>(
     context: &RequestContext,
     mut request: R,

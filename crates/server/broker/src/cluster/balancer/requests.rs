@@ -25,7 +25,8 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    /// What is refused for a single partition is not reported: the next step sees the reason in the metadata.
+    /// What is refused for a single partition is not reported: the next step sees the reason in the
+    /// metadata.
     pub(super) async fn send(
         &self,
         cluster: &Cluster,

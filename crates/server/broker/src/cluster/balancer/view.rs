@@ -1,4 +1,5 @@
-//! Converts between the planner's types and the metadata, the sizes that brokers report, and requests.
+//! Converts between the planner's types and the metadata, the sizes that brokers report, and
+//! requests.
 use crate::context::NodeContext;
 use ::metadata::{BrokerRegistration, ConfigResource, MetadataImage, Topic};
 use balance::{Broker, Cluster, DRAINING, Disk, MAINTENANCE, Partition, PartitionId};
@@ -112,7 +113,8 @@ impl SizeReader {
     /// Adds the sizes. A broker that does not respond counts as away, so that it gets no replicas.
     pub(super) async fn read(&self, image: &MetadataImage, cluster: &mut Cluster) {
         let address = |broker: &Arc<BrokerRegistration>| {
-            // A controller without the broker role need not know the name of the listener between brokers.
+            // A controller without the broker role need not know the name of the listener between
+            // brokers.
             let endpoint = broker
                 .endpoint(&self.listener)
                 .or(broker.endpoints.first())?;

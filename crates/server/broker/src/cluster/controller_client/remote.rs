@@ -1,7 +1,7 @@
 //! Sends requests to the leading controller when that is another node.
 //!
-//! Like Kafka's brokers, it repeats a request until a leading controller has answered it, or the time is over. So the controller may
-//! see a request twice.
+//! Like Kafka's brokers, it repeats a request until a leading controller has answered it, or the
+//! time is over. So the controller may see a request twice.
 use crate::context::{NodeContext, principal::Requester};
 use bytes::Bytes;
 use protocol::{
@@ -67,7 +67,8 @@ pub(crate) struct RemoteController {
     client_id: Text,
     /// `request.timeout.ms`
     timeout: Duration,
-    /// Half of `broker.session.timeout.ms`, so that a heartbeat that nobody answers is not the last one.
+    /// Half of `broker.session.timeout.ms`, so that a heartbeat that nobody answers is not the last
+    /// one.
     heartbeat_timeout: Duration,
 }
 

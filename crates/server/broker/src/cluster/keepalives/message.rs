@@ -1,4 +1,5 @@
-//! Pure: how a keepalive and its response are written in an Envelope. Later releases may append fields to both.
+//! Pure: how a keepalive and its response are written in an Envelope. Later releases may append
+//! fields to both.
 use ::metadata::controller::Keepalive;
 use base::{BrokerEpoch, LeaderEpoch, NodeId};
 use bytes::Bytes;

@@ -1,7 +1,9 @@
-//! Pure: what the broker remembers of each client instance: when it may ask and send again, and its latest values.
+//! Pure: what the broker remembers of each client instance: when it may ask and send again, and its
+//! latest values.
 //!
-//! Clients choose their ids and their values, so both the number of instances and the memory of the values are bounded. An instance
-//! that is forgotten loses nothing but its values, because its subscription id is computed anew.
+//! Clients choose their ids and their values, so both the number of instances and the memory of the
+//! values are bounded. An instance that is forgotten loses nothing but its values, because its
+//! subscription id is computed anew.
 use super::{otlp, subscriptions::Demand};
 use base::ColdSort;
 use protocol::ErrorCode;
@@ -14,7 +16,8 @@ const MAX_BYTES: usize = 16 << 20;
 const MAX_REPORT_BYTES: usize = 256 << 10;
 /// What a string or a series takes beside its text.
 const OVERHEAD: usize = 48;
-/// An instance is forgotten after three intervals of silence, but not before a scrape can have seen it.
+/// An instance is forgotten after three intervals of silence, but not before a scrape can have seen
+/// it.
 const MIN_EXPIRY: Duration = Duration::from_secs(60);
 /// Labels that the broker sets. A client cannot claim them.
 pub(crate) const OWN_LABELS: [&str; 3] = ["client_id", "client_instance_id", "user"];
@@ -79,7 +82,8 @@ impl Instances {
         Ok(())
     }
 
-    /// Decides on PushTelemetry, in Kafka's order. `fault` is what is wrong with the request apart from its time.
+    /// Decides on PushTelemetry, in Kafka's order. `fault` is what is wrong with the request apart
+    /// from its time.
     pub(super) fn push(
         &mut self,
         id: Uuid,
@@ -191,7 +195,8 @@ impl Instances {
 }
 
 impl Report {
-    /// Reads the metrics that were asked for. Returns also how many values are left out, for their kind or for lack of memory.
+    /// Reads the metrics that were asked for. Returns also how many values are left out, for their
+    /// kind or for lack of memory.
     pub(super) fn read(
         data: &[u8],
         client: [String; 3],

@@ -1,6 +1,8 @@
-//! Pure: reads the gauges and sums in the message `MetricsData` of OpenTelemetry, which is in Protobuf.
+//! Pure: reads the gauges and sums in the message `MetricsData` of OpenTelemetry, which is in
+//! Protobuf.
 //!
-//! Only the fields that Kafka's clients send are understood. Others are skipped, as Protobuf allows.
+//! Only the fields that Kafka's clients send are understood. Others are skipped, as Protobuf
+//! allows.
 use base::varint::split_varint;
 
 /// One value of a metric.
@@ -18,7 +20,8 @@ pub(super) struct Point<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Malformed;
 
-/// Further attributes of a point are an error, because each of a resource is repeated for all its points.
+/// Further attributes of a point are an error, because each of a resource is repeated for all its
+/// points.
 const MAX_ATTRIBUTES: usize = 64;
 const CUMULATIVE: u64 = 2;
 
@@ -30,7 +33,8 @@ enum Value<'a> {
     Fixed32,
 }
 
-/// Calls `on_point` for each value. Returns the number of metrics of other kinds, such as histograms.
+/// Calls `on_point` for each value. Returns the number of metrics of other kinds, such as
+/// histograms.
 pub(super) fn read(data: &[u8], on_point: &mut dyn FnMut(Point<'_>)) -> Result<u64, Malformed> {
     let mut skipped = 0;
     for resource_metrics in messages(data, 1) {

@@ -1,4 +1,5 @@
-//! Pure: which metrics a client must send, and how often. That is the union of all subscriptions that match it.
+//! Pure: which metrics a client must send, and how often. That is the union of all subscriptions
+//! that match it.
 use ::metadata::ConfigValues;
 use regex::{Regex, RegexBuilder};
 use std::{
@@ -30,7 +31,8 @@ pub(crate) struct Demand {
 }
 
 impl Subscription {
-    /// Fails for a pattern that is no regular expression. The other values were checked when they were set.
+    /// Fails for a pattern that is no regular expression. The other values were checked when they
+    /// were set.
     pub(crate) fn new(values: &ConfigValues) -> Result<Self, String> {
         let list = |key: &str| {
             let items = values.get(key).map_or("", |text| text).split(',');
@@ -48,7 +50,8 @@ impl Subscription {
                 compile(pattern).and_then(|_| compile(&format!("^(?:{})$", pattern.trim())));
             let invalid = |_| {
                 format!(
-                    "`match` cannot have `{pair}`: expected a regular expression without look-around"
+                    "`match` cannot have `{pair}`: expected a regular expression without \
+                     look-around"
                 )
             };
             Ok((name.trim().to_owned(), regex.map_err(invalid)?))
@@ -64,7 +67,8 @@ impl Subscription {
 }
 
 impl Demand {
-    /// `client` has the value of each selector. As in Kafka, the interval is never longer than the default.
+    /// `client` has the value of each selector. As in Kafka, the interval is never longer than the
+    /// default.
     pub(super) fn of(subscriptions: &[Subscription], client: &[(&str, &str)]) -> Self {
         let matches = |(selector, regex): &(String, Regex)| {
             client
@@ -92,7 +96,8 @@ impl Demand {
         demand
     }
 
-    /// The subscription id. It depends only on the content, so a client can go on at another broker.
+    /// The subscription id. It depends only on the content, so a client can go on at another
+    /// broker.
     pub(crate) fn id(&self) -> i32 {
         let mut hasher = DefaultHasher::new();
         self.hash(&mut hasher);

@@ -1,19 +1,22 @@
 //! Bounds what all clients together hold of the broker's memory (`mainstem.client.memory.bytes`).
 //!
-//! Each connection has a [`MemoryReservation`]: its read buffer, the requests that are carried out, and answers that it has not
-//! written. Where records wait in a file they hold nothing. Needs that can wait leave room for those that cannot:
+//! Each connection has a [`MemoryReservation`]: its read buffer, the requests that are carried out,
+//! and answers that it has not written. Where records wait in a file they hold nothing. Needs that
+//! can wait leave room for those that cannot:
 //!
-//! - Records are taken from memory for an answer while less than half is used; after that they are sent from their files.
+//! - Records are taken from memory for an answer while less than half is used; after that they are
+//!   sent from their files.
 //! - A long request is read on while less than three quarters are used. Then it waits.
 //! - What is short by nature, a heartbeat and its answer, always gets its memory.
 //!
-//! Above three quarters, and when a long request must wait, connections are closed that have been waiting for their clients
-//! for a while, longest first: these most likely neither read nor finish what they began. Who waits for the broker, for an
-//! answer or for room, is spared, with two exceptions. Requests that are half read could take all the room and wait for each
-//! other; then the largest goes. And above the limit nobody is spared; those go that hold most.
+//! Above three quarters, and when a long request must wait, connections are closed that have been
+//! waiting for their clients for a while, longest first: these most likely neither read nor finish
+//! what they began. Who waits for the broker, for an answer or for room, is spared, with two
+//! exceptions. Requests that are half read could take all the room and wait for each other; then
+//! the largest goes. And above the limit nobody is spared; those go that hold most.
 //!
-//! Holdings below [`COUNTED_FROM`] are not counted: they are what a connection costs anyway, and `max.connections` bounds
-//! them.
+//! Holdings below [`COUNTED_FROM`] are not counted: they are what a connection costs anyway, and
+//! `max.connections` bounds them.
 use base::ColdSort;
 use parking_lot::Mutex;
 use std::{
@@ -52,7 +55,8 @@ pub(crate) struct ClientMemory {
     freed: Notify,
     /// How many wait for room.
     starving: AtomicU64,
-    /// When all connections were last looked at, in milliseconds after the beginning, and how much was used then.
+    /// When all connections were last looked at, in milliseconds after the beginning, and how much
+    /// was used then.
     looked: AtomicU64,
     used_when_looked: AtomicU64,
     /// When it was last reported that connections are closed, in milliseconds after the beginning.
@@ -68,7 +72,8 @@ struct Holders {
 #[derive(Debug)]
 struct Holder {
     size: AtomicU64,
-    /// Milliseconds after the beginning at which its connection began to wait for its client, or [`BUSY`], or [`SERVED`].
+    /// Milliseconds after the beginning at which its connection began to wait for its client, or
+    /// [`BUSY`], or [`SERVED`].
     waits_since: AtomicU64,
     /// How much more it must hold to read its request on, while it waits for that.
     wanted: AtomicU64,
@@ -228,7 +233,8 @@ impl ClientMemory {
             let limit = self.limit;
             tracing::warn!(
                 limit,
-                "clients hold all of mainstem.client.memory.bytes: those that wait longest are disconnected"
+                "clients hold all of mainstem.client.memory.bytes: those that wait longest are \
+                 disconnected"
             );
         }
     }

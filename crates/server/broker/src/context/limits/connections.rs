@@ -1,13 +1,14 @@
 //! How many connections there may be, and how fast new ones may come.
 //!
-//! Above `max.connections`, of the broker or of a listener, or above `max.connection.creation.rate`, the next one
-//! waits, and with it its listener. Above `max.connections.per.ip` it is turned away. File descriptors are
-//! kept back for the data, so that idle connections cannot stop it. Where there are several
-//! listeners the one between brokers goes first: it does not wait for the others, and for what it takes beyond the
-//! broker's limit, the connection that has been silent longest is closed elsewhere.
+//! Above `max.connections`, of the broker or of a listener, or above
+//! `max.connection.creation.rate`, the next one waits, and with it its listener. Above
+//! `max.connections.per.ip` it is turned away. File descriptors are kept back for the data, so that
+//! idle connections cannot stop it. Where there are several listeners the one between brokers goes
+//! first: it does not wait for the others, and for what it takes beyond the broker's limit, the
+//! connection that has been silent longest is closed elsewhere.
 //!
-//! A listener's own limits, and those of the broker, may change at any time. Sources: KIP-402 (`max.connections`),
-//! KIP-612 (creation rate).
+//! A listener's own limits, and those of the broker, may change at any time. Sources: KIP-402
+//! (`max.connections`), KIP-612 (creation rate).
 use super::rate::{Rate, Windows};
 use config::{ServerConfig, Value};
 use parking_lot::Mutex;
@@ -74,7 +75,8 @@ impl Limits {
     }
 }
 
-/// How many connections leave enough file descriptors for the data, of so many that the process may have.
+/// How many connections leave enough file descriptors for the data, of so many that the process may
+/// have.
 fn for_connections(descriptors: u64) -> usize {
     let for_files = (descriptors / 4).clamp(64, 4096);
     usize::try_from(descriptors.saturating_sub(for_files))
@@ -159,7 +161,8 @@ impl Open {
         self.limits.first == Some(listener)
     }
 
-    /// Tells whoever has been silent longest to go, until those that stay are within the broker's limit.
+    /// Tells whoever has been silent longest to go, until those that stay are within the broker's
+    /// limit.
     fn make_room(&mut self) {
         while self.connections.len() - self.leaving > self.limits.total {
             let first = self.limits.first;
@@ -228,7 +231,8 @@ impl ConnectionLimits {
         own.max(rate.record(now, limits.windows, limits.rate))
     }
 
-    /// A place for one more connection of `ip`, once there is one; `None` when there are enough of that address.
+    /// A place for one more connection of `ip`, once there is one; `None` when there are enough of
+    /// that address.
     pub(crate) async fn wait_for_permit(
         self: &Arc<Self>,
         listener: usize,
@@ -258,8 +262,8 @@ impl ConnectionLimits {
             open.complained = Some(Instant::now());
             tracing::warn!(
                 connections = open.connections.len(),
-                "new connections wait until others are closed; the limit is `max.connections`, or three quarters of the limit of open \
-                 files (`ulimit -n`)"
+                "new connections wait until others are closed; the limit is `max.connections`, \
+                 or three quarters of the limit of open files (`ulimit -n`)"
             );
         }
     }

@@ -1,8 +1,9 @@
-//! Pure: how often something happens, as Kafka measures it: over windows of a fixed length, of which the last few count.
+//! Pure: how often something happens, as Kafka measures it: over windows of a fixed length, of
+//! which the last few count.
 //!
-//! A young measurement is judged as if its windows were full, so a burst may begin with the whole of what they
-//! allow. What comes above that waits until the average is below the bound again.
-//! Time is an argument. Sources: Kafka's `Rate` and `QuotaUtils`; KIP-612 (connection creation rate).
+//! A young measurement is judged as if its windows were full, so a burst may begin with the whole
+//! of what they allow. What comes above that waits until the average is below the bound again. Time
+//! is an argument. Sources: Kafka's `Rate` and `QuotaUtils`; KIP-612 (connection creation rate).
 use std::{collections::VecDeque, time::Duration};
 
 /// Over what a rate is measured (`quota.window.num`, `quota.window.size.seconds`).
@@ -34,7 +35,8 @@ pub(crate) struct Rate {
 }
 
 impl Rate {
-    /// It happens once more. Returns how long to wait so that it is not more often than `per_second`, at most one window.
+    /// It happens once more. Returns how long to wait so that it is not more often than
+    /// `per_second`, at most one window.
     pub(crate) fn record(&mut self, now: Duration, windows: Windows, per_second: i32) -> Duration {
         self.add(now, windows, 1.0);
         let bound = f64::from(per_second);

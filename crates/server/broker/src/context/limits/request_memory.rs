@@ -1,9 +1,9 @@
 //! Bounds the memory of requests that are being read or carried out (`queued.max.request.bytes`).
 //!
-//! A frame takes its share once its length is known, and gives it back when it has been answered. As long as anything
-//! is left a frame may begin, whatever its size, so the bound is exceeded by less than one request for each
-//! connection that comes at that moment; while nothing is left, nothing more is read. What a socket read brought
-//! beyond a frame's length is not counted.
+//! A frame takes its share once its length is known, and gives it back when it has been answered.
+//! As long as anything is left a frame may begin, whatever its size, so the bound is exceeded by
+//! less than one request for each connection that comes at that moment; while nothing is left,
+//! nothing more is read. What a socket read brought beyond a frame's length is not counted.
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering::AcqRel, Ordering::Acquire},

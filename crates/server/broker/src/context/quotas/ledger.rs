@@ -1,7 +1,8 @@
 //! Pure: what each group of clients has used of its quota, and how long it must wait.
 //!
-//! Mutations come in bursts, so they have a token bucket (KIP-599). Everything else is a [`Rate`] over windows. Clients choose
-//! their ids, so the number of accounts is bounded: at the limit, the half that has used least of its quota is forgotten.
+//! Mutations come in bursts, so they have a token bucket (KIP-599). Everything else is a [`Rate`]
+//! over windows. Clients choose their ids, so the number of accounts is bounded: at the limit, the
+//! half that has used least of its quota is forgotten.
 use super::rules::{Quota, QuotaType};
 use crate::context::limits::{Rate, Windows};
 use base::ColdSort;
@@ -128,7 +129,8 @@ impl Account {
     /// Returns how long the group must wait until it is within its quota, and counts that time.
     pub(super) fn throttle(&mut self) -> Duration {
         let max = match self.quota_type {
-            // One slow request, such as in a pause of the whole process, must not stall a client for long (KIP-124).
+            // One slow request, such as in a pause of the whole process, must not stall a client
+            // for long (KIP-124).
             QuotaType::Request | QuotaType::Connection => self.windows.length,
             _ => MAX_THROTTLE,
         };

@@ -1,6 +1,7 @@
 //! Pure: which quota applies to a client, and who shares it.
 //!
-//! Of the eight kinds of entity, the most specific one that has a value counts, for each type of quota by itself:
+//! Of the eight kinds of entity, the most specific one that has a value counts, for each type of
+//! quota by itself:
 //!
 //! | order | entity | one quota for |
 //! |---|---|---|
@@ -10,7 +11,8 @@
 //! | 6 | the default user | each user |
 //! | 7, 8 | the client id, or the default client id | each client id |
 //!
-//! Sources: KIP-13 (bytes), KIP-55 (users), KIP-124 (request time), KIP-599 (mutations), KIP-612 (addresses).
+//! Sources: KIP-13 (bytes), KIP-55 (users), KIP-124 (request time), KIP-599 (mutations), KIP-612
+//! (addresses).
 use ::metadata::QuotaEntity;
 use std::{collections::HashMap, net::IpAddr};
 

@@ -115,7 +115,8 @@ impl Exchange {
 
                 // Clients and scripts look for Kafka's text.
                 let message = format!(
-                    "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
+                    "Authentication failed during authentication due to invalid credentials with \
+                     SASL mechanism {}",
                     enabled.mechanism
                 );
                 Err(Failure {
@@ -273,7 +274,8 @@ async fn verify_token(
     // would escape their denials.
     if !groups_claim.is_empty() && claims["_claim_names"].get(groups_claim.as_str()).is_some() {
         let reason = format!(
-            "the token has only a link to its claim `{groups_claim}`; let the identity provider send fewer groups"
+            "the token has only a link to its claim `{groups_claim}`; let the identity provider \
+             send fewer groups"
         );
         return Err(Failure {
             name: subject,

@@ -1,9 +1,10 @@
 //! The public keys of an identity provider (JWKS), from a URL or a file.
 //!
-//! They are fetched at intervals, and when a token names an unknown key. After a failure the old keys stay. A node starts while
-//! the provider is down, and refuses all tokens until it has keys.
+//! They are fetched at intervals, and when a token names an unknown key. After a failure the old
+//! keys stay. A node starts while the provider is down, and refuses all tokens until it has keys.
 //!
-//! These settings cannot change at run time, so only the broker's file decides what is fetched or read.
+//! These settings cannot change at run time, so only the broker's file decides what is fetched or
+//! read.
 use super::login_modules::Options;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -50,7 +51,10 @@ impl KeySource {
             .as_deref()
             .filter(|url| !url.is_empty());
         let url = url.ok_or_else(|| {
-            format!("OAUTHBEARER needs the keys of the identity provider, because unsigned tokens are refused; set `{KEY}`")
+            format!(
+                "OAUTHBEARER needs the keys of the identity provider, because unsigned tokens \
+                 are refused; set `{KEY}`"
+            )
         })?;
         let endpoint = Endpoint::parse(KEY, url, options).map_err(|error| error.to_string())?;
         let (keys, interval) = match endpoint.read_file() {
@@ -77,7 +81,8 @@ impl KeySource {
         self.keys.load_full()
     }
 
-    /// Returns the keys. If the token names none of them, the provider may have a new one, so it is asked first.
+    /// Returns the keys. If the token names none of them, the provider may have a new one, so it is
+    /// asked first.
     pub(super) async fn keys_for(&self, token: &Token<'_>) -> Arc<Vec<Key>> {
         if !self.keys().iter().any(|key| token.names(key)) {
             self.fetch().await;
@@ -107,7 +112,8 @@ impl KeySource {
         }
     }
 
-    /// Waits for a fetch that begins after this call. All who wait share it. Returns whether it succeeded.
+    /// Waits for a fetch that begins after this call. All who wait share it. Returns whether it
+    /// succeeded.
     async fn fetch(&self) -> bool {
         let asked = Instant::now();
         let mut last = self.last_fetch.lock().await;
@@ -141,7 +147,8 @@ fn parse(endpoint: &Endpoint, fetched: Result<Bytes, oauth::Error>) -> Result<Ve
     jwt::read_keys(&json).map_err(|reason| format!("{endpoint} is not a JWK set: {reason}"))
 }
 
-/// Fails if a token that was issued for another service would be accepted, unless the settings allow that.
+/// Fails if a token that was issued for another service would be accepted, unless the settings
+/// allow that.
 pub(super) fn expectations(settings: &OAuthBearerConfig) -> Result<Expectations, String> {
     let issuer = settings
         .sasl_oauthbearer_expected_issuer

@@ -47,8 +47,8 @@ pub(super) struct TokenVerifier {
 /// What SCRAM needs beside the metadata.
 pub(super) struct ScramVerifier {
     pub hash: Hash,
-    /// The user of this node's login module, on a listener for controllers. The controllers must authenticate each other before
-    /// they have any metadata.
+    /// The user of this node's login module, on a listener for controllers. The controllers must
+    /// authenticate each other before they have any metadata.
     pub own_user: Option<(String, Credential)>,
     /// `delegation.token.secret.key`
     pub token_secret: Option<String>,

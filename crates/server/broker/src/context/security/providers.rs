@@ -1,6 +1,8 @@
-//! Fills in `${provider:path:key}` in the settings of TLS and SASL, so that the broker's file needs no secret (KIP-421).
+//! Fills in `${provider:path:key}` in the settings of TLS and SASL, so that the broker's file needs
+//! no secret (KIP-421).
 //!
-//! Only values of the broker's own file are filled in. Otherwise whoever may change a setting could read any file or variable.
+//! Only values of the broker's own file are filled in. Otherwise whoever may change a setting could
+//! read any file or variable.
 use config::{Properties, Scope};
 use std::{env, fs, path::Path};
 
@@ -84,8 +86,9 @@ fn look_up(provider: &str, class: &str, reference: &str) -> Result<String, Strin
                 .ok_or_else(|| format!("{path} has no `{key}`"))
         }
         _ => Err(format!(
-            "`config.providers.{provider}.class` cannot be `{class}`: expected FileConfigProvider, DirectoryConfigProvider or \
-             EnvVarConfigProvider of the package org.apache.kafka.common.config.provider"
+            "`config.providers.{provider}.class` cannot be `{class}`: expected \
+             FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider of the package \
+             org.apache.kafka.common.config.provider"
         )),
     }
 }

@@ -1,4 +1,5 @@
-//! The TLS of one listener: its certificate, whom it trusts, and which certificate may replace the present one.
+//! The TLS of one listener: its certificate, whom it trusts, and which certificate may replace the
+//! present one.
 use crate::context::principal::Principal;
 use config::SslConfig;
 use host::clock;
@@ -46,7 +47,8 @@ impl ListenerTls {
             return Err("TLS needs a certificate; set `ssl.keystore.location`".to_owned());
         }
 
-        // Anybody can get a certificate for some name from the issuers that the operating system trusts.
+        // Anybody can get a certificate for some name from the issuers that the operating system
+        // trusts.
         if client_auth != ClientAuth::None && matches!(stores.roots, Roots::System) {
             return Err(
                 "`ssl.client.auth` needs the issuers of the clients; set `ssl.truststore.location`"
@@ -114,7 +116,8 @@ impl ListenerTls {
         self.users.identify(&certificate).map(Principal::from)
     }
 
-    /// A node starts with these, because a restart must not fail when the old process would have gone on.
+    /// A node starts with these, because a restart must not fail when the old process would have
+    /// gone on.
     pub(super) fn warn_about_problems(&self, listener: &str) {
         if let Some(reason) = self.invalidity().or_else(|| self.distrust()) {
             tracing::warn!(listener, reason, "connections with TLS may fail");
@@ -135,7 +138,8 @@ impl ListenerTls {
             self.invalidity().map_or(Ok(()), Err)?;
             if new.subject != before.subject && !ssl.ssl_allow_dn_changes {
                 return Err(format!(
-                    "the new certificate is for `{}`, not for `{}`; to allow that, set `ssl.allow.dn.changes=true`",
+                    "the new certificate is for `{}`, not for `{}`; to allow that, set \
+                     `ssl.allow.dn.changes=true`",
                     new.subject, before.subject
                 ));
             }
@@ -146,7 +150,8 @@ impl ListenerTls {
                 .find(|name| !kept.contains(name));
             if let Some(name) = lost.filter(|_| !ssl.ssl_allow_san_changes) {
                 return Err(format!(
-                    "the new certificate lacks the name `{name}`; to allow that, set `ssl.allow.san.changes=true`"
+                    "the new certificate lacks the name `{name}`; to allow that, set \
+                     `ssl.allow.san.changes=true`"
                 ));
             }
         }
@@ -173,7 +178,8 @@ impl ListenerTls {
     fn distrust(&self) -> Option<String> {
         self.distrust.as_ref().map(|error| {
             format!(
-                "nodes with this trust store would refuse this node's certificate ({error}); add its issuer to the trust stores first"
+                "nodes with this trust store would refuse this node's certificate ({error}); add \
+                 its issuer to the trust stores first"
             )
         })
     }
@@ -223,7 +229,8 @@ pub(super) fn stores(ssl: &SslConfig) -> Result<Tls, String> {
             .any(|known| known.eq_ignore_ascii_case(kind))
         {
             return Err(format!(
-                "`ssl.{key}.type` cannot be `{kind}`: expected JKS, PKCS12 or PEM; convert the store with `keytool -importkeystore`"
+                "`ssl.{key}.type` cannot be `{kind}`: expected JKS, PKCS12 or PEM; convert the \
+                 store with `keytool -importkeystore`"
             ));
         }
     }
@@ -276,7 +283,8 @@ pub(super) fn stores(ssl: &SslConfig) -> Result<Tls, String> {
     })
 }
 
-/// Puts the markers of PEM on lines of their own. In a properties file, lines that end in a backslash become one line.
+/// Puts the markers of PEM on lines of their own. In a properties file, lines that end in a
+/// backslash become one line.
 fn with_line_breaks(pem: &str) -> String {
     let parts = pem
         .split("-----")

@@ -36,7 +36,8 @@ impl GroupEvents {
                 tracing::info!(%group, %member, "a member was removed because its session timed out");
             }
             Event::RebalanceTimedOut(member) => {
-                tracing::info!(%group, %member, "a member was removed because it did not rebalance within its max.poll.interval.ms");
+                tracing::info!(%group, %member, "a member was removed because it did not rebalance within its \
+                     max.poll.interval.ms");
             }
             Event::Converted(group_type) => {
                 tracing::info!(%group, "a running group has become a {group_type} group");

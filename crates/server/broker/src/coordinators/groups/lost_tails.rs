@@ -8,8 +8,9 @@ use std::sync::atomic::Ordering::Relaxed;
 impl GroupCoordinator {
     /// Moves offsets back at which the group would skip new records.
     ///
-    /// An offset stays while its partition has no leader that responds. It also stays if nothing was written since the election: it
-    /// may have been committed beyond the end on purpose, and a fetch gets OFFSET_OUT_OF_RANGE.
+    /// An offset stays while its partition has no leader that responds. It also stays if nothing
+    /// was written since the election: it may have been committed beyond the end on purpose, and a
+    /// fetch gets OFFSET_OUT_OF_RANGE.
     pub(crate) async fn rewind_offsets(&self, group_id: &GroupId) -> Result<(), Failure> {
         let image = self.node.image();
         if image.all_unclean_elections().next().is_none() {
@@ -64,7 +65,8 @@ impl GroupCoordinator {
             self.epoch_ends.rewinds.fetch_add(1, Relaxed);
             tracing::warn!(
                 group = %group_id, topic = %committed.topic, partition = committed.partition, from = %committed.offset, %to,
-                "a partition has lost its tail, so a committed offset goes back to where the log was truncated"
+                "a partition has lost its tail, so a committed offset goes back to where the log \
+                 was truncated"
             );
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! Runs the pattern searches of consumer groups off their shards.
 //!
-//! One search runs at a time, for a short slice, and then queues again. So patterns take at most one core, and an
-//! expensive one delays only its own group.
+//! One search runs at a time, for a short slice, and then queues again. So patterns take at most
+//! one core, and an expensive one delays only its own group.
 use crate::{context::tasks, coordinators::runtime::CoordinatorShard};
 use base::LeaderEpoch;
 use group::{GroupId, GroupOperation, GroupShard, consumer::PatternSearch};
@@ -34,7 +34,8 @@ impl PatternSearcher {
         })
     }
 
-    /// Starts a search, unless the group has one already. It asks again when it gets that one's result.
+    /// Starts a search, unless the group has one already. It asks again when it gets that one's
+    /// result.
     pub(super) fn start(
         self: &Arc<Self>,
         shard: &Arc<CoordinatorShard<GroupShard>>,

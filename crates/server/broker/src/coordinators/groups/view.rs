@@ -1,4 +1,5 @@
-//! Keeps the groups' view of the cluster in step with the metadata, at a cost that depends on the change alone.
+//! Keeps the groups' view of the cluster in step with the metadata, at a cost that depends on the
+//! change alone.
 use crate::{
     cluster::dynamic_config,
     context::{NodeContext, config_view},
@@ -18,7 +19,8 @@ pub(super) fn initial(node: &NodeContext) -> Cluster {
     cluster
 }
 
-/// Returns `None` if the changes do not concern groups, as those of leaders and in-sync replicas do not.
+/// Returns `None` if the changes do not concern groups, as those of leaders and in-sync replicas do
+/// not.
 pub(super) fn updated(
     before: &Cluster,
     node: &NodeContext,

@@ -58,8 +58,8 @@ impl ShareCoordinator {
         }
     }
 
-    /// Puts operations into the order of their shards now, unless they read state that must be checked first. The returned future
-    /// waits for their results.
+    /// Puts operations into the order of their shards now, unless they read state that must be
+    /// checked first. The returned future waits for their results.
     pub(crate) fn begin_all(
         self: &Arc<Self>,
         group_id: &GroupId,
@@ -87,11 +87,13 @@ impl ShareCoordinator {
         let coordinator = self.clone();
         Box::pin(async move {
             let failed = coordinator.rewind(checks).await;
-            // A read would store its leader epoch, and so end the checks. A summary changes nothing.
+            // A read would store its leader epoch, and so end the checks. A summary changes
+            // nothing.
             for operation in &mut operations {
                 if matches!(operation, Ok((key, Operation::Read(_))) if failed.contains(&(key.topic_id, key.partition)))
                 {
-                    let message = "the share coordinator could not compare the state with the log of the partition";
+                    let message = "the share coordinator could not compare the state with the log of the \
+                         partition";
                     *operation = Err(ShareError::new(
                         ErrorCode::COORDINATOR_NOT_AVAILABLE,
                         message,

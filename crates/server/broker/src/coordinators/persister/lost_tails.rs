@@ -1,7 +1,8 @@
 //! Compares share state with its partition before it is read in a new leader epoch.
 //!
-//! If the partition has lost its tail, new records take offsets that the group has completed. A share consumer cannot notice that, so
-//! the coordinator moves the state back to where the log was cut.
+//! If the partition has lost its tail, new records take offsets that the group has completed. A
+//! share consumer cannot notice that, so the coordinator moves the state back to where the log was
+//! cut.
 use super::{ShareCoordinator, ShareError};
 use crate::coordinators::runtime::CoordinatorShard;
 use ::metadata::MetadataImage;
@@ -61,7 +62,8 @@ impl ShareCoordinator {
             ));
         }
 
-        // Kafka and earlier releases can store an outdated epoch. So without a cause for a loss, only the end of the log counts.
+        // Kafka and earlier releases can store an outdated epoch. So without a cause for a loss,
+        // only the end of the log counts.
         let has_cause = had_unclean_election(&image, &key, extent)
             || partition.replicas.len() == 1 && extent.is_epoch_current;
         let bound = if has_cause {
@@ -77,7 +79,8 @@ impl ShareCoordinator {
         }))
     }
 
-    /// Gives a share partition a new state if the shard may have lost the former one. Its group would never ask for another.
+    /// Gives a share partition a new state if the shard may have lost the former one. Its group
+    /// would never ask for another.
     pub(super) fn replace_lost_state(
         &self,
         shard: &Arc<CoordinatorShard<StateShard>>,
@@ -86,7 +89,8 @@ impl ShareCoordinator {
         if shard.partition.last_loss(&self.node.image()).is_some()
             && shard.inspect(|state| state.extent(key)) == Some(None)
         {
-            tracing::warn!(%key, "a share partition has no state after its coordinator's log lost its tail; it begins by share.auto.offset.reset");
+            tracing::warn!(%key, "a share partition has no state after its coordinator's log lost its tail; it \
+                 begins by share.auto.offset.reset");
             let initialize = Operation::Initialize {
                 state_epoch: 0,
                 start_offset: Offset::NONE,
@@ -95,7 +99,8 @@ impl ShareCoordinator {
         }
     }
 
-    /// Rewinds the states that reach into a lost tail. Returns the partitions that could not be checked or rewound.
+    /// Rewinds the states that reach into a lost tail. Returns the partitions that could not be
+    /// checked or rewound.
     pub(super) async fn rewind(&self, checks: Vec<Check>) -> BTreeSet<PartitionId> {
         let id = |key: &ShareKey| (key.topic_id, key.partition);
         let ends = self
@@ -142,7 +147,8 @@ impl ShareCoordinator {
         let topic = self.node.image().topic(key.topic_id)?.name.clone();
         tracing::warn!(
             group = %key.group_id, %topic, partition = key.partition, from = %extent.end, to = %end,
-            "a partition has lost its tail, so a share group goes back to where the log was truncated"
+            "a partition has lost its tail, so a share group goes back to where the log was \
+             truncated"
         );
         Some(())
     }

@@ -1,7 +1,7 @@
 //! Rebuilds a shard's state from its partition.
 //!
-//! Damaged and lost records are passed over only if no other replica is about to lead. What a coordinator decides on an incomplete
-//! state is replicated, and stays.
+//! Damaged and lost records are passed over only if no other replica is about to lead. What a
+//! coordinator decides on an incomplete state is replicated, and stays.
 use crate::partitions::partition::Partition;
 use bytes::Bytes;
 use coordinator::{
@@ -11,7 +11,8 @@ use records::{Batches, ControlRecord, RecordBatch};
 use std::{sync::Arc, time::Instant};
 use storage::Read;
 
-/// Replays the log up to its present end, reading `max_bytes` at once or one larger batch, unless `is_closed` says that nobody wants it any more.
+/// Replays the log up to its present end, reading `max_bytes` at once or one larger batch, unless
+/// `is_closed` says that nobody wants it any more.
 ///
 /// Returns `None` if the log lacks records that another replica may have.
 pub(super) fn load<C: Coordinator>(

@@ -103,7 +103,8 @@ impl<C: StateMachine> CoordinatorShard<C> {
         })
     }
 
-    /// Loads the partition into the state machine, and serves until the shard is closed. An empty partition is served at once.
+    /// Loads the partition into the state machine, and serves until the shard is closed. An empty
+    /// partition is served at once.
     pub(super) fn start(self: Arc<Self>, new_state_machine: &Factory<C>, threads: &Threads) {
         let log = &self.partition.log;
         if log.log_start_offset() == log.log_end_offset() {
@@ -116,7 +117,8 @@ impl<C: StateMachine> CoordinatorShard<C> {
         }
     }
 
-    /// Gives a request its place in the shard's order now. The returned future waits for the response.
+    /// Gives a request its place in the shard's order now. The returned future waits for the
+    /// response.
     pub(crate) fn submit(
         self: &Arc<Self>,
         request: C::Request,
@@ -135,13 +137,14 @@ impl<C: StateMachine> CoordinatorShard<C> {
         })
     }
 
-    /// Submits a request whose response nobody waits for. While the shard loads, the request is kept until it has.
+    /// Submits a request whose response nobody waits for. While the shard loads, the request is
+    /// kept until it has.
     pub(crate) fn notify(self: &Arc<Self>, request: C::Request) {
         self.notify_with(request, Flush::Immediate);
     }
 
-    /// Like [`Self::notify`], for records that the state machine would write again after a crash. They share the flush of the next
-    /// request that waits for the log.
+    /// Like [`Self::notify`], for records that the state machine would write again after a crash.
+    /// They share the flush of the next request that waits for the log.
     pub(crate) fn notify_unflushed(self: &Arc<Self>, request: C::Request) {
         self.notify_with(request, Flush::Deferred);
     }
@@ -154,7 +157,8 @@ impl<C: StateMachine> CoordinatorShard<C> {
         });
     }
 
-    /// Appends a transaction's marker and shows it to the state machine, between two turns. Returns the offset after it.
+    /// Appends a transaction's marker and shows it to the state machine, between two turns. Returns
+    /// the offset after it.
     pub(crate) fn append_marker(&self, marker: &Marker) -> Result<Offset, ErrorCode> {
         let mut inner = self.inner.lock();
         // A marker behind the end that a load reads up to would never be replayed.
@@ -168,7 +172,8 @@ impl<C: StateMachine> CoordinatorShard<C> {
         Ok(end)
     }
 
-    /// Reads from the state machine what need not be committed, such as metrics. `None` while it loads.
+    /// Reads from the state machine what need not be committed, such as metrics. `None` while it
+    /// loads.
     pub(crate) fn inspect<T>(&self, read: impl FnOnce(&C) -> T) -> Option<T> {
         self.inner
             .lock()
@@ -193,7 +198,8 @@ impl<C: StateMachine> CoordinatorShard<C> {
         self.closed.load(Ordering::Acquire)
     }
 
-    /// Hands out the effects after it has released the lock, so that their handler can submit requests.
+    /// Hands out the effects after it has released the lock, so that their handler can submit
+    /// requests.
     fn with_lock<T>(self: &Arc<Self>, work: impl FnOnce(&mut Inner<C>) -> T) -> T {
         let mut inner = self.inner.lock();
         let result = work(&mut inner);
@@ -241,7 +247,8 @@ impl<C: StateMachine> CoordinatorShard<C> {
             let retry_in_ms = pause.as_millis();
             tracing::error!(partition, %error, retry_in_ms, "{name} state cannot be loaded");
             {
-                // Notifications must not pile up. The next state machine begins with the cluster as it is then.
+                // Notifications must not pile up. The next state machine begins with the cluster as
+                // it is then.
                 let mut inner = self.inner.lock();
                 inner.has_failed = true;
                 inner.deferred.clear();
@@ -373,7 +380,8 @@ impl<C: StateMachine> Inner<C> {
             shard.partition.request_flush();
         }
 
-        // A time that is no longer needed stays. Otherwise each request would wake the task to tell it its commit deadline.
+        // A time that is no longer needed stays. Otherwise each request would wake the task to tell
+        // it its commit deadline.
         let planned = self.wake_at.filter(|at| *at > now.instant);
         self.wake_at = [driver.wake_at(), self.flush_at, planned]
             .into_iter()
@@ -452,7 +460,8 @@ impl coordinator::Log for PartitionLog<'_> {
                 | storage::Error::NoLog(_)
                 | storage::Error::StaleLeaderEpoch { .. },
             ) => Err(Refusal::NotLeader),
-            // The transaction has ended since it passed its gate. The client retries, and the gate tells it why.
+            // The transaction has ended since it passed its gate. The client retries, and the gate
+            // tells it why.
             Err(storage::Error::Producer(_)) => Err(Refusal::NotLeader),
             Err(error) => {
                 let name = self.options.name;

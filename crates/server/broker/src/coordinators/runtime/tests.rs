@@ -1,4 +1,5 @@
-//! The runtime with another coordinator than that of groups: a counter whose effects come back as requests.
+//! The runtime with another coordinator than that of groups: a counter whose effects come back as
+//! requests.
 use super::*;
 use crate::testing::TestServer;
 use base::Offset;
@@ -104,7 +105,8 @@ async fn read(shard: &Arc<CoordinatorShard<Counter>>) -> Result<u32, Error> {
     shard.submit(Request::Read)?.await
 }
 
-/// With `os`, an effect is committed within the step that has it. With `flush`, the shard's task finds it later.
+/// With `os`, an effect is committed within the step that has it. With `flush`, the shard's task
+/// finds it later.
 #[tokio::test(flavor = "multi_thread")]
 async fn effects_come_back_as_requests_until_the_shard_is_replaced() {
     let server = TestServer::start(&[]).await;

@@ -1,10 +1,11 @@
 //! Writes the records that a share group has given up to its dead letter queue (KIP-1191).
 //!
-//! A record is stored as archiving before its dead letter is written, and as archived afterwards. So after a failover a
-//! dead letter can be written twice, but is never missing.
+//! A record is stored as archiving before its dead letter is written, and as archived afterwards.
+//! So after a failover a dead letter can be written twice, but is never missing.
 //!
-//! An outage of the queue is waited out, and the window of the partition stands still meanwhile. If the settings do not
-//! allow the write, the records are archived without dead letters, as in Kafka, and that is logged and counted.
+//! An outage of the queue is waited out, and the window of the partition stands still meanwhile. If
+//! the settings do not allow the write, the records are archived without dead letters, as in Kafka,
+//! and that is logged and counted.
 mod batch;
 
 use self::batch::{DeadLetterBatch, Originals};
@@ -167,7 +168,8 @@ impl DeadLetterWriter {
         let prefix = &config.errors_deadletterqueue_topic_name_prefix;
         if name.is_empty() || name.starts_with("__") || !name.starts_with(prefix.as_str()) {
             return refused(format!(
-                "`{name}` cannot be a dead letter queue; set errors.deadletterqueue.topic.name to a name that begins with `{prefix}`"
+                "`{name}` cannot be a dead letter queue; set errors.deadletterqueue.topic.name \
+                 to a name that begins with `{prefix}`"
             ));
         }
 
@@ -178,7 +180,8 @@ impl DeadLetterWriter {
             self.create(name).await?;
         } else {
             return refused(format!(
-                "topic `{name}` does not exist; create it, or set errors.deadletterqueue.auto.create.topics.enable=true"
+                "topic `{name}` does not exist; create it, or set \
+                 errors.deadletterqueue.auto.create.topics.enable=true"
             ));
         }
 
@@ -190,7 +193,8 @@ impl DeadLetterWriter {
             .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
         if !topic.config.errors_deadletterqueue_group_enable {
             return refused(format!(
-                "topic `{name}` takes no dead letters; set errors.deadletterqueue.group.enable=true for it"
+                "topic `{name}` takes no dead letters; set \
+                 errors.deadletterqueue.group.enable=true for it"
             ));
         }
         Ok(topic)

@@ -1,7 +1,8 @@
 //! Acquires records for one ShareFetch, and waits for them if need be.
 //!
-//! Nothing is locked while a fetch waits, and it returns as soon as it has acquired anything. The log is read in growing
-//! pieces, because it is not known beforehand how many bytes the requested number of records has.
+//! Nothing is locked while a fetch waits, and it returns as soon as it has acquired anything. The
+//! log is read in growing pieces, because it is not known beforehand how many bytes the requested
+//! number of records has.
 use super::{SharePartitions, partition::LoadedPartition, reading};
 use crate::{
     coordinators::persister::ShareError,
@@ -262,7 +263,8 @@ impl Fetch<'_> {
             });
             piece.add_to(&mut records, |span| acquisition.includes(&span.offsets));
             if piece_bytes == MAX_PIECE_BYTES {
-                // A long stretch of aborted records must not hold up the other connections of this thread.
+                // A long stretch of aborted records must not hold up the other connections of this
+                // thread.
                 tokio::task::yield_now().await;
             }
             piece_bytes = MAX_PIECE_BYTES.min(piece_bytes * 2);

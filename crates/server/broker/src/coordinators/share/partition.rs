@@ -115,7 +115,8 @@ struct State {
 }
 
 impl State {
-    /// Takes over the partition's leader epoch. Returns `false` if one was skipped, in which another broker may have led.
+    /// Takes over the partition's leader epoch. Returns `false` if one was skipped, in which
+    /// another broker may have led.
     fn follow_epoch(&mut self, partition: &Partition) -> bool {
         let epoch = partition.leader_epoch();
         let is_unbroken = epoch.0.saturating_sub(self.leader_epoch.0) <= 1;
@@ -157,7 +158,8 @@ impl LoadedPartition {
         continues
     }
 
-    /// Returns the epoch with which the state is read and written. The coordinator relies on it that no stored offset is of a later one.
+    /// Returns the epoch with which the state is read and written. The coordinator relies on it
+    /// that no stored offset is of a later one.
     pub(super) fn leader_epoch(&self) -> Result<LeaderEpoch, ErrorCode> {
         let mut state = self.state.lock();
         state
@@ -185,7 +187,8 @@ impl LoadedPartition {
         self.state.lock().locks.as_ref().map(look)
     }
 
-    /// Changes the locks, and wakes whoever must know. Returns `None` while it loads and after it is closed.
+    /// Changes the locks, and wakes whoever must know. Returns `None` while it loads and after it
+    /// is closed.
     pub(super) fn update<T>(
         &self,
         change: impl FnOnce(&mut SharePartition, &Limits) -> T,
@@ -226,8 +229,8 @@ impl LoadedPartition {
         self.waiters.wake_all();
     }
 
-    /// Has the state compared with that of the share coordinator before anything more is acquired. An administrator may
-    /// have replaced it while the group was empty.
+    /// Has the state compared with that of the share coordinator before anything more is acquired.
+    /// An administrator may have replaced it while the group was empty.
     pub(super) fn request_verification(&self) {
         self.state.lock().verifications_requested += 1;
         self.has_work.notify_one();
@@ -265,12 +268,14 @@ impl LoadedPartition {
                 .unwrap_or_else(|| ErrorCode::NOT_LEADER_OR_FOLLOWER.into())),
             Err(_) => Err(ShareError::new(
                 ErrorCode::COORDINATOR_NOT_AVAILABLE,
-                "the share coordinator has not stored the acknowledgements in time; it may still do so",
+                "the share coordinator has not stored the acknowledgements in time; it may still \
+                 do so",
             )),
         }
     }
 
-    /// Closes it if no fetch has come since the last call and nothing would be lost. Returns whether it did.
+    /// Closes it if no fetch has come since the last call and nothing would be lost. Returns
+    /// whether it did.
     pub(super) fn close_if_unused(&self) -> bool {
         let mut state = self.state.lock();
         let is_unused = !std::mem::take(&mut state.is_used)

@@ -45,7 +45,8 @@ pub(super) async fn read(
     }
 }
 
-/// The same without waiting for a remote tier. The partition's waiters are woken when its records have come.
+/// The same without waiting for a remote tier. The partition's waiters are woken when its records
+/// have come.
 pub(super) async fn read_available(
     partition: &Arc<Partition>,
     read: Read,
@@ -76,7 +77,8 @@ async fn read_local(
     .await
 }
 
-/// Whether this read would leave records behind, and how many bytes it would return. Nothing is copied.
+/// Whether this read would leave records behind, and how many bytes it would return. Nothing is
+/// copied.
 pub(super) async fn measure(
     partition: &Arc<Partition>,
     read: Read,
@@ -111,7 +113,8 @@ fn read_piece(partition: &Partition, read: Read, read_committed: bool) -> Result
             .transpose()?;
         Ok::<_, Error>((found, aborted.unwrap_or_default()))
     })?;
-    // The last records may be gone. If no other replica is about to lead with them, the group goes past their offsets.
+    // The last records may be gone. If no other replica is about to lead with them, the group goes
+    // past their offsets.
     if found.size == 0 && read.min_one_batch && !(log.has_gap() && partition.has_others_in_sync()) {
         found = log.cover_gap(read)?.unwrap_or_default();
     }
@@ -163,7 +166,8 @@ fn piece_of((found, aborted): TierRecords, read_committed: bool) -> Result<Piece
 }
 
 impl Piece {
-    /// Adds some of the batches to a response. A small part is copied, so that it does not keep the whole piece in memory.
+    /// Adds some of the batches to a response. A small part is copied, so that it does not keep the
+    /// whole piece in memory.
     pub(super) fn add_to(self, records: &mut RecordBytes, is_wanted: impl Fn(&BatchSpan) -> bool) {
         let wanted = self
             .batches

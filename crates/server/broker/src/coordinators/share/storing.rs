@@ -1,7 +1,8 @@
 //! The task of a share partition: loads its state, stores its changes and times its locks out.
 //!
-//! One write is in flight at a time, and the next takes everything that has changed meanwhile. While the share
-//! coordinator is unavailable the task keeps trying. Any other error closes the partition.
+//! One write is in flight at a time, and the next takes everything that has changed meanwhile.
+//! While the share coordinator is unavailable the task keeps trying. Any other error closes the
+//! partition.
 use super::{
     dead_letters::DeadLetterWriter,
     partition::{LoadedPartition, Shared},
@@ -24,7 +25,8 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// Time between two looks at whether the partition is still used, led here, and of the current state epoch.
+/// Time between two looks at whether the partition is still used, led here, and of the current
+/// state epoch.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(30);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
@@ -73,7 +75,8 @@ struct Task<'a> {
     shared: &'a Arc<Shared>,
     loaded: &'a Arc<LoadedPartition>,
     writer: Arc<DeadLetterWriter>,
-    /// To the task that writes dead letters, once there have been some. The window bounds what waits in it.
+    /// To the task that writes dead letters, once there have been some. The window bounds what
+    /// waits in it.
     dead_letters: Option<mpsc::UnboundedSender<DeadLetters>>,
     /// `None` until the state is loaded.
     stored: Option<Stored>,
@@ -187,7 +190,8 @@ impl Task<'_> {
             .execute(Operation::Read(loaded.leader_epoch()?))
             .await?;
         if state.start_offset == Offset::NONE {
-            // Stored at once. Otherwise the next leader would apply `latest` again, and skip what came in between.
+            // Stored at once. Otherwise the next leader would apply `latest` again, and skip what
+            // came in between.
             state.start_offset = self.reset_offset().await?;
             let first = ShareState {
                 leader_epoch: loaded.leader_epoch()?,
@@ -246,9 +250,9 @@ impl Task<'_> {
         Ok(found.map_or(latest, |found| found.offset.min(latest)))
     }
 
-    /// Whether nobody else has written the state. A group that is created again repeats a state epoch if its coordinator
-    /// is a broker of Apache Kafka, so the progress counts too. It may be ahead of what is
-    /// known: a failed write can have been stored.
+    /// Whether nobody else has written the state. A group that is created again repeats a state
+    /// epoch if its coordinator is a broker of Apache Kafka, so the progress counts too. It may be
+    /// ahead of what is known: a failed write can have been stored.
     async fn is_current(&self, stored: Stored) -> Result<bool, ShareError> {
         let found = self.execute(Operation::Summarize).await?;
         let start_offset = self
@@ -281,7 +285,8 @@ impl Task<'_> {
             ));
             sender
         });
-        // The receiver goes only when the partition is closed. Whoever loads it next sends the records.
+        // The receiver goes only when the partition is closed. Whoever loads it next sends the
+        // records.
         let _ = sender.send(letters);
     }
 }

@@ -1,8 +1,9 @@
 //! The gate before the first append of a transaction to a partition (KIP-890).
 //!
-//! The leader asks the transaction's coordinator, here or on another broker. With version 2 it has the partition added, and with
-//! version 1 it checks that the producer has done so. Later batches of the transaction pass without a request. The log notices
-//! if the transaction ends meanwhile: see [`storage::Admission`].
+//! The leader asks the transaction's coordinator, here or on another broker. With version 2 it has
+//! the partition added, and with version 1 it checks that the producer has done so. Later batches
+//! of the transaction pass without a request. The log notices if the transaction ends meanwhile:
+//! see [`storage::Admission`].
 use super::TransactionCoordinator;
 use crate::{
     context::internal_topics::{TRANSACTIONS_TOPIC, coordinator_of},
@@ -46,8 +47,9 @@ pub(crate) struct GatedPartition {
 impl TransactionCoordinator {
     /// Returns for each batch NONE if it may be appended now, or why not.
     ///
-    /// The errors are NOT_LEADER_OR_FOLLOWER, INVALID_PRODUCER_EPOCH, INVALID_PRODUCER_ID_MAPPING, INVALID_REQUEST,
-    /// TRANSACTION_ABORTABLE, CONCURRENT_TRANSACTIONS, and COORDINATOR_NOT_AVAILABLE for all that a retry can cure.
+    /// The errors are NOT_LEADER_OR_FOLLOWER, INVALID_PRODUCER_EPOCH, INVALID_PRODUCER_ID_MAPPING,
+    /// INVALID_REQUEST, TRANSACTION_ABORTABLE, CONCURRENT_TRANSACTIONS, and
+    /// COORDINATOR_NOT_AVAILABLE for all that a retry can cure.
     pub(crate) async fn admit(
         self: &Arc<Self>,
         entrant: &Entrant,
@@ -205,7 +207,8 @@ fn codes_of(partitions: &Partitions, reply: &Result<Reply, txn::Error>) -> Parti
         .collect_map()
 }
 
-/// Reduces the response of a coordinator, or its absence, to the errors that [`TransactionCoordinator::admit`] names.
+/// Reduces the response of a coordinator, or its absence, to the errors that
+/// [`TransactionCoordinator::admit`] names.
 fn normalized(code: Option<ErrorCode>) -> ErrorCode {
     match code {
         Some(ErrorCode::PRODUCER_FENCED) => ErrorCode::INVALID_PRODUCER_EPOCH,

@@ -1,8 +1,10 @@
-//! Ends transactions for which no marker will come, because their partition or their coordinator has lost its tail.
+//! Ends transactions for which no marker will come, because their partition or their coordinator
+//! has lost its tail.
 //!
-//! The producer's next marker would otherwise end such a transaction, too, and might commit aborted records. So a transaction that
-//! is older than an unclean election is *in doubt*: its partition takes no batch and no marker of that producer until the
-//! coordinator has responded. So is one that was open at a kill, if no other replica confirms the end of the log.
+//! The producer's next marker would otherwise end such a transaction, too, and might commit aborted
+//! records. So a transaction that is older than an unclean election is *in doubt*: its partition
+//! takes no batch and no marker of that producer until the coordinator has responded. So is one
+//! that was open at a kill, if no other replica confirms the end of the log.
 use super::{TransactionCoordinator, inquiry::Error};
 use crate::{
     context::{internal_topics::TRANSACTIONS_TOPIC, tasks},
@@ -26,7 +28,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// How likely it is that the partition has lost the marker of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MarkerLoss {
-    /// Its records were flushed, only the process was killed, or the unclean election was that of a coordinator.
+    /// Its records were flushed, only the process was killed, or the unclean election was that of a
+    /// coordinator.
     Unlikely,
     Possible,
     /// The producer has begun a transaction in a later epoch.
@@ -40,7 +43,8 @@ struct Doubt {
 }
 
 impl TransactionCoordinator {
-    /// Finds the transactions that these changes put in doubt. Call it before requests can see the table.
+    /// Finds the transactions that these changes put in doubt. Call it before requests can see the
+    /// table.
     pub(crate) fn review(
         self: &Arc<Self>,
         table: &TopicTable,
@@ -117,7 +121,8 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Returns whether a producer that its coordinator has confirmed must wait, because a transaction of an earlier epoch is open.
+    /// Returns whether a producer that its coordinator has confirmed must wait, because a
+    /// transaction of an earlier epoch is open.
     pub(super) fn finds_earlier_transaction(
         self: &Arc<Self>,
         partition: &Arc<Partition>,
@@ -184,7 +189,8 @@ impl Doubt {
             tokio::time::sleep(backoff).await;
             if (MAX_BACKOFF / 2..MAX_BACKOFF).contains(&backoff) {
                 let partition = self.partition.log.partition();
-                tracing::warn!(%partition, %producer_id, "a transaction is in doubt after a crash or an unclean election; it waits for its coordinator and for enough in-sync replicas");
+                tracing::warn!(%partition, %producer_id, "a transaction is in doubt after a crash or an unclean election; it waits \
+                     for its coordinator and for enough in-sync replicas");
             }
             backoff = MAX_BACKOFF.min(backoff * 2);
         }
@@ -214,14 +220,16 @@ impl Doubt {
         let end = match coordinator.inquire(&inquiry).await {
             Ok(Resolution::Pending) => {
                 if inquiry.may_lack_marker {
-                    tracing::warn!(%partition, %producer_id, "a transaction goes on after an unclean election; it may have lost records here");
+                    tracing::warn!(%partition, %producer_id, "a transaction goes on after an unclean election; it may have lost \
+                         records here");
                 }
                 return true;
             }
             Ok(Resolution::End(end)) => end,
             Err(Error::Unavailable) => return false,
             Err(Error::Unsupported) if self.loss != MarkerLoss::Certain => {
-                tracing::warn!(%partition, %producer_id, "a transaction may have lost its marker, and its coordinator does not tell; run `mainstem txn find-hanging`");
+                tracing::warn!(%partition, %producer_id, "a transaction may have lost its marker, and its coordinator does not tell; \
+                     run `mainstem txn find-hanging`");
                 return true;
             }
             Ok(Resolution::Unknown) | Err(Error::Unsupported) => EndOfTransaction::Abort,

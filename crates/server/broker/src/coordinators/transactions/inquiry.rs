@@ -1,7 +1,8 @@
 //! Asks the coordinators what became of a transaction that is open in a partition.
 //!
-//! A partition knows no transactional ids, so all shards are asked. Kafka has no such request. An inquiry travels as a key of
-//! DescribeConfigs, for which Kafka and earlier releases return no entry.
+//! A partition knows no transactional ids, so all shards are asked. Kafka has no such request. An
+//! inquiry travels as a key of DescribeConfigs, for which Kafka and earlier releases return no
+//! entry.
 use super::TransactionCoordinator;
 use crate::context::internal_topics::TRANSACTIONS_TOPIC;
 use ::metadata::ConfigResourceType;
@@ -12,7 +13,8 @@ use std::collections::BTreeMap;
 use txn::{Inquiry, Reply, Request, Resolution};
 use wire::Text;
 
-/// The first word of a key. It is followed by the shard, its leader epoch, and the fields of the [`Inquiry`].
+/// The first word of a key. It is followed by the shard, its leader epoch, and the fields of the
+/// [`Inquiry`].
 pub(crate) const INQUIRY: &str = "mainstem.transaction.inquiry ";
 const VALUES: [(Resolution, &str); 4] = [
     (Resolution::Unknown, "unknown"),
@@ -104,7 +106,8 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Returns the value for a key. A shard of another leader epoch gives none, because its state may be outdated.
+    /// Returns the value for a key. A shard of another leader epoch gives none, because its state
+    /// may be outdated.
     pub(crate) async fn answer_inquiry(&self, key: &str) -> Option<Text> {
         let (index, leader_epoch, inquiry) = parse(key)?;
         let shard = self
@@ -132,7 +135,8 @@ fn key(shard: i32, leader_epoch: LeaderEpoch, inquiry: &Inquiry) -> Text {
     let id = producer.id.0;
     let epoch = producer.epoch.0;
     format!(
-        "{INQUIRY}{shard} {leader_epoch} {id} {epoch} {topic} {partition} {timestamp_ms} {may_lack_marker}"
+        "{INQUIRY}{shard} {leader_epoch} {id} {epoch} {topic} {partition} {timestamp_ms} \
+         {may_lack_marker}"
     )
     .into()
 }

@@ -1,9 +1,12 @@
-//! Pure: remembers what became of the logs that were cleaned, and decides when one may be tried again.
+//! Pure: remembers what became of the logs that were cleaned, and decides when one may be tried
+//! again.
 //!
-//! A log that could not be cleaned gets another try after a pause. The pause doubles with each failure, and it is longer if
-//! the log itself is the cause: such a log counts as uncleanable, as in Kafka.
+//! A log that could not be cleaned gets another try after a pause. The pause doubles with each
+//! failure, and it is longer if the log itself is the cause: such a log counts as uncleanable, as
+//! in Kafka.
 //!
-//! Not here: clocks, and the order of the logs that may be cleaned (`storage::cleaner::Candidate::by_urgency`).
+//! Not here: clocks, and the order of the logs that may be cleaned
+//! (`storage::cleaner::Candidate::by_urgency`).
 use base::CollectOrdered;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,8 +42,8 @@ pub(super) enum Outcome {
     Cleaned,
     /// It was stopped, and the log can be cleaned at any time.
     Stopped,
-    /// Something was in the way that passes, or that is reported for itself: the log has changed, the disk is full, the log
-    /// directory is offline.
+    /// Something was in the way that passes, or that is reported for itself: the log has changed,
+    /// the disk is full, the log directory is offline.
     Hindered,
     /// The log cannot be cleaned. The text says why.
     Failed(String),
@@ -120,7 +123,8 @@ impl Schedule {
         self.in_progress.insert(partition.clone());
     }
 
-    /// Returns the pause before the next try, if there must be one. `backoff` is `log.cleaner.backoff.ms`.
+    /// Returns the pause before the next try, if there must be one. `backoff` is
+    /// `log.cleaner.backoff.ms`.
     pub(super) fn end(
         &mut self,
         partition: &TopicPartition,

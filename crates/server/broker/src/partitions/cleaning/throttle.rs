@@ -14,7 +14,8 @@ pub(super) struct Throttle {
 }
 
 impl Throttle {
-    /// Takes note of bytes that are read or written. Returns how long to wait first. A rate of 0 or less is no limit.
+    /// Takes note of bytes that are read or written. Returns how long to wait first. A rate of 0 or
+    /// less is no limit.
     pub(super) fn pause(&mut self, now: Instant, bytes: usize, bytes_per_second: f64) -> Duration {
         if bytes_per_second <= 0.0 {
             return Duration::ZERO;
@@ -34,7 +35,8 @@ impl Throttle {
 mod tests {
     use super::*;
 
-    /// Waits as long as it is told to before each of `count` batches. Returns how long all of them took.
+    /// Waits as long as it is told to before each of `count` batches. Returns how long all of them
+    /// took.
     fn time_for(count: usize, bytes: usize, bytes_per_second: f64) -> Duration {
         let mut throttle = Throttle::default();
         let start = Instant::now();

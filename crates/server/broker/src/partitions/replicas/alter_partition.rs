@@ -1,11 +1,14 @@
-//! Carries changes of the in-sync replicas from leaders to the controller (AlterPartition, KIP-497).
+//! Carries changes of the in-sync replicas from leaders to the controller (AlterPartition,
+//! KIP-497).
 //!
-//! Only the newest change of each partition counts. One request is under way at a time, with all changes that have gathered. A
-//! leader counts on a change until it knows the outcome, so a request without an answer is sent again. If it was carried
-//! out all the same, the controller refuses the repetition, and the metadata tells what has become of it.
+//! Only the newest change of each partition counts. One request is under way at a time, with all
+//! changes that have gathered. A leader counts on a change until it knows the outcome, so a request
+//! without an answer is sent again. If it was carried out all the same, the controller refuses the
+//! repetition, and the metadata tells what has become of it.
 //!
-//! A refused change is given up, so that its new member holds nobody up. But a copy of it that was never answered may still be
-//! accepted, so until that is impossible, the leader counts on the change and sends it again.
+//! A refused change is given up, so that its new member holds nobody up. But a copy of it that was
+//! never answered may still be accepted, so until that is impossible, the leader counts on the
+//! change and sends it again.
 use super::{Key, LeaderTasks};
 use crate::partitions::partition::Partition;
 use base::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
@@ -122,10 +125,12 @@ impl InFlightChanges {
         self.0.remove(&partition);
     }
 
-    /// Whether the controller may still accept an earlier copy of a change that it has just refused.
+    /// Whether the controller may still accept an earlier copy of a change that it has just
+    /// refused.
     ///
-    /// It accepts no member with an outdated broker epoch. Otherwise only time helps: the member may be a broker that is fenced at
-    /// the moment, or for ever. No copy is under way for longer than `longest`.
+    /// It accepts no member with an outdated broker epoch. Otherwise only time helps: the member
+    /// may be a broker that is fenced at the moment, or for ever. No copy is under way for longer
+    /// than `longest`.
     fn may_be_accepted(
         &self,
         partition: Key,

@@ -1,12 +1,13 @@
 //! Copies records from the leaders of other brokers.
 //!
-//! For each leader there are `num.replica.fetchers` loops, each with a connection and an incremental fetch session of its own.
-//! A loop asks for all its partitions at once, stores what comes, and asks again: by the offsets that it names, the leader
-//! learns what is here. Loops with the same number share a thread, on which they may wait for the disk. There is no thread as long
+//! For each leader there are `num.replica.fetchers` loops, each with a connection and an
+//! incremental fetch session of its own. A loop asks for all its partitions at once, stores what
+//! comes, and asks again: by the offsets that it names, the leader learns what is here. Loops with
+//! the same number share a thread, on which they may wait for the disk. There is no thread as long
 //! as nothing is followed.
 //!
-//! Replicas that are being moved or throttled have loops and threads of their own until they have caught up (see [`Lane`]). So
-//! the replicas that producers wait for never wait for them.
+//! Replicas that are being moved or throttled have loops and threads of their own until they have
+//! caught up (see [`Lane`]). So the replicas that producers wait for never wait for them.
 mod fetch_loop;
 mod requests;
 mod resting;
@@ -217,7 +218,8 @@ impl Fetchers {
         self.with_fetcher_of(followed, |_, partitions| partitions.remove(followed.key));
     }
 
-    /// Stops all threads, without waiting for them. What they are doing to a log, the storage waits for.
+    /// Stops all threads, without waiting for them. What they are doing to a log, the storage waits
+    /// for.
     pub(crate) fn stop(&self) {
         let threads = {
             let mut running = self.common.running.lock();

@@ -1,7 +1,8 @@
 //! Watches the followers of the partitions that are led here.
 //!
-//! A follower that is behind for too long leaves the in-sync replicas. But if all followers of a partition are alive and none
-//! reaches this broker, one of them is to lead: [`replication::Isolation`] decides that.
+//! A follower that is behind for too long leaves the in-sync replicas. But if all followers of a
+//! partition are alive and none reaches this broker, one of them is to lead:
+//! [`replication::Isolation`] decides that.
 use super::{Key, LeaderTasks, hand_over};
 use crate::partitions::{partition::Partition, topics::TopicTable};
 use ::metadata::MetadataImage;
@@ -72,7 +73,8 @@ impl LeaderTasks {
             partitions = partitions.len(),
             followers = ?first.inspect(|leader| followers(leader).map(|id| id.0).collect::<Vec<_>>()).unwrap_or_default(),
             listener = %self.node.config.inter_broker_listener,
-            "the followers are alive and do not fetch, so one of them is to lead; check that other brokers can connect to this one"
+            "the followers are alive and do not fetch, so one of them is to lead; check that \
+             other brokers can connect to this one"
         );
 
         for partitions in partitions.chunks(hand_over::MAX_REPLICAS) {

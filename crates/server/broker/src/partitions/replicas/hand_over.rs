@@ -1,8 +1,10 @@
 //! Has another replica lead where this broker leads with a log that lacks records.
 //!
-//! It tells the controller that its replica is lost (AssignReplicasToDirs with the directory "lost", KIP-858). The controller takes the
-//! replica out of the in-sync ones, and another one leads. Then this broker says where its replica lies, follows the new leader, and gets
-//! back what is missing. Without another in-sync replica it goes on to lead, because nobody else has all that was acknowledged.
+//! It tells the controller that its replica is lost (AssignReplicasToDirs with the directory
+//! "lost", KIP-858). The controller takes the replica out of the in-sync ones, and another one
+//! leads. Then this broker says where its replica lies, follows the new leader, and gets back what
+//! is missing. Without another in-sync replica it goes on to lead, because nobody else has all that
+//! was acknowledged.
 //!
 //! A leader that its followers do not reach hands over in the same way.
 use super::{Key, LeaderTasks};

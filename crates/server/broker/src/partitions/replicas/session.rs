@@ -1,7 +1,7 @@
 //! Pure: the follower's side of an incremental fetch session (KIP-227).
 //!
-//! The leader remembers what was asked for, so a request names only the partitions whose position has changed. The other side is
-//! `crate::partitions::fetch_sessions`.
+//! The leader remembers what was asked for, so a request names only the partitions whose position
+//! has changed. The other side is `crate::partitions::fetch_sessions`.
 use super::Key;
 use crate::partitions::fetch_sessions::{INITIAL_EPOCH, NO_SESSION};
 use replication::FetchPosition;
@@ -89,7 +89,8 @@ impl Session {
         };
     }
 
-    /// The leader may remember something else. The next request names everything, and closes the session there.
+    /// The leader may remember something else. The next request names everything, and closes the
+    /// session there.
     pub(super) fn reset(&mut self) {
         self.epoch = INITIAL_EPOCH;
     }
@@ -109,7 +110,8 @@ mod tests {
         (TopicId::NONE, index)
     }
 
-    /// Moves partitions to these offsets, or leaves them out, and expects so much of it in a request of this epoch.
+    /// Moves partitions to these offsets, or leaves them out, and expects so much of it in a
+    /// request of this epoch.
     #[track_caller]
     fn check(
         session: &mut Session,

@@ -1,5 +1,5 @@
-//! Nodes that copy from each other. Each has a controller of its own, and the test tells these what a common one would: so it can
-//! also let a node learn late.
+//! Nodes that copy from each other. Each has a controller of its own, and the test tells these what
+//! a common one would: so it can also let a node learn late.
 #![cfg(unix)]
 use crate::testing::TestServer;
 use ::metadata::{Record, controller::Decision};

@@ -1,7 +1,8 @@
 //! Deletes the objects of topics that were deleted, or are no longer tiered.
 //!
-//! As with logs, only a record of the deletion counts: an unknown topic may be one that the metadata lacks. Each broker that has seen
-//! the record marks the topic in the bucket, and the live broker with the lowest id deletes the objects.
+//! As with logs, only a record of the deletion counts: an unknown topic may be one that the
+//! metadata lacks. Each broker that has seen the record marks the topic in the bucket, and the live
+//! broker with the lowest id deletes the objects.
 use crate::partitions::{tiering::Tiering, topics::Topics};
 use base::{CollectOrdered, TopicId};
 use host::clock;
@@ -9,7 +10,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tier::Error;
 
 const MAX_INTERVAL: Duration = Duration::from_secs(5);
-/// After this time, no upload for a deleted topic is under way. It is also the pause while one waits for its end.
+/// After this time, no upload for a deleted topic is under way. It is also the pause while one
+/// waits for its end.
 const SETTLE_MS: i64 = 120_000;
 
 struct StopOnDrop(Arc<Tiering>);

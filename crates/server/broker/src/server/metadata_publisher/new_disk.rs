@@ -1,7 +1,8 @@
 //! Begins logs on a new disk for partitions that nobody leads.
 //!
-//! A replica gets its log when it leads or follows. But the controller elects no replica whose directory is gone, and only a log is
-//! reported with its new directory. So the log is begun without a role, unless that could cost the records of another replica.
+//! A replica gets its log when it leads or follows. But the controller elects no replica whose
+//! directory is gone, and only a log is reported with its new directory. So the log is begun
+//! without a role, unless that could cost the records of another replica.
 use super::MetadataPublisher;
 use crate::partitions::topics::TopicTable;
 use ::metadata::{MetadataImage, PartitionUpdate};
@@ -37,7 +38,8 @@ impl MetadataPublisher {
         }
     }
 
-    /// Whether nobody leads a partition, and its replica here has no log because its directory is gone.
+    /// Whether nobody leads a partition, and its replica here has no log because its directory is
+    /// gone.
     pub(super) fn waits_on_new_disk(&self, update: &PartitionUpdate) -> bool {
         let here = self.node.node_id;
         update.partition.leader.is_none()
@@ -65,8 +67,8 @@ fn may_have_records(
         .is_some_and(|broker| directory.is_none_or(|directory| broker.has_online(directory)))
 }
 
-/// Whether an empty replica may become a candidate for a partition without a leader. If it led, the others would give up their
-/// records.
+/// Whether an empty replica may become a candidate for a partition without a leader. If it led, the
+/// others would give up their records.
 fn may_begin_empty(
     image: &MetadataImage,
     partition: &::metadata::Partition,

@@ -1,6 +1,7 @@
 //! Tells logs whether they have a remote tier, and gives their roles the task that works on it.
 //!
-//! A log forgets its tier only while it has a role. Before the registration, the metadata may be from before the topic was tiered.
+//! A log forgets its tier only while it has a role. Before the registration, the metadata may be
+//! from before the topic was tiered.
 use super::MetadataPublisher;
 use crate::partitions::topics::Topic;
 use ::metadata::PartitionUpdate;
@@ -8,7 +9,8 @@ use base::LeaderEpoch;
 use storage::{Log, TopicPartition};
 
 impl MetadataPublisher {
-    /// Keeps ordinary retention away from the logs of a tiered topic, also from those without a role.
+    /// Keeps ordinary retention away from the logs of a tiered topic, also from those without a
+    /// role.
     pub(super) fn protect_tiered_logs(&self, topic: &Topic) {
         if self.tiering.is_some() && topic.is_tiered() {
             let logs = (0..)
@@ -55,7 +57,8 @@ impl MetadataPublisher {
         }
     }
 
-    /// Whether a log can be led now. An empty one asks the bucket first, unless the partition is known to be empty.
+    /// Whether a log can be led now. An empty one asks the bucket first, unless the partition is
+    /// known to be empty.
     pub(super) fn may_lead(
         &mut self,
         topic: &Topic,

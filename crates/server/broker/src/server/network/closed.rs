@@ -19,7 +19,8 @@ pub(super) enum CloseReason {
     #[error("there are more than max.connections, and this one was silent longest")]
     ForOthers,
     #[error(
-        "clients hold all of mainstem.client.memory.bytes, and others need the {0} bytes that this one had"
+        "clients hold all of mainstem.client.memory.bytes, and others need the {0} bytes that \
+         this one had"
     )]
     ForMemory(u64),
     #[error("a request began {0:?} ago and is not whole yet")]

@@ -28,7 +28,8 @@ pub(crate) enum Error {
     #[error("frame length {0} is negative")]
     NegativeLength(i32),
     #[error(
-        "frame length {length} is above {limit}, as socket.request.max.bytes or mainstem.client.memory.bytes has it"
+        "frame length {length} is above {limit}, as socket.request.max.bytes or \
+         mainstem.client.memory.bytes has it"
     )]
     TooLong { length: usize, limit: usize },
 }

@@ -46,9 +46,9 @@ impl SocketOptions {
         })
     }
 
-    /// Buffers that nobody asked for are the system's: they grow with the need, where Kafka's 100 KiB make four times
-    /// as many reads of the same bytes. So is the backlog: beyond Kafka's 50 a client that connects in a crowd waits a
-    /// second for its next try.
+    /// Buffers that nobody asked for are the system's: they grow with the need, where Kafka's 100
+    /// KiB make four times as many reads of the same bytes. So is the backlog: beyond Kafka's 50 a
+    /// client that connects in a crowd waits a second for its next try.
     pub(crate) fn of(config: &ServerConfig) -> Self {
         let network = &config.network;
         let request_info = |key: &str, size: Option<ByteCount>| {
@@ -71,8 +71,8 @@ impl SocketOptions {
 
 /// An address that nobody else can take. It refuses connections until [`BoundSocket::listen`].
 ///
-/// If it let them wait, clients would wait with them: for a node that recovers its logs, or for the end of its last session, while
-/// another one leads its partitions.
+/// If it let them wait, clients would wait with them: for a node that recovers its logs, or for the
+/// end of its last session, while another one leads its partitions.
 #[derive(Debug)]
 pub(crate) struct BoundSocket {
     place: Endpoint,
@@ -93,8 +93,8 @@ pub(crate) struct ListeningSocket {
 }
 
 impl BoundSocket {
-    /// Binds `host:port`; an empty host or `0.0.0.0` is every address, port zero any free one. A simulated machine has one address
-    /// and chooses no port.
+    /// Binds `host:port`; an empty host or `0.0.0.0` is every address, port zero any free one. A
+    /// simulated machine has one address and chooses no port.
     pub(crate) fn bind(
         network: &Network,
         host: &str,
@@ -233,7 +233,8 @@ impl ListeningSocket {
                 continue;
             }
 
-            // Moved to the shard's own reactor. Either call fails only on a socket that is already dead.
+            // Moved to the shard's own reactor. Either call fails only on a socket that is already
+            // dead.
             let Ok(stream) = self.options.prepare(&stream).and_then(|()| stream.detach()) else {
                 continue;
             };

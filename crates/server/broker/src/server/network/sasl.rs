@@ -131,7 +131,8 @@ impl SaslSession {
                 match decode(frame, ApiKey::SaslHandshake) {
                     Some((header, request)) => self.handshake(&header, &request),
                     None => refuse(
-                        "the client sent a request before SaslHandshake; its `security.protocol` must be SASL_SSL or SASL_PLAINTEXT",
+                        "the client sent a request before SaslHandshake; its `security.protocol` \
+                         must be SASL_SSL or SASL_PLAINTEXT",
                     ),
                 }
             }

@@ -1,7 +1,7 @@
 //! The threads that serve connections: one current-thread runtime per core.
 //!
-//! A connection is given to the least loaded shard when it is accepted and lives there. What is not the hot
-//! path (quorum, timers of groups, cleaning, REST) runs elsewhere.
+//! A connection is given to the least loaded shard when it is accepted and lives there. What is not
+//! the hot path (quorum, timers of groups, cleaning, REST) runs elsewhere.
 use crate::context::metrics::ShardCounters;
 use host::threads::{TaskThread, Threads};
 use std::{
@@ -14,7 +14,8 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// Threads of a shard that may wait for a disk. They read what only the disk has. More would only queue there.
+/// Threads of a shard that may wait for a disk. They read what only the disk has. More would only
+/// queue there.
 const READ_THREADS: usize = 8;
 
 #[derive(Debug)]

@@ -26,7 +26,8 @@ pub(crate) struct Socket {
 }
 
 impl Socket {
-    /// Waits until there may be something to read, or an end. `expected` bytes are known to come, and fewer are of no use.
+    /// Waits until there may be something to read, or an end. `expected` bytes are known to come,
+    /// and fewer are of no use.
     pub(super) async fn readable(&self, expected: usize) -> io::Result<()> {
         let Some(tls) = &self.tls else {
             return self.stream.readable().await;
@@ -35,7 +36,8 @@ impl Socket {
             return Ok(());
         }
 
-        // Clients write each TLS record by itself, and those of librdkafka can have a few bytes. Waking for each would cost more than all else.
+        // Clients write each TLS record by itself, and those of librdkafka can have a few bytes.
+        // Waking for each would cost more than all else.
         let expected = expected.saturating_sub(tls.undecrypted());
         if expected >= MIN_AWAITED
             && now_or_never(self.stream.readable()).await.is_none()

@@ -1,7 +1,8 @@
 //! TLS on an accepted connection.
 //!
-//! rustls by itself reads at most one record of 16 KiB with each system call. Here one call reads many records into a buffer of the
-//! thread, which is empty again before any other connection runs. Many records are written with one call, too.
+//! rustls by itself reads at most one record of 16 KiB with each system call. Here one call reads
+//! many records into a buffer of the thread, which is empty again before any other connection runs.
+//! Many records are written with one call, too.
 use bytes::{Buf, BytesMut};
 use host::network::Stream;
 use rustls::{ServerConfig, ServerConnection};
@@ -151,7 +152,8 @@ impl TlsSession {
         })
     }
 
-    /// Encrypts nothing while earlier records wait, so that a client that does not read holds one batch at most.
+    /// Encrypts nothing while earlier records wait, so that a client that does not read holds one
+    /// batch at most.
     pub(super) fn poll_write(
         &mut self,
         stream: &mut Stream,
@@ -197,8 +199,8 @@ impl TlsSession {
 
 /// Follows the borders of the records that come in.
 ///
-/// After each record, rustls moves all that it holds behind it to the front of its buffer. librdkafka sends many records of a few
-/// bytes, so rustls is given one at a time.
+/// After each record, rustls moves all that it holds behind it to the front of its buffer.
+/// librdkafka sends many records of a few bytes, so rustls is given one at a time.
 #[derive(Debug, Default)]
 struct IncomingRecord {
     header: [u8; HEADER],
@@ -207,8 +209,8 @@ struct IncomingRecord {
 }
 
 impl IncomingRecord {
-    /// Returns how many of these bytes rustls should get: the rest of this record, and the header of the next. Without that header its
-    /// buffer would be empty and shrink.
+    /// Returns how many of these bytes rustls should get: the rest of this record, and the header
+    /// of the next. Without that header its buffer would be empty and shrink.
     fn next_piece(&self, bytes: &[u8]) -> usize {
         (self.missing() + HEADER).min(bytes.len())
     }

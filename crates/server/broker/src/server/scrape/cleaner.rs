@@ -62,7 +62,8 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
     uncleanable(services, encoder);
 }
 
-/// The logs that cannot be compacted, by log directory: how many there are, and the size of their dirty parts.
+/// The logs that cannot be compacted, by log directory: how many there are, and the size of their
+/// dirty parts.
 fn uncleanable(services: &Services, encoder: &mut Encoder) {
     let mut counted = Vec::new();
     for directory in services

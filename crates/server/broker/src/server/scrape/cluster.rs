@@ -22,7 +22,8 @@ struct LedPartition<'a> {
     topic: &'a str,
     index: i32,
     partition: &'a Partition,
-    /// Replicas that must be in sync: no more than there are can be. New ones count at the end of a reassignment.
+    /// Replicas that must be in sync: no more than there are can be. New ones count at the end of a
+    /// reassignment.
     min_isr: usize,
 }
 

@@ -37,7 +37,8 @@ struct GroupMetrics {
     members: BTreeMap<String, usize>,
     /// Committed offset by group, topic and partition.
     committed: BTreeMap<(String, String, i32), i64>,
-    /// The high watermarks of these partitions by topic and index, as far as their leaders tell them.
+    /// The high watermarks of these partitions by topic and index, as far as their leaders tell
+    /// them.
     ends: Offsets,
     /// By group and topic. It is `None` if that of a partition is unknown.
     lag_ms: BTreeMap<(String, String), Option<i64>>,
@@ -47,7 +48,8 @@ struct GroupMetrics {
 impl GroupMetrics {
     async fn collect(services: &Services) -> Self {
         let mut metrics = Self::default();
-        // A group that vanishes, or whose partition is still loading, is simply not told of this time.
+        // A group that vanishes, or whose partition is still loading, is simply not told of this
+        // time.
         let listed = services
             .groups
             .list(&List::default())
@@ -182,7 +184,8 @@ impl GroupMetrics {
 
         let help = "Offset that the group has committed.";
         self.by_partition(encoder, "current_offset", help, |_, offset| Some(offset));
-        let help = "Committed records that the group has not read. Negative if its offset is beyond the end.";
+        let help = "Committed records that the group has not read. Negative if its offset is beyond the \
+             end.";
         self.by_partition(encoder, "lag", help, |(_, topic, index), offset| {
             Some(self.end(topic, *index)? - offset)
         });
@@ -234,7 +237,8 @@ impl GroupMetrics {
     }
 }
 
-/// A group's coordinator leads only some of the partitions that the group reads. It asks the leaders of the others.
+/// A group's coordinator leads only some of the partitions that the group reads. It asks the
+/// leaders of the others.
 async fn list_offsets(
     services: &Services,
     partitions: BTreeSet<(&String, i32)>,

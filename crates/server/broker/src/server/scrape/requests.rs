@@ -48,7 +48,8 @@ const STAGES: [(Stage, &str, &str); Stage::ALL.len()] = [
     (
         Stage::RequestQueue,
         "requestqueuetimems",
-        "Time from when a request was read to when its handler started: it waited for others of its connection.",
+        "Time from when a request was read to when its handler started: it waited for others of \
+         its connection.",
     ),
     (
         Stage::Local,
@@ -58,12 +59,14 @@ const STAGES: [(Stage, &str, &str); Stage::ALL.len()] = [
     (
         Stage::Remote,
         "remotetimems",
-        "Time that a request waited for something: records to come, the disk, other members of its group.",
+        "Time that a request waited for something: records to come, the disk, other members of \
+         its group.",
     ),
     (
         Stage::ResponseQueue,
         "responsequeuetimems",
-        "Time from a request's answer to when it began to be written: it waited for others of its connection.",
+        "Time from a request's answer to when it began to be written: it waited for others of \
+         its connection.",
     ),
     (
         Stage::ResponseSend,
@@ -213,7 +216,8 @@ fn connections(services: &Services, lately: &MetricsWindow<'_>, encoder: &mut En
     }
 }
 
-/// A shard's thread reads from sockets and runs handlers, so both of Kafka's pools of threads are idle when it is.
+/// A shard's thread reads from sockets and runs handlers, so both of Kafka's pools of threads are
+/// idle when it is.
 fn threads(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
     let busy = |shards: &[ShardTotals]| shards.iter().map(|shard| shard.busy).sum::<Duration>();
     let busy = busy(&lately.totals.shards).saturating_sub(busy(&lately.earlier.shards));
@@ -223,7 +227,8 @@ fn threads(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
     }
 
     let idle = (1.0 - busy.as_secs_f64() / available.as_secs_f64()).clamp(0.0, 1.0);
-    let help = "Share of the time, 0 to 1, in which the threads that serve connections and requests had nothing to run.";
+    let help = "Share of the time, 0 to 1, in which the threads that serve connections and requests had \
+         nothing to run.";
     encoder.gauge(
         "kafka_network_socketserver_networkprocessoravgidle_percent",
         help,

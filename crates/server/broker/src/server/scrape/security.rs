@@ -69,7 +69,8 @@ pub(super) fn write(security: &Security, encoder: &mut Encoder) {
         }
     }
 
-    let help = "1 while changed certificates or SASL settings of a listener cannot be used, and the old ones stay.";
+    let help = "1 while changed certificates or SASL settings of a listener cannot be used, and the old \
+         ones stay.";
     let mut family = encoder.family("mainstem_listener_reload_failed", Kind::Gauge, help);
     for listener in listeners {
         family.sample(&[("listener", &listener.name)], listener.is_outdated());

@@ -1,4 +1,5 @@
-//! Share groups: what this broker's partitions deliver, and the lag of the groups that it coordinates.
+//! Share groups: what this broker's partitions deliver, and the lag of the groups that it
+//! coordinates.
 use crate::api::{services::Services, share_offsets};
 use base::{CollectOrdered, Offset};
 use group::{GroupId, GroupType, List, share::ListInitialized};
@@ -6,7 +7,8 @@ use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 use telemetry::{Encoder, Kind};
 use wire::Text;
 
-/// A scrape waits this long for share coordinators and leaders. Groups that are not done by then are left out.
+/// A scrape waits this long for share coordinators and leaders. Groups that are not done by then
+/// are left out.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 struct Sample {

@@ -1,7 +1,9 @@
-//! Lag in time: finds the timestamp of the first record at or behind each offset that a group has committed.
+//! Lag in time: finds the timestamp of the first record at or behind each offset that a group has
+//! committed.
 //!
-//! It is measured, not estimated. So the marker of a transaction is no lag, and a restart forgets nothing. The cost is one
-//! short read for each offset that lags and has changed since the previous scrape.
+//! It is measured, not estimated. So the marker of a transaction is no lag, and a restart forgets
+//! nothing. The cost is one short read for each offset that lags and has changed since the previous
+//! scrape.
 use crate::{api::services::Services, context::tasks, partitions::partition::Partition};
 use base::{CollectOrdered, NodeId, Offset};
 use bytes::Bytes;
@@ -63,8 +65,9 @@ impl Search {
     }
 }
 
-/// Takes positions with their high watermarks. Returns the age of each one's record in milliseconds, and 0 if only markers
-/// follow. A position is left out if its record has no timestamp or cannot be read in time.
+/// Takes positions with their high watermarks. Returns the age of each one's record in
+/// milliseconds, and 0 if only markers follow. A position is left out if its record has no
+/// timestamp or cannot be read in time.
 pub(super) async fn measure(
     services: &Services,
     ends: BTreeMap<Position, i64>,
@@ -225,7 +228,8 @@ async fn fetch_once(services: &Services, searches: Vec<Search>) -> Vec<Search> {
             }
         }
 
-        // A large batch is sent only as the first of a response. Without any batch, asking again would not help.
+        // A large batch is sent only as the first of a response. Without any batch, asking again
+        // would not help.
         waiting.extend(empty.into_iter().filter(|_| has_records));
     }
     waiting

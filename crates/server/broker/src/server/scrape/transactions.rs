@@ -1,4 +1,5 @@
-//! Transactions: those that are coordinated here, and how far open ones hold back the readers of the partitions led here.
+//! Transactions: those that are coordinated here, and how far open ones hold back the readers of
+//! the partitions led here.
 use crate::api::services::Services;
 use std::sync::atomic::Ordering::Relaxed;
 use telemetry::{Encoder, Kind};

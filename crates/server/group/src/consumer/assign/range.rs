@@ -1,6 +1,8 @@
-//! The range assignor: each topic is cut into consecutive ranges, one for each subscriber, in the order of the members.
+//! The range assignor: each topic is cut into consecutive ranges, one for each subscriber, in the
+//! order of the members.
 //!
-//! So topics with the same subscribers and the same number of partitions are split in the same way, as joins need it.
+//! So topics with the same subscribers and the same number of partitions are split in the same way,
+//! as joins need it.
 
 use super::{Assignment, Problem};
 use base::ColdSort;

@@ -1,8 +1,10 @@
-//! The uniform assignor: all members get about the same number of partitions, and keep as many as they can.
+//! The uniform assignor: all members get about the same number of partitions, and keep as many as
+//! they can.
 //!
-//! Members first keep what they had. Each free partition goes to the subscriber with the fewest. Then partitions move
-//! from members with many to subscribers with at least two fewer, until there is no such move. With one class the
-//! result differs by at most one between members, and no assignment with that balance moves fewer partitions.
+//! Members first keep what they had. Each free partition goes to the subscriber with the fewest.
+//! Then partitions move from members with many to subscribers with at least two fewer, until there
+//! is no such move. With one class the result differs by at most one between members, and no
+//! assignment with that balance moves fewer partitions.
 
 use super::{Assignment, Problem, SubscribedTopic};
 use crate::consumer::TopicPartition;
@@ -12,8 +14,9 @@ use std::{
     collections::{BTreeMap, BTreeSet, BinaryHeap},
 };
 
-/// Largest number of passes over all topics when there are several classes. A move can make room for another one in a
-/// topic that has had its turn. What is left after these passes is evened out by the next rebalance.
+/// Largest number of passes over all topics when there are several classes. A move can make room
+/// for another one in a topic that has had its turn. What is left after these passes is evened out
+/// by the next rebalance.
 const MAX_PASSES: usize = 32;
 
 /// Returns a target for each member of the problem, in their order.
@@ -182,7 +185,8 @@ fn assign_free(loads: &mut Loads, topic: &SubscribedTopic, owners: &mut [Option<
     }
 }
 
-/// Balances all topics at once, and takes from them in turn, so that a new member does not get one topic alone.
+/// Balances all topics at once, and takes from them in turn, so that a new member does not get one
+/// topic alone.
 fn balance_one_class(loads: &mut Loads, owners: &mut Owners) {
     let mut partitions: Vec<_> = owners
         .values_mut()
@@ -194,8 +198,9 @@ fn balance_one_class(loads: &mut Loads, owners: &mut Owners) {
 
 /// Moves partitions that all these classes subscribe to. Returns the number of moves.
 ///
-/// Donors give in the order of falling load and receivers take in that of rising load. So a member that has given can
-/// never take, and the other way round, and neither queue has to learn of changes in the other.
+/// Donors give in the order of falling load and receivers take in that of rising load. So a member
+/// that has given can never take, and the other way round, and neither queue has to learn of
+/// changes in the other.
 fn balance<'a>(
     loads: &mut Loads,
     classes: &[usize],

@@ -5,7 +5,8 @@ use crate::{
 };
 use coordinator::Position;
 
-/// Kafka 4.3.1 wrote the group `modern`, whose one member read the two partitions of `t` and then left.
+/// Kafka 4.3.1 wrote the group `modern`, whose one member read the two partitions of `t` and then
+/// left.
 #[test]
 fn reads_what_kafka_wrote_and_writes_the_same() {
     let log = kafka_log();

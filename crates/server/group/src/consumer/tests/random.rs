@@ -1,4 +1,5 @@
-//! Clients of both protocols come and go, while responses are lost, the log refuses, topics change and the coordinator moves.
+//! Clients of both protocols come and go, while responses are lost, the log refuses, topics change
+//! and the coordinator moves.
 
 use super::{
     classic_members::{classic_beat, classic_id, classic_join, sync},
@@ -218,7 +219,8 @@ fn take(world: &mut World, clients: &mut [Client], step: &Step) {
     }
 }
 
-/// A client that the group has removed is a zombie: it has missed a timeout, and its commits are refused.
+/// A client that the group has removed is a zombie: it has missed a timeout, and its commits are
+/// refused.
 fn check_single_owners(world: &World, clients: &mut [Client]) {
     let members = consumer_group(world.driver.core()).map(|group| &group.members);
     let mut owned = Assignment::new();

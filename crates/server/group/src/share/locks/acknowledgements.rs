@@ -28,7 +28,8 @@ pub enum AcknowledgeType {
 pub enum Error {
     /// The offsets are not in ascending order, or the number of types does not fit them.
     #[error(
-        "the acknowledgement of offsets {first} to {last} is malformed: batches must ascend and have one type, or one for each offset"
+        "the acknowledgement of offsets {first} to {last} is malformed: batches must ascend and \
+         have one type, or one for each offset"
     )]
     Malformed {
         /// The first offset of the batch.
@@ -38,7 +39,8 @@ pub enum Error {
     },
     /// The request cannot have this type.
     #[error(
-        "acknowledge type {0} is not allowed here: use 0 to 3, or 4 in a request that has is_renew_ack"
+        "acknowledge type {0} is not allowed here: use 0 to 3, or 4 in a request that has \
+         is_renew_ack"
     )]
     UnknownType(i8),
     /// The offset was never delivered.
@@ -46,7 +48,8 @@ pub enum Error {
     NeverAcquired(Offset),
     /// The member does not hold the record.
     #[error(
-        "the member does not hold offset {0}: its lock timed out, it is already acknowledged, or the leader changed"
+        "the member does not hold offset {0}: its lock timed out, it is already acknowledged, or \
+         the leader changed"
     )]
     NotHeld(Offset),
     /// The group does not allow renewals.
@@ -71,7 +74,8 @@ impl Error {
 pub struct Acknowledgements(Vec<(Range<Offset>, AcknowledgeType)>);
 
 impl Acknowledgements {
-    /// Checks batches as requests have them: first offset, last offset, and one type or one for each offset.
+    /// Checks batches as requests have them: first offset, last offset, and one type or one for
+    /// each offset.
     pub fn parse<'a>(
         batches: impl IntoIterator<Item = (i64, i64, &'a [i8])>,
         is_renewal: bool,

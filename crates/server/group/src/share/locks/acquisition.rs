@@ -81,7 +81,8 @@ impl Acquisition {
             .is_some_and(|range| range.offsets.start < batch.end)
     }
 
-    /// Whether these records continue the throttled ones with which the fetch began, in the next batch.
+    /// Whether these records continue the throttled ones with which the fetch began, in the next
+    /// batch.
     fn continues_at(&self, offset: Offset, count: i16) -> bool {
         let continues = |range: &AcquiredRange| range.delivery_count == count.saturating_add(1);
         self.ranges.first().is_some_and(continues)
@@ -122,10 +123,11 @@ impl SharePartition {
         })
     }
 
-    /// Locks records of `batches`, which the log returned for a read at `from`, an earlier [`Self::next_offset`].
+    /// Locks records of `batches`, which the log returned for a read at `from`, an earlier
+    /// [`Self::next_offset`].
     ///
-    /// Offsets that lie before or between the batches were removed by compaction. They are archived, and so are batches
-    /// that are not deliverable.
+    /// Offsets that lie before or between the batches were removed by compaction. They are
+    /// archived, and so are batches that are not deliverable.
     pub fn acquire(
         &mut self,
         now: Instant,
@@ -205,8 +207,9 @@ impl SharePartition {
 
     /// Returns how many records a fetch may get that begins at this record, if it has failed often.
     ///
-    /// One record that kills its consumer must not use up the deliveries of the others. So from half the limit on,
-    /// records come in ever smaller groups and without others, and on their last delivery alone.
+    /// One record that kills its consumer must not use up the deliveries of the others. So from
+    /// half the limit on, records come in ever smaller groups and without others, and on their last
+    /// delivery alone.
     fn throttle(&self, offset: Offset, count: i16, limits: &Limits) -> Option<i64> {
         let limit = limits.delivery_count_limit;
         let threshold = (limit - limit / 2).max(2);

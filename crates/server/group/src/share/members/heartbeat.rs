@@ -1,5 +1,5 @@
-//! One heartbeat. It writes, in order and as far as they change: the member's subscription, the group epoch, the target
-//! assignment, the member's assignment, and the partitions that need state.
+//! One heartbeat. It writes, in order and as far as they change: the member's subscription, the
+//! group epoch, the target assignment, the member's assignment, and the partitions that need state.
 
 use super::{Assignment, Member, ShareGroup, Subscription, named, records, unknown_member};
 use crate::{

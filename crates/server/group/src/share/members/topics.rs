@@ -1,7 +1,7 @@
 //! Which partitions of a group have state in the share coordinator.
 //!
-//! The intent is written here before the share coordinator is asked, and the result afterwards. So whatever state
-//! exists is listed in the group, and is deleted with it.
+//! The intent is written here before the share coordinator is asked, and the result afterwards. So
+//! whatever state exists is listed in the group, and is deleted with it.
 
 use super::{ShareGroup, records};
 use crate::{
@@ -134,7 +134,8 @@ impl ShareGroup {
             }
         });
 
-        // The group reads a partition that is added to one of its topics from the beginning, or it would miss records.
+        // The group reads a partition that is added to one of its topics from the beginning, or it
+        // would miss records.
         let with_start = |topic: TopicPartitions| {
             let is_known = self.topics.initialized.contains_key(&topic.topic_id);
             (topic, if is_known { Offset::ZERO } else { Offset::NONE })
@@ -171,7 +172,8 @@ impl ShareGroup {
         });
     }
 
-    /// Returns a state epoch above that of all existing state, which fences the leaders that have it in memory.
+    /// Returns a state epoch above that of all existing state, which fences the leaders that have
+    /// it in memory.
     pub(crate) fn begin_alter(
         &mut self,
         turn: &mut Turn<'_>,

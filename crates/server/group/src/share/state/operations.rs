@@ -13,7 +13,8 @@ pub struct ShareState {
     pub state_epoch: i32,
     /// The epoch of the partition's leader.
     pub leader_epoch: LeaderEpoch,
-    /// Everything below it is complete. [`Offset::NONE`] until `share.auto.offset.reset` has been applied.
+    /// Everything below it is complete. [`Offset::NONE`] until `share.auto.offset.reset` has been
+    /// applied.
     pub start_offset: Offset,
     /// How many offsets from the start offset on are complete, or -1 if that is unknown.
     pub complete_count: i32,
@@ -53,7 +54,8 @@ pub enum Operation {
     Delete,
 }
 
-/// A request to a [`StateShard`](super::StateShard). The reply is the default state unless something is read.
+/// A request to a [`StateShard`](super::StateShard). The reply is the default state unless
+/// something is read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Request {
@@ -61,7 +63,8 @@ pub enum Request {
     Partition(ShareKey, Operation),
     /// Removes the state of deleted topics, in all groups.
     ForgetTopics(BTreeSet<TopicId>),
-    /// [`Operation::Initialize`], which also stores the leader epoch in which the start offset was chosen.
+    /// [`Operation::Initialize`], which also stores the leader epoch in which the start offset was
+    /// chosen.
     InitializeIn {
         /// The share partition.
         key: ShareKey,
@@ -93,7 +96,8 @@ pub struct Extent {
     pub end: Offset,
     /// The epoch of the last leader that has used the state.
     pub leader_epoch: LeaderEpoch,
-    /// Whether that epoch is known to be from after the last initialization, which keeps the former one.
+    /// Whether that epoch is known to be from after the last initialization, which keeps the former
+    /// one.
     pub is_epoch_current: bool,
     pub(super) state_epoch: i32,
 }
@@ -124,7 +128,8 @@ pub enum Error {
     },
     /// The partition has no state.
     #[error(
-        "the share partition is not initialized; a member of the group must subscribe to its topic first"
+        "the share partition is not initialized; a member of the group must subscribe to its \
+         topic first"
     )]
     Uninitialized,
     /// A newer leader has read the state.

@@ -81,7 +81,8 @@ impl Group {
         })
     }
 
-    /// Sends the member's next heartbeat a second later. Returns its partitions if it is told of them.
+    /// Sends the member's next heartbeat a second later. Returns its partitions if it is told of
+    /// them.
     #[track_caller]
     fn heartbeat(&mut self, member: &'static str) -> Option<Vec<i32>> {
         self.wait(1);
@@ -104,7 +105,8 @@ impl Group {
         }
     }
 
-    /// Reports what was requested as done or failed. Returns the partitions with their start offsets.
+    /// Reports what was requested as done or failed. Returns the partitions with their start
+    /// offsets.
     fn initialize(&mut self, succeeds: bool) -> Vec<(i32, i64)> {
         let topics = std::mem::take(&mut self.requested)
             .into_iter()

@@ -8,7 +8,8 @@ fn key(member: &str) -> SessionKey {
     }
 }
 
-/// Fetches as member `a` on connection 0. Returns the partitions in the order in which they are read.
+/// Fetches as member `a` on connection 0. Returns the partitions in the order in which they are
+/// read.
 fn fetch(
     sessions: &mut ShareSessions,
     epoch: i32,

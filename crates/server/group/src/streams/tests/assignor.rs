@@ -5,7 +5,8 @@ use crate::streams::{
     member::{Assignment, Participant},
 };
 
-/// Returns the new tasks of members that hold their last targets. A member is its process, its zone and those tasks.
+/// Returns the new tasks of members that hold their last targets. A member is its process, its zone
+/// and those tasks.
 fn assigned(
     layout: &Layout,
     members: &[(String, String, Tasks)],

@@ -154,7 +154,8 @@ fn act(world: &mut World, random: &mut Random, step: usize, seed: u64) {
     }
 }
 
-/// Once all is quiet and every copy has caught up, the members have the target, and it is complete and balanced.
+/// Once all is quiet and every copy has caught up, the members have the target, and it is complete
+/// and balanced.
 fn check_end(world: &mut World, seed: u64) {
     world.log.refuse = None;
     world.report("a1", &[]);

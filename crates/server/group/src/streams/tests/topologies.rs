@@ -51,7 +51,8 @@ fn copartitioned_repartition_topics_follow_the_other_topics() {
 
 #[test]
 fn the_loop_of_a_foreign_key_join_is_resolved() {
-    let join = "left <response >subscription >out &left,response; right <subscription >response &right,subscription; <out";
+    let join = "left <response >subscription >out &left,response; right <subscription >response \
+         &right,subscription; <out";
     check(join, "left=2 right=5", "out=2 response=2 subscription=5");
 }
 

@@ -1,4 +1,5 @@
-//! CreateAcls and DeleteAcls. Whether the node has an authorizer, and whether the sender may ask, is for the caller to check.
+//! CreateAcls and DeleteAcls. Whether the node has an authorizer, and whether the sender may ask,
+//! is for the caller to check.
 use super::{Decide, Moment, code_and_message, within_limit};
 use crate::{
     AccessControlEntry, Error, MetadataImage, WireAclFilter,
@@ -116,7 +117,8 @@ fn validate(image: &MetadataImage, creation: &AclCreation) -> Result<Acl, Error>
     let is_range = host.contains('/');
     if is_range && image.feature_level(feature::METADATA_VERSION) < feature::ADDRESS_RANGES_LEVEL {
         return Err(Error::UnsupportedVersion(format!(
-            "the address range `{host}` needs metadata.version 4.4-IV1 or later; raise it with kafka-features upgrade"
+            "the address range `{host}` needs metadata.version 4.4-IV1 or later; raise it with \
+             kafka-features upgrade"
         )));
     }
 
@@ -165,7 +167,8 @@ impl Decide for DeleteAclsRequest {
             matches += matching_acls.len();
             if deleted.len() > MAX_RECORDS_PER_REQUEST || matches > MAX_MATCHES {
                 return Err(Error::InvalidRequest(format!(
-                    "one request can delete at most {MAX_RECORDS_PER_REQUEST} ACLs; use narrower filters"
+                    "one request can delete at most {MAX_RECORDS_PER_REQUEST} ACLs; use narrower \
+                     filters"
                 )));
             }
 

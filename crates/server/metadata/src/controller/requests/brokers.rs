@@ -1,5 +1,6 @@
-//! What brokers and controllers say about themselves: BrokerRegistration, BrokerHeartbeat, ControllerRegistration and
-//! AllocateProducerIds. And UnregisterBroker, for those that say nothing any more.
+//! What brokers and controllers say about themselves: BrokerRegistration, BrokerHeartbeat,
+//! ControllerRegistration and AllocateProducerIds. And UnregisterBroker, for those that say nothing
+//! any more.
 use super::{Decide, Moment};
 use crate::{
     BrokerRegistration, ControllerRegistration, DirectoryId, Endpoint, Error, MetadataImage,
@@ -83,8 +84,9 @@ impl Decide for BrokerRegistrationRequest {
     }
 }
 
-/// Whether the request proves that the registered process has ended. A broker learns its previous epoch from log directories that it has
-/// locked, and only after an orderly stop or a kill. A copy of a running broker's directories does not tell it.
+/// Whether the request proves that the registered process has ended. A broker learns its previous
+/// epoch from log directories that it has locked, and only after an orderly stop or a kill. A copy
+/// of a running broker's directories does not tell it.
 fn is_restart_of(registered: &BrokerRegistration, request: &RegisterBroker) -> bool {
     request.previous_epoch == registered.epoch
         && request

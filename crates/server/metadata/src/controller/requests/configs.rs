@@ -1,6 +1,7 @@
 //! AlterConfigs and IncrementalAlterConfigs.
 //!
-//! Log levels are not here: they belong to one process, and the broker that is asked changes its own.
+//! Log levels are not here: they belong to one process, and the broker that is asked changes its
+//! own.
 use super::{Decide, Moment, code_and_message};
 use crate::{
     ConfigResource, ConfigResourceType, Error, MetadataImage,
@@ -193,7 +194,8 @@ fn target(image: &MetadataImage, resource_type: i8, name: &Text) -> Result<Confi
     }
 }
 
-/// Decides on the resources that could be read, and answers for each one in the order of the request.
+/// Decides on the resources that could be read, and answers for each one in the order of the
+/// request.
 fn decide_readable<A>(
     read: impl Iterator<Item = Result<(ConfigResource, A), Error>>,
     decide: impl FnOnce(&[(ConfigResource, A)]) -> Decision<Vec<Result<(), Error>>>,

@@ -28,8 +28,8 @@ impl Decide for UnregisterControllerRequest {
         let level = image.feature_level(feature::METADATA_VERSION);
         if level < feature::CONTROLLER_UNREGISTRATION_LEVEL {
             return Err(Error::UnsupportedVersion(format!(
-                "metadata.version is {level}, and controllers can be unregistered from {} on; raise it first (kafka-features upgrade \
-                 --release-version 4.4)",
+                "metadata.version is {level}, and controllers can be unregistered from {} on; \
+                 raise it first (kafka-features upgrade --release-version 4.4)",
                 feature::CONTROLLER_UNREGISTRATION_LEVEL
             )));
         }

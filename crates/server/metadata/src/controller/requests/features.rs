@@ -45,7 +45,8 @@ impl Decide for UpdateFeaturesRequest {
             && let Some(id) = moment.settings.outdated_broker()
         {
             return Err(Error::InvalidFeatureLevel(format!(
-                "broker {id} does not support level {level} of feature `{name}`; upgrade or unregister it first"
+                "broker {id} does not support level {level} of feature `{name}`; upgrade or \
+                 unregister it first"
             )));
         }
 
@@ -98,7 +99,8 @@ fn check_quorum(
         }
         if max == 0 && *level > 0 {
             return refuse(format!(
-                "feature `{name}` stays at level 0: the voters of controller.quorum.voters cannot become a quorum that changes"
+                "feature `{name}` stays at level 0: the voters of controller.quorum.voters \
+                 cannot become a quorum that changes"
             ));
         }
     }
@@ -107,7 +109,8 @@ fn check_quorum(
         return Ok(());
     }
 
-    // The leader's own levels are checked with the update, and its registration may be that of an earlier release.
+    // The leader's own levels are checked with the update, and its registration may be that of an
+    // earlier release.
     let others = image
         .controllers()
         .filter(|other| other.id != quorum.leader && quorum.members.contains(&other.id));
@@ -119,7 +122,8 @@ fn check_quorum(
         if !is_supported {
             let id = controller.id;
             return refuse(format!(
-                "controller {id} does not support level {level} of feature `{name}`; upgrade it first"
+                "controller {id} does not support level {level} of feature `{name}`; upgrade it \
+                 first"
             ));
         }
     }

@@ -1,6 +1,8 @@
-//! CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken (KIP-48, KIP-373), and the removal of expired tokens.
+//! CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken (KIP-48, KIP-373), and the
+//! removal of expired tokens.
 //!
-//! Whether the sender may use tokens at all, and create one for another owner, is for the caller to check.
+//! Whether the sender may use tokens at all, and create one for another owner, is for the caller to
+//! check.
 use super::{Decide, Moment};
 use crate::{
     DelegationToken, Error, MetadataImage, Record,
@@ -20,7 +22,8 @@ const NO_TIME: i64 = -1;
 /// First version whose responses name the requester.
 const REQUESTER_FROM_VERSION: i16 = 3;
 const USER: &str = "User";
-/// Every authenticated client can create tokens, and all nodes keep them in memory. So their number and size are bounded.
+/// Every authenticated client can create tokens, and all nodes keep them in memory. So their number
+/// and size are bounded.
 const MAX_TOKENS_PER_REQUESTER: usize = 10_000;
 const MAX_RENEWERS_LENGTH: usize = 16 << 10;
 
@@ -186,7 +189,8 @@ impl Decide for CreateDelegationTokenRequest {
     }
 }
 
-/// Written like Kafka's other ids. A command line would take one that begins with `-` for an option.
+/// Written like Kafka's other ids. A command line would take one that begins with `-` for an
+/// option.
 fn new_token_id(moment: &mut Moment<'_>) -> Text {
     loop {
         let id = TopicId((moment.ids)()).to_string();

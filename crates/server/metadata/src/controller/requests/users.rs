@@ -1,4 +1,5 @@
-//! AlterUserScramCredentials (KIP-554). The client sends the salted password, and only the keys derived from it are stored.
+//! AlterUserScramCredentials (KIP-554). The client sends the salted password, and only the keys
+//! derived from it are stored.
 use super::{Decide, Moment, within_limit};
 use crate::{Error, MetadataImage, Record, ScramMechanism, controller::Decision};
 use base::CollectOrdered;

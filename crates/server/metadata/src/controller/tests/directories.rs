@@ -4,7 +4,8 @@ fn directory(number: u128) -> DirectoryId {
     DirectoryId(Uuid::from_u128(number))
 }
 
-/// Broker 1 has two log directories and leads partitions 0, 1 and 2, whose other replica is on broker 2.
+/// Broker 1 has two log directories and leads partitions 0, 1 and 2, whose other replica is on
+/// broker 2.
 fn two_directories() -> MetadataImage {
     let mut first = broker(1);
     first.directories = vec![directory(501), directory(502)];
@@ -115,7 +116,8 @@ fn others_lead_what_was_in_a_failed_directory() {
     );
 }
 
-/// A leader that cannot read its own log gives it up in this way, and comes back when it is repaired.
+/// A leader that cannot read its own log gives it up in this way, and comes back when it is
+/// repaired.
 #[test]
 fn a_lost_replica_is_in_sync_again_when_it_has_a_directory() {
     let mut image = two_directories();

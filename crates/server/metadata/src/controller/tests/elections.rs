@@ -58,7 +58,8 @@ fn a_leader_that_was_away_leads_again_when_it_is_in_sync() {
     );
 }
 
-/// Whether a partition gets a leader that may lack records, when `default` is in the controller's file and these are set.
+/// Whether a partition gets a leader that may lack records, when `default` is in the controller's
+/// file and these are set.
 #[track_caller]
 fn check_unclean(
     default: bool,

@@ -21,7 +21,8 @@ fn keepalive(id: i32, timeout: Duration, suspects: BTreeSet<NodeId>) -> Keepaliv
     }
 }
 
-/// Runs the nodes 1 to 6, of which the first ones vote. Compares which nodes are confirmed at node 1, and when first.
+/// Runs the nodes 1 to 6, of which the first ones vote. Compares which nodes are confirmed at node
+/// 1, and when first.
 #[track_caller]
 fn check(voters: i32, faults: &[Fault], expected: &[(i32, u64)]) {
     let start = Instant::now();

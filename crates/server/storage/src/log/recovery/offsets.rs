@@ -36,7 +36,8 @@ impl LastScannedBatch {
         self.batch = Some(NumberedBatch::new(position, header));
     }
 
-    /// A leader leaves no gap before its last batch. Its leader may have had one, or else the offset is wrong.
+    /// A leader leaves no gap before its last batch. Its leader may have had one, or else the
+    /// offset is wrong.
     pub(super) fn doubtful(&self) -> Option<Offset> {
         self.batch
             .filter(|batch| batch.offset > self.before)
@@ -45,8 +46,8 @@ impl LastScannedBatch {
 }
 
 impl Recovery<'_> {
-    /// If offsets contradict each other where a scan has ended, writes the right one. The same if only the magic is wrong.
-    /// Returns whether it did.
+    /// If offsets contradict each other where a scan has ended, writes the right one. The same if
+    /// only the magic is wrong. Returns whether it did.
     pub(super) fn renumber(
         &mut self,
         file: &dyn LogFile,

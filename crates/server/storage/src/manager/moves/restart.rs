@@ -9,7 +9,8 @@ use std::{
 };
 
 impl LogManager {
-    /// Finishes the moves that a crash has interrupted after their logs were renamed. To be called before the logs are opened.
+    /// Finishes the moves that a crash has interrupted after their logs were renamed. To be called
+    /// before the logs are opened.
     pub(in crate::manager) fn promote_complete_copies(&self) {
         // The log may be in a directory that is offline.
         if self.online().count() < self.slots.len() {
@@ -52,7 +53,8 @@ impl LogManager {
         }
     }
 
-    /// Begins the moves anew that the last run has not finished. To be called when the logs are open.
+    /// Begins the moves anew that the last run has not finished. To be called when the logs are
+    /// open.
     pub(in crate::manager) fn resume_moves(&self) {
         for slot in self.online() {
             let directory = &*slot.directory;
@@ -60,7 +62,8 @@ impl LogManager {
                 let Some(log) = self.log_of_future(&folder) else {
                     tracing::warn!(
                         folder = %folder.display(),
-                        "this is the copy of a log that was moving here, and the log is not open; if it is lost for good, remove the folder"
+                        "this is the copy of a log that was moving here, and the log is not \
+                         open; if it is lost for good, remove the folder"
                     );
                     continue;
                 };

@@ -103,7 +103,8 @@ pub(super) fn subscript(
     }
 }
 
-/// The parts of an array, a map or a struct. One that fails is NULL, and the others keep their values.
+/// The parts of an array, a map or a struct. One that fails is NULL, and the others keep their
+/// values.
 fn elements(programs: Vec<Program>, what: &'static str) -> (bool, Vec<Run>) {
     let constant = programs.iter().all(|program| program.constant);
     let lenient = |program: Program| -> Run {
@@ -136,7 +137,8 @@ fn run_all(
 
 fn all_null(container: &str, parts: &str, part: &str) -> Error {
     Error::new(format!(
-        "Cannot construct {container} with all NULL {parts}. As a workaround, you may cast a NULL {part} to the desired type."
+        "Cannot construct {container} with all NULL {parts}. As a workaround, you may cast a \
+         NULL {part} to the desired type."
     ))
 }
 

@@ -1,4 +1,5 @@
-//! The parts of standard SQL that are no plain calls: intervals, TRY, and functions that stand for an expression.
+//! The parts of standard SQL that are no plain calls: intervals, TRY, and functions that stand for
+//! an expression.
 use super::{Program, Result, Scope, compile, folded};
 use crate::{
     eval::{RowError, Scratch},

@@ -1,7 +1,7 @@
 //! Calls of the functions of users.
 //!
-//! A body is compiled with its parameters as the only columns, and runs with the arguments as its row. So each argument is
-//! computed once, and no name of the caller is captured.
+//! A body is compiled with its parameters as the only columns, and runs with the arguments as its
+//! row. So each argument is computed once, and no name of the caller is captured.
 use super::{Program, Result, Scope, compile};
 use crate::{
     eval::Scratch,

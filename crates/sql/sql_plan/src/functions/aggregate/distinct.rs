@@ -1,7 +1,8 @@
 //! COUNT(DISTINCT). Its state is a list of values with their counts.
 //!
-//! Whoever stores the state can move the values of a long list into a set elsewhere, and leave one entry that names the set.
-//! From then on the other entries are changes to that set, which must be moved before the result is computed.
+//! Whoever stores the state can move the values of a long list into a set elsewhere, and leave one
+//! entry that names the set. From then on the other entries are changes to that set, which must be
+//! moved before the result is computed.
 use super::{
     Aggregation, Step,
     collections::{is_same, items},

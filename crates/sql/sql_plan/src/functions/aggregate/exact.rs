@@ -1,6 +1,7 @@
 //! Deviations and correlations of integers from exact sums.
 //!
-//! A table takes rows away again. With doubles, a huge value that was corrected would leave its rounding error for good.
+//! A table takes rows away again. With doubles, a huge value that was corrected would leave its
+//! rounding error for good.
 use super::{Aggregation, Result, Step, field};
 use crate::text::SqlType;
 use num_bigint::BigInt;
@@ -14,9 +15,11 @@ type Sums = [BigInt; 6];
 const DIGITS: u32 = 60;
 
 impl Aggregation {
-    /// Returns the form of a function for the rows of a table, which have these arguments. It cannot merge states.
+    /// Returns the form of a function for the rows of a table, which have these arguments. It
+    /// cannot merge states.
     ///
-    /// The sums follow the usual state. A state of ksqlDB or of an earlier release lacks them, and goes on without.
+    /// The sums follow the usual state. A state of ksqlDB or of an earlier release lacks them, and
+    /// goes on without.
     #[must_use]
     pub fn for_table(self, function: &str, arguments: &[Option<SqlType>]) -> Self {
         let result: fn(&Sums) -> f64 = match function {

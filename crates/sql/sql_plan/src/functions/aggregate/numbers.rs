@@ -26,8 +26,8 @@ pub(super) fn count(all_rows: bool) -> Aggregation {
     }
 }
 
-/// Adds a number to a sum or subtracts it. NULL changes nothing. A sum that has become too large is NULL from then on: to
-/// leave numbers out would give a total that looks right.
+/// Adds a number to a sum or subtracts it. NULL changes nothing. A sum that has become too large is
+/// NULL from then on: to leave numbers out would give a total that looks right.
 fn combined(kind: &SqlType, sum: &Value, number: &Value, sign: i64) -> Result<Value> {
     let left = sum;
     let right = number;

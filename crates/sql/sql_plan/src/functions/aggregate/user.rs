@@ -12,7 +12,8 @@ thread_local! {
     static SCRATCH: RefCell<Scratch> = RefCell::new(Scratch::new(0, 0).strict());
 }
 
-/// The stored state is NULL before the first row, and then a struct around the user's state, which can be NULL itself.
+/// The stored state is NULL before the first row, and then a struct around the user's state, which
+/// can be NULL itself.
 struct Programs {
     steps: Vec<(&'static str, Program)>,
     casts: Vec<Cast>,

@@ -163,7 +163,8 @@ fn result_columns(key: &Schema, aggregates: &Aggregates) -> Vec<Field> {
     columns
 }
 
-/// Aggregates what ksqlDB cannot: a stream by the bound of a window, or a table with functions that need its values in order.
+/// Aggregates what ksqlDB cannot: a stream by the bound of a window, or a table with functions that
+/// need its values in order.
 pub(super) fn aggregated_by_operator(
     stage: Stage,
     grouping: &Grouping,

@@ -86,7 +86,8 @@ pub(super) fn grouped(
             .map(|call| Expression::Call(call.clone()).to_string())
             .collect();
         return Err(Error::new(format!(
-            "CREATE TABLE AS SELECT statement does not support aggregate function [{}] without a GROUP BY clause.",
+            "CREATE TABLE AS SELECT statement does not support aggregate function [{}] without a \
+             GROUP BY clause.",
             calls.join(", ")
         ))
         .advise("For one row, select a constant and GROUP BY it."));
@@ -147,7 +148,8 @@ pub(super) fn grouped(
     };
     let mut window = query.window;
     if let (Some(window), Some(Emit::Final)) = (&mut window, query.emit) {
-        // The plan names this default, because stored plans without a grace period have one of a day.
+        // The plan names this default, because stored plans without a grace period have one of a
+        // day.
         window.grace.get_or_insert(Span {
             count: 0,
             unit: TimeUnit::Milliseconds,
@@ -244,7 +246,8 @@ fn groups(
             && ["TUMBLE", "HOP", "SESSION"].contains(&name.as_str())
             && functions.get(name).is_none()
         {
-            return Err(Error::new(format!("GROUP BY {name}(...) is not supported.")).advise("Use a WINDOW clause, or FROM TUMBLE(TABLE source, DESCRIPTOR(time), size) GROUP BY window_end."));
+            return Err(Error::new(format!("GROUP BY {name}(...) is not supported.")).advise("Use a WINDOW clause, or FROM TUMBLE(TABLE source, DESCRIPTOR(time), size) GROUP \
+                 BY window_end."));
         }
 
         let is_alias = selected
@@ -279,7 +282,8 @@ fn groups(
         .collect()
 }
 
-/// Returns what `COUNT(*)` counts. ksqlDB takes the time of the first source, which is NULL in some rows of outer joins.
+/// Returns what `COUNT(*)` counts. ksqlDB takes the time of the first source, which is NULL in some
+/// rows of outer joins.
 fn star(query: &Query, names: &Names) -> Expression {
     let can_be_absent = query
         .joins
@@ -450,7 +454,10 @@ fn check_aggregates(aggregates: &Aggregates, stage: &Stage, is_own_format: bool)
             let names = listed(&fixed, "and");
             let plural = if fixed.len() > 1 { "s" } else { "" };
             return Err(Error::new(format!(
-                "The aggregation function{plural} {names} cannot be applied to a table source, only to a stream source.")).advise("Without the others, MIN, MAX, TOPK and TOPKDISTINCT can."));
+                "The aggregation function{plural} {names} cannot be applied to a table source, \
+                 only to a stream source."
+            ))
+            .advise("Without the others, MIN, MAX, TOPK and TOPKDISTINCT can."));
         }
     }
 
@@ -466,8 +473,8 @@ fn check_aggregates(aggregates: &Aggregates, stage: &Stage, is_own_format: bool)
         && aggregates.kinds.iter().any(|kind| nested(&kind.state))
     {
         return Err(Error::new(
-            "One of the functions used in the statement has an intermediate type that the value format can not handle. \
-             Please remove the function or change the format.",
+            "One of the functions used in the statement has an intermediate type that the value \
+             format can not handle. Please remove the function or change the format.",
         ));
     }
     Ok(())
@@ -502,8 +509,8 @@ fn check_window(window: &Window) -> Result<()> {
 
     if !(1..=size).contains(&advance) {
         return Err(Error::new(format!(
-            "Window advancement interval should be more than zero and less than window duration which is {size} ms, but \
-             given advancement interval is: {advance} ms"
+            "Window advancement interval should be more than zero and less than window duration \
+             which is {size} ms, but given advancement interval is: {advance} ms"
         )));
     }
     Ok(())

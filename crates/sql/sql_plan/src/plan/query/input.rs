@@ -96,7 +96,8 @@ impl<'a> OperatorInput<'a> {
         Ok(operator)
     }
 
-    /// Takes the place of the projections before it that only choose and rename columns, which saves copies of each row.
+    /// Takes the place of the projections before it that only choose and rename columns, which
+    /// saves copies of each row.
     fn absorb_projections(&mut self) {
         while let Step::StreamSelect(select) = &self.stage.step
             && select
@@ -161,7 +162,8 @@ pub(super) fn has_window(stage: &Stage, keys: &[Expression]) -> bool {
             .any(|key| time_of(key, &times).is_some_and(|time| time.window.is_some()))
 }
 
-/// Whether these expressions are the key of the stream that a step reads, and its rows are still in their partitions.
+/// Whether these expressions are the key of the stream that a step reads, and its rows are still in
+/// their partitions.
 pub(super) fn is_source_key(step: &Step, keys: &[Expression]) -> bool {
     match step {
         Step::StreamSource(it) => it

@@ -1,7 +1,7 @@
 //! JOIN: which kind it is, what it is joined by, and what the key of its result is.
 //!
-//! A join on several columns is a join on one STRUCT of them. Both sides get that key first, and the result gets the
-//! columns back as its key.
+//! A join on several columns is a join on one STRUCT of them. Both sides get that key first, and
+//! the result gets the columns back as its key.
 mod rules;
 mod timed;
 
@@ -131,7 +131,8 @@ pub(super) fn joined(query: &Query, names: &Names, functions: &Functions) -> Res
         };
     }
 
-    // A query around this one takes a selected key column for the key, so there it must never be NULL in place of it.
+    // A query around this one takes a selected key column for the key, so there it must never be
+    // NULL in place of it.
     let is_viable = |expression: &Expression| match expression {
         Expression::Column {
             source: Some(source),
@@ -381,7 +382,8 @@ impl Clause<'_> {
         equal
     }
 
-    /// Returns what one side's rows are joined by. It is NULL if a part is, because NULL equals nothing.
+    /// Returns what one side's rows are joined by. It is NULL if a part is, because NULL equals
+    /// nothing.
     fn key_value(&self, keys: &[Criteria], side: fn(&Criteria) -> &Expression) -> Expression {
         let mut parts: Vec<Expression> = keys
             .iter()
@@ -527,7 +529,8 @@ impl Clause<'_> {
         }
     }
 
-    /// Applies the conditions that are not about the key of a table. A row has at most one partner by then.
+    /// Applies the conditions that are not about the key of a table. A row has at most one partner
+    /// by then.
     fn matched(&self, stage: Stage, others: &[Expression], right_columns: &[Field]) -> Stage {
         if others.is_empty() {
             return stage;
@@ -549,7 +552,8 @@ impl Clause<'_> {
     }
 }
 
-/// Returns the names of the fields of a key of several columns: those of the right columns, where they differ.
+/// Returns the names of the fields of a key of several columns: those of the right columns, where
+/// they differ.
 fn field_names(keys: &[Criteria]) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     for (index, criteria) in keys.iter().enumerate() {

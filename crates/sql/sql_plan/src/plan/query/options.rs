@@ -13,7 +13,8 @@ const GRACE_PERIOD: &str = "mainstem.sql.grace.period.ms";
 const RETENTION: &str = "mainstem.sql.state.retention.ms";
 
 /// Tells how to give state a retention.
-pub(super) const SET_RETENTION: &str = "SET 'mainstem.sql.state.retention.ms' to how long rows are remembered, such as '86400000', or to '-1' for ever.";
+pub(super) const SET_RETENTION: &str = "SET 'mainstem.sql.state.retention.ms' to how long rows are remembered, such as '86400000', \
+     or to '-1' for ever.";
 
 impl QueryOptions {
     pub(super) fn new(settings: &Settings) -> Result<Self> {
@@ -33,7 +34,8 @@ impl QueryOptions {
         })
     }
 
-    /// Returns the options for a subquery of `query`. `is_combined` says whether that does more than filter and project.
+    /// Returns the options for a subquery of `query`. `is_combined` says whether that does more
+    /// than filter and project.
     pub(super) fn for_subquery(&self, query: &Query, alias: &str, is_combined: bool) -> Self {
         let limit = |condition: &Expression| {
             let (Expression::Column { source, name, .. }, limit) = upper_bound(condition)? else {

@@ -21,7 +21,8 @@ use crate::{
 const MAX_TOP_N: i64 = 10_000;
 const RANKINGS: [&str; 3] = ["ROW_NUMBER", "RANK", "DENSE_RANK"];
 
-/// Computes the window functions of the selected columns, with one operator for those that sort alike.
+/// Computes the window functions of the selected columns, with one operator for those that sort
+/// alike.
 pub(super) fn with_window_functions(
     mut stage: Stage,
     key: &mut Key,
@@ -220,8 +221,10 @@ fn ranked(
     let mut operator = input.operator(OperatorKind::TopN(count), &window.partition_by)?;
     if name != "ROW_NUMBER" {
         if !operator.reads_table && (operator.window.is_none() || names.options.wants_table) {
-            return Err(Error::new(format!("{name} cannot make a table of a stream, because rows of equal rank would have the same key."))
-.advise("Use ROW_NUMBER. Or rank a table, such as the result of GROUP BY, or the rows of a window in CREATE STREAM."));
+            return Err(Error::new(format!("{name} cannot make a table of a stream, because rows of equal rank would have \
+                 the same key."))
+.advise("Use ROW_NUMBER. Or rank a table, such as the result of GROUP BY, or the rows of a window in \
+     CREATE STREAM."));
         }
         let kind = OperatorKind::Rank(RankLimit {
             max_rank: count,
@@ -262,7 +265,8 @@ fn ranked(
     if is_deduplication && first.descending && others.is_empty() {
         operator.kind = OperatorKind::LastRow;
     } else if !operator.reads_table {
-        // Ties are broken by the key, and then by the order of arrival. The rows of a table bring their keys themselves.
+        // Ties are broken by the key, and then by the order of arrival. The rows of a table bring
+        // their keys themselves.
         for value in key
             .columns
             .iter()
@@ -321,8 +325,12 @@ fn running(
             )));
         }
         _ if !is_stream => {
-            return Err(Error::new(format!("{what} needs a stream, and its input is a table."))
-                .advise("Read the table's topic with CREATE STREAM. The results of windows are a stream with EMIT FINAL."));
+            return Err(
+                Error::new(format!("{what} needs a stream, and its input is a table.")).advise(
+                    "Read the table's topic with CREATE STREAM. The results of windows are a \
+                     stream with EMIT FINAL.",
+                ),
+            );
         }
         Some((first, _)) if !first.descending => {
             return needs_event_time(&format!("ORDER BY in {what}"), &first.value);
@@ -346,7 +354,8 @@ fn running(
     ))
 }
 
-/// Returns the call that the operator runs, its frame, and its type. LAG gets a value and a default, and its offset is its frame.
+/// Returns the call that the operator runs, its frame, and its type. LAG gets a value and a
+/// default, and its offset is its frame.
 fn window_function(
     over: &Over,
     columns: &[Field],
@@ -362,20 +371,39 @@ fn window_function(
 
     let refusal = match (over.function.name.as_str(), &over.function.arguments[..]) {
         ("ROW_NUMBER", []) => {
-            (call.name, frame) = ("COUNT".to_owned(), Frame { is_range: false, preceding: None });
+            (call.name, frame) = (
+                "COUNT".to_owned(),
+                Frame {
+                    is_range: false,
+                    preceding: None,
+                },
+            );
             None
         }
         ("RANK" | "DENSE_RANK", []) => {
             // The operator takes the type of the result from the first argument.
-            call.arguments
-                .push(Expression::Cast { value: Box::new(Expression::Null), kind: SqlType::Bigint });
-            return Ok((call, Frame { is_range: true, preceding: None }, SqlType::Bigint));
+            call.arguments.push(Expression::Cast {
+                value: Box::new(Expression::Null),
+                kind: SqlType::Bigint,
+            });
+            return Ok((
+                call,
+                Frame {
+                    is_range: true,
+                    preceding: None,
+                },
+                SqlType::Bigint,
+            ));
         }
         ("FIRST_VALUE" | "LAST_VALUE", [value]) => {
             return Ok((call, frame, kind_of(value, columns, functions)?));
         }
         ("LAG", [value, rest @ ..]) if rest.len() <= 2 => {
-            let Some(offset) = rest.first().map_or(Some(1), integer).filter(|offset| *offset >= 0) else {
+            let Some(offset) = rest
+                .first()
+                .map_or(Some(1), integer)
+                .filter(|offset| *offset >= 0)
+            else {
                 return Err(Error::new(format!(
                     "The offset of LAG must be a constant that is not negative, and not {}.",
                     rest[0]
@@ -384,25 +412,40 @@ fn window_function(
 
             let default = rest.get(1).unwrap_or(&Expression::Null);
             let mut kind = kind_of(value, columns, functions)?;
-            if let Some(other) =
-                Scope::new(columns, functions).kind_of(default)?.filter(|other| *other != kind)
+            if let Some(other) = Scope::new(columns, functions)
+                .kind_of(default)?
+                .filter(|other| *other != kind)
             {
-                let message = format!("The default of LAG has the type {other}, and its value {kind}.");
-                kind = widened(&kind, &other).ok_or_else(|| Error::new(message).advise("Use CAST."))?;
+                let message =
+                    format!("The default of LAG has the type {other}, and its value {kind}.");
+                kind = widened(&kind, &other)
+                    .ok_or_else(|| Error::new(message).advise("Use CAST."))?;
             }
 
             call.arguments = [value, default]
-                .map(|it| Expression::Cast { value: Box::new(it.clone()), kind: kind.clone() })
+                .map(|it| Expression::Cast {
+                    value: Box::new(it.clone()),
+                    kind: kind.clone(),
+                })
                 .into();
-            return Ok((call, Frame { is_range: false, preceding: Some(offset) }, kind));
+            return Ok((
+                call,
+                Frame {
+                    is_range: false,
+                    preceding: Some(offset),
+                },
+                kind,
+            ));
         }
         ("LEAD", _) => Some(
-            "LEAD is not supported, because a stream cannot look ahead. Use LAG from the later row."
+            "LEAD is not supported, because a stream cannot look ahead. Use LAG from the later \
+             row."
                 .to_owned(),
         ),
         (name, _) if functions.is_aggregate(name) => None,
         _ => Some(format!(
-            "{} cannot be used with OVER. Use ROW_NUMBER(), RANK(), DENSE_RANK(), LAG, FIRST_VALUE, LAST_VALUE or an aggregate function.",
+            "{} cannot be used with OVER. Use ROW_NUMBER(), RANK(), DENSE_RANK(), LAG, \
+             FIRST_VALUE, LAST_VALUE or an aggregate function.",
             Expression::Call(call.clone())
         )),
     };

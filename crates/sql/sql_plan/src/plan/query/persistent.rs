@@ -36,8 +36,8 @@ pub(in crate::plan) fn create_as(
     if outcome.stage.kind != kind {
         let produced = outcome.stage.kind;
         return Err(Error::new(format!(
-            "Invalid result type. Your SELECT query produces a {produced}. Please use CREATE {produced} AS SELECT \
-             statement instead."
+            "Invalid result type. Your SELECT query produces a {produced}. Please use CREATE \
+             {produced} AS SELECT statement instead."
         )));
     }
 
@@ -65,7 +65,8 @@ pub(in crate::plan) fn create_as(
         stage.key_format.inherited()
     };
 
-    // The planner has chosen the key of an operator's result, so it also finds a format that can hold it.
+    // The planner has chosen the key of an operator's result, so it also finds a format that can
+    // hold it.
     let is_unfit = has_operator
         && inherited
             .format
@@ -229,7 +230,8 @@ pub(in crate::plan) fn insert_into(
 
     if outcome.stage.kind == SourceKind::Table {
         return Err(Error::new(format!(
-            "Incompatible data sink and query result. Data sink ({target}) type is KSTREAM but select query result is KTABLE."
+            "Incompatible data sink and query result. Data sink ({target}) type is KSTREAM but \
+             select query result is KTABLE."
         )));
     }
 
@@ -283,7 +285,8 @@ pub(in crate::plan) fn insert_into(
     })
 }
 
-/// Casts the selected numbers to the wider types of the sink's columns. Returns false if the columns do not fit.
+/// Casts the selected numbers to the wider types of the sink's columns. Returns false if the
+/// columns do not fit.
 fn convert(outcome: &mut Outcome, sink: &Schema) -> bool {
     let is_same = |(found, wanted): (&Column, &Column)| {
         found.name == wanted.name && found.kind == wanted.kind

@@ -59,8 +59,9 @@ pub(super) fn projected(
         };
 
         if found.len() > 1 {
-            let advice = "Each key column must only be in the projection once. If you intended to copy the key into the \
-                          value, then consider using the AS_VALUE function to indicate which key reference should be copied.";
+            let advice = "Each key column must only be in the projection once. If you intended to copy \
+                 the key into the value, then consider using the AS_VALUE function to indicate \
+                 which key reference should be copied.";
             let mut aliases: Vec<String> = found
                 .iter()
                 .map(|index| selected[*index].name.clone())
@@ -331,9 +332,11 @@ pub(super) fn missing_key(
         .find(|name| name.starts_with(HIDDEN_KEY))
     {
         let hint = if hidden.ends_with("UNION") {
-            "Two tables can have the same key. Select a different constant in each part of UNION ALL, such as 'a' AS origin, which becomes a key column. Or use GROUP BY around it."
+            "Two tables can have the same key. Select a different constant in each part of UNION \
+             ALL, such as 'a' AS origin, which becomes a key column. Or use GROUP BY around it."
         } else {
-            "Select all key columns in the subquery, and in each part of a UNION ALL at the same position."
+            "Select all key columns in the subquery, and in each part of a UNION ALL at the same \
+             position."
         };
         let message = format!(
             "The query used to build {} reads a subquery that does not select its key.",
@@ -348,7 +351,8 @@ pub(super) fn missing_key(
         .any(|name| name.starts_with(QUALIFY_COLUMN))
     {
         return Error::new(format!("The key of {} has a column that only QUALIFY names.", quoted(sink)))
-.advise("Select the columns of PARTITION BY, and the rank with an alias: ROW_NUMBER() OVER (...) AS place.");
+.advise("Select the columns of PARTITION BY, and the rank with an alias: ROW_NUMBER() OVER (...) AS \
+     place.");
     }
 
     if key.origin == KeyOrigin::ForeignKey {
@@ -358,8 +362,9 @@ pub(super) fn missing_key(
             "columns"
         };
         return Error::new(format!(
-            "Primary key {columns} missing in projection. For foreign-key table-table joins, the projection must include all \
-             primary key columns from the left input table ({}). Missing {columns}: {}.",
+            "Primary key {columns} missing in projection. For foreign-key table-table joins, the \
+             projection must include all primary key columns from the left input table ({}). \
+             Missing {columns}: {}.",
             quoted(&names.sources[0].name),
             missing
                 .iter()

@@ -1,7 +1,8 @@
 //! Subqueries in FROM, JOIN and WITH: their steps become the first steps of the query around them.
 //!
-//! A subquery is a stream or table like any other. It keeps the key columns that it selects. A stream that lacks one of
-//! them has no key. A table keeps it hidden, so that its rows can still be replaced and deleted.
+//! A subquery is a stream or table like any other. It keeps the key columns that it selects. A
+//! stream that lacks one of them has no key. A table keeps it hidden, so that its rows can still be
+//! replaced and deleted.
 use super::{Result, Stage, result, union::united, with_one_group};
 use crate::{
     analyse::{Alias, QueryOptions, Subquery},

@@ -15,7 +15,8 @@ pub(super) struct TimeColumn {
     /// The least and the largest distance, in milliseconds.
     pub earliest: i64,
     pub latest: i64,
-    /// Set for a bound that tells one window from all others. The bounds of one window have the same number.
+    /// Set for a bound that tells one window from all others. The bounds of one window have the
+    /// same number.
     pub window: Option<usize>,
 }
 
@@ -111,8 +112,12 @@ pub(super) fn is_processing_time(expression: &Expression) -> bool {
 }
 
 pub(super) fn needs_event_time<T>(what: &str, found: &Expression) -> Result<T> {
-    Err(Error::new(format!("{what} needs the event time of a stream, which {found} is not.")).advise(
-        "Use ROWTIME, or the BIGINT or TIMESTAMP column that the stream names in WITH (TIMESTAMP='column').",
+    Err(Error::new(format!(
+        "{what} needs the event time of a stream, which {found} is not."
+    ))
+    .advise(
+        "Use ROWTIME, or the BIGINT or TIMESTAMP column that the stream names in WITH \
+         (TIMESTAMP='column').",
     ))
 }
 

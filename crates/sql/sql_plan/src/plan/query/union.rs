@@ -1,7 +1,8 @@
 //! UNION ALL of streams, and of tables.
 //!
-//! Columns are matched by position, and have the names of the first query. Two tables can have rows with the same key,
-//! so the key of their union has one more column that tells the tables apart: a selected constant, or a hidden number.
+//! Columns are matched by position, and have the names of the first query. Two tables can have rows
+//! with the same key, so the key of their union has one more column that tells the tables apart: a
+//! selected constant, or a hidden number.
 use super::{
     Result, Stage,
     subquery::{HIDDEN_KEY, Rows, projection, with_key},
@@ -133,7 +134,8 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
             );
             return refused(
                 message,
-                "Make a table of the stream with GROUP BY, or read the table's topic with CREATE STREAM.",
+                "Make a table of the stream with GROUP BY, or read the table's topic with CREATE \
+                 STREAM.",
             );
         }
 
@@ -141,7 +143,8 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
             let wanted = columns.len();
             let found = stage.columns.len();
             let message = format!(
-                "The first query of UNION ALL has {wanted} columns, and query {number} has {found}."
+                "The first query of UNION ALL has {wanted} columns, and query {number} has \
+                 {found}."
             );
             return refused(message, "Fill missing columns with CAST(NULL AS type).");
         }
@@ -156,7 +159,8 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
                 let wanted = &column.kind;
                 let found = &other.kind;
                 let message = format!(
-                    "The column {name} of UNION ALL has the type {wanted}, and {found} in query {number}."
+                    "The column {name} of UNION ALL has the type {wanted}, and {found} in query \
+                     {number}."
                 );
                 return refused(
                     message,
@@ -169,7 +173,8 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
     Ok(columns)
 }
 
-/// Returns the positions of the key columns, if all queries select their whole key at the same positions.
+/// Returns the positions of the key columns, if all queries select their whole key at the same
+/// positions.
 fn shared_key(branches: &[Rows], columns: &[Field]) -> Option<Vec<usize>> {
     let positions = |rows: &Rows| -> Option<Vec<usize>> {
         let position = |name: &String| {

@@ -49,7 +49,8 @@ pub(super) fn with_windows(
         || (*is_cumulative && size % step != 0)
     {
         let hint = format!(
-            "The step comes first and is positive. The size is 1 to {MAX_WINDOWS_OF_A_ROW} steps, and a whole number of them in CUMULATE."
+            "The step comes first and is positive. The size is 1 to {MAX_WINDOWS_OF_A_ROW} \
+             steps, and a whole number of them in CUMULATE."
         );
         return Err(Error::new(format!(
             "Windows cannot have a step of {step} ms and a size of {size} ms."
@@ -139,7 +140,8 @@ pub(super) fn stored_windows(alias: &Alias) -> Rows {
     }
 }
 
-/// Takes the window out of the key of a table. Final results become a stream, and others a table with a bound in its key.
+/// Takes the window out of the key of a table. Final results become a stream, and others a table
+/// with a bound in its key.
 pub(super) fn window_results(rows: Rows) -> Rows {
     let (SourceKind::Table, Some(window)) = (rows.stage.kind, rows.stage.window) else {
         return rows;
@@ -215,8 +217,8 @@ pub(super) fn window_results(rows: Rows) -> Rows {
     }
 }
 
-/// A task learns the time of the other partitions only behind a repartition topic. Without that, one that gets no records would
-/// hold back all later windows.
+/// A task learns the time of the other partitions only behind a repartition topic. Without that,
+/// one that gets no records would hold back all later windows.
 fn repartition_groups(step: &mut Step) {
     match step {
         Step::StreamGroupByKey(it) => {

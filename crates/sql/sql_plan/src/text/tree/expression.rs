@@ -362,7 +362,8 @@ impl Expression {
         }
     }
 
-    /// Replaces parts from the outside inwards: where `replace` returns an expression, it takes the part's place.
+    /// Replaces parts from the outside inwards: where `replace` returns an expression, it takes the
+    /// part's place.
     #[must_use]
     pub fn rewrite(
         &self,

@@ -1,8 +1,10 @@
-//! The syntax that ksqlDB lacks: subqueries, ORDER BY, several rows in one INSERT, DELETE, and ALTER QUERY.
+//! The syntax that ksqlDB lacks: subqueries, ORDER BY, several rows in one INSERT, DELETE, and
+//! ALTER QUERY.
 //!
-//! Programs build and match the types of the tree, so these cannot get new fields or variants. The new syntax is kept in
-//! the nodes that exist, under names that begin with [`MARK`], which the parser refuses in statements. Only this module
-//! knows that. Code that does not ask for the new syntax meets an unknown source or function, and fails.
+//! Programs build and match the types of the tree, so these cannot get new fields or variants. The
+//! new syntax is kept in the nodes that exist, under names that begin with [`MARK`], which the
+//! parser refuses in statements. Only this module knows that. Code that does not ask for the new
+//! syntax meets an unknown source or function, and fails.
 use super::{Call, Expression, InsertValues, Location, Query, Relation, SelectItem, Statement};
 use crate::text::parser::Parser;
 
@@ -201,7 +203,8 @@ impl Query {
             .any(|relation| relation.subquery_text().is_some())
     }
 
-    /// Returns the names of the streams and tables that the query and its subqueries read, each once.
+    /// Returns the names of the streams and tables that the query and its subqueries read, each
+    /// once.
     pub fn sources(&self) -> Vec<String> {
         let mut sources = Vec::new();
         for relation in self.relations() {
@@ -243,7 +246,8 @@ impl Relation {
         }
     }
 
-    /// Returns the query of a subquery, or the queries of a UNION ALL. A name from WITH is replaced by its subquery.
+    /// Returns the query of a subquery, or the queries of a UNION ALL. A name from WITH is replaced
+    /// by its subquery.
     ///
     /// All their parts have the position of this relation.
     pub fn subquery(&self) -> Option<Vec<Query>> {

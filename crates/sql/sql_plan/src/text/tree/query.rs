@@ -66,7 +66,8 @@ pub enum SelectItem {
     },
 }
 
-/// A source by name, or a [subquery](Relation::subquery). The alias is the name itself if none was given.
+/// A source by name, or a [subquery](Relation::subquery). The alias is the name itself if none was
+/// given.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Relation {
     /// The name of the stream or table.

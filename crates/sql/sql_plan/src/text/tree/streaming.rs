@@ -1,4 +1,5 @@
-//! OVER, FOR SYSTEM_TIME AS OF, window table functions and views. [`extensions`](super::extensions) says how the tree keeps them.
+//! OVER, FOR SYSTEM_TIME AS OF, window table functions and views. [`extensions`](super::extensions)
+//! says how the tree keeps them.
 use super::{
     Call, Expression, Join, Query, SelectItem, SortKey, Statement,
     extensions::{node, parts},
@@ -11,8 +12,8 @@ const OVER: &str = "\0OVER";
 const AS_OF: &str = "\0AS OF";
 const VIEW: &str = "\0VIEW ";
 
-/// `TUMBLE`, `HOP` and `CUMULATE` are a subquery that selects `*` and a call of this function. Its arguments are the time, the
-/// size, the step, the offset, and whether the windows are cumulative.
+/// `TUMBLE`, `HOP` and `CUMULATE` are a subquery that selects `*` and a call of this function. Its
+/// arguments are the time, the size, the step, the offset, and whether the windows are cumulative.
 pub(crate) const WINDOWS_FUNCTION: &str = "WINDOWS OF";
 
 /// `function(...) OVER (...)`
@@ -35,7 +36,8 @@ pub(crate) struct OverWindow {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Frame {
-    /// True for RANGE, which counts milliseconds and includes the rows with equal sort keys. ROWS counts rows.
+    /// True for RANGE, which counts milliseconds and includes the rows with equal sort keys. ROWS
+    /// counts rows.
     pub is_range: bool,
     /// `None` for UNBOUNDED PRECEDING.
     pub preceding: Option<i64>,
@@ -46,7 +48,8 @@ impl Over {
         parts(expression, OVER).is_some()
     }
 
-    /// The function is kept as a name and a list, so that nobody takes it for an aggregate of the query.
+    /// The function is kept as a name and a list, so that nobody takes it for an aggregate of the
+    /// query.
     pub(crate) fn into_expression(self) -> Expression {
         use Expression::{Array, Bigint, Boolean, Null, String};
         let Self {
@@ -134,7 +137,8 @@ impl Over {
         })
     }
 
-    /// Returns `function OVER name`, which stands in the tree until the parser has read the WINDOW clause.
+    /// Returns `function OVER name`, which stands in the tree until the parser has read the WINDOW
+    /// clause.
     pub(crate) fn named(function: Expression, name: String) -> Expression {
         node(OVER, vec![function, Expression::String(name)])
     }

@@ -1,4 +1,5 @@
-//! Compares the readers and writers of fields with those of whole structs, on generated and damaged records.
+//! Compares the readers and writers of fields with those of whole structs, on generated and damaged
+//! records.
 use crate::{
     catalogue::{Format, FormatInfo, Schema},
     eval::Scratch,
@@ -11,8 +12,8 @@ use schema::{
 };
 use std::sync::Arc;
 
-const WRITTEN: &str = "A INTEGER, B BIGINT, C STRING, D ARRAY<STRING>, E MAP<STRING, DOUBLE>, F STRUCT<G BYTES, H BOOLEAN>, \
-                       I DECIMAL(6, 2), J TIMESTAMP, K DATE, L TIME";
+const WRITTEN: &str = "A INTEGER, B BIGINT, C STRING, D ARRAY<STRING>, E MAP<STRING, DOUBLE>, F STRUCT<G BYTES, H \
+     BOOLEAN>, I DECIMAL(6, 2), J TIMESTAMP, K DATE, L TIME";
 const ROWS: &[&str] = &[
     "{}",
     r#"{"A": -7, "B": 5000000000, "C": "a longer text, with é", "I": 1.25, "J": 1700000000000, "K": 3, "L": 9}"#,
@@ -39,7 +40,8 @@ fn codec(format: Format, registry: &Arc<dyn Registry>, columns: &str) -> Codec {
     Codec::for_topic(&FormatInfo::plain(format), &[], fields(columns), topic).unwrap()
 }
 
-/// Reads the records, also with a byte changed or missing, and without each column. Returns how many were read quickly.
+/// Reads the records, also with a byte changed or missing, and without each column. Returns how
+/// many were read quickly.
 #[track_caller]
 fn compare(codec: &Codec, records: &[Vec<u8>]) -> usize {
     let mut random = Scratch::new(0, 1);

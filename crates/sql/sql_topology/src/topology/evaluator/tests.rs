@@ -13,8 +13,8 @@ use std::{
 };
 use streams::{InputRecord, TaskOptions, TestDriver};
 
-/// Runs a query on a new thread of a server that has started at `started_ms`, and gets a record at `now_ms`. The record has a
-/// timestamp and a value. Returns the last row.
+/// Runs a query on a new thread of a server that has started at `started_ms`, and gets a record at
+/// `now_ms`. The record has a timestamp and a value. Returns the last row.
 fn run(
     query: &str,
     options: &TaskOptions,
@@ -72,7 +72,8 @@ fn threads_that_begin_at_the_same_time_draw_different_values() {
 fn offsets_keep_their_order_when_an_older_server_takes_over() {
     let query = |window: &str| {
         format!(
-            "SELECT EARLIEST_BY_OFFSET(v), LATEST_BY_OFFSET(v) FROM s {window} GROUP BY k EMIT CHANGES;"
+            "SELECT EARLIEST_BY_OFFSET(v), LATEST_BY_OFFSET(v) FROM s {window} GROUP BY k EMIT \
+             CHANGES;"
         )
     };
     let young = [2000, 2000];

@@ -1,4 +1,5 @@
-//! Aggregates of a table that need its values in order, and aggregates of a stream by the bound of a window.
+//! Aggregates of a table that need its values in order, and aggregates of a stream by the bound of
+//! a window.
 use super::{
     Context, Input, Make, Outcome, closed_until,
     encoding::{Decoder, key_of, write_number, write_row},

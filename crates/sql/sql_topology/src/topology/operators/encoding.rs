@@ -288,7 +288,8 @@ impl<'a> Decoder<'a> {
 mod tests {
     use super::*;
 
-    /// Expects that the values are in ascending order, whatever follows them, and that a row of them is read back.
+    /// Expects that the values are in ascending order, whatever follows them, and that a row of
+    /// them is read back.
     #[track_caller]
     fn check(values: &[Value]) {
         for pair in values.windows(2) {

@@ -1,4 +1,5 @@
-//! The deduplication that keeps the first row. The store has the time of that row for each partition.
+//! The deduplication that keeps the first row. The store has the time of that row for each
+//! partition.
 use super::{
     Context, Input, Outcome,
     encoding::{from_sortable, key_of, sortable},

@@ -1,4 +1,5 @@
-//! The rows of one partition that the frames of OVER still need. Each has the arguments of all functions, and then its time.
+//! The rows of one partition that the frames of OVER still need. Each has the arguments of all
+//! functions, and then its time.
 //!
 //! The newest few are stored with the partition, and older ones have entries of their own.
 use super::{

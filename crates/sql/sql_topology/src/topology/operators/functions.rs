@@ -1,6 +1,7 @@
 //! Aggregate functions whose rows can leave again.
 //!
-//! COUNT(DISTINCT) has a store entry for each value. So have MIN, MAX and TOPK if rows leave, in the order in which they are wanted.
+//! COUNT(DISTINCT) has a store entry for each value. So have MIN, MAX and TOPK if rows leave, in
+//! the order in which they are wanted.
 use super::{
     Context, Outcome,
     encoding::{Decoder, behind, write_number, write_row, write_sorted, write_value},
@@ -169,7 +170,8 @@ impl Function {
         prefix
     }
 
-    /// Adds the row with these arguments and this growing number. Without a number, it takes the row away.
+    /// Adds the row with these arguments and this growing number. Without a number, it takes the
+    /// row away.
     pub(super) fn change(
         &self,
         store: &mut GroupStore<'_, '_, '_>,

@@ -1,4 +1,5 @@
-//! The groups that have changed since the last commit. Each is decoded and written once for all its rows.
+//! The groups that have changed since the last commit. Each is decoded and written once for all its
+//! rows.
 use super::{Context, Outcome, encoding::behind};
 use bytes::Bytes;
 use std::collections::HashMap;

@@ -1,4 +1,5 @@
-//! A time in an operator's store that only grows, such as the latest one that expired state has covered.
+//! A time in an operator's store that only grows, such as the latest one that expired state has
+//! covered.
 use super::{
     Context, Outcome,
     encoding::{from_sortable, sortable},

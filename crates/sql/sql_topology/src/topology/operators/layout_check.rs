@@ -1,4 +1,5 @@
-//! Stops an operator whose store another statement has filled, as after an edit of a headless server's file.
+//! Stops an operator whose store another statement has filled, as after an edit of a headless
+//! server's file.
 //!
 //! Stored rows have no names, so their columns would be mixed up silently.
 use super::{Context, Input, Make, Outcome};
@@ -65,7 +66,8 @@ impl LayoutCheck {
             let stored = context.get(KEY)?;
             if stored.as_ref().is_some_and(|stored| *stored != self.layout) {
                 return Err(OperatorError::state(
-                    "the state was built by another statement; restore that, or give the query a new name",
+                    "the state was built by another statement; restore that, or give the query a \
+                     new name",
                 ));
             }
             self.is_stored = Some(stored.is_some());

@@ -1,4 +1,5 @@
-//! LAG and running aggregates. Rows wait for the watermark, and each partition takes them in the order of time.
+//! LAG and running aggregates. Rows wait for the watermark, and each partition takes them in the
+//! order of time.
 use super::{
     Context, Input, Make, Outcome,
     encoding::{Decoder, key_of, write_number},
@@ -287,7 +288,8 @@ impl WindowFunction {
             function.result(store, accumulator)
         };
 
-        // A list would lose the wrong one of equal values. Rounding errors add up until the function starts again.
+        // A list would lose the wrong one of equal values. Rounding errors add up until the
+        // function starts again.
         let can_undo = function.aggregation.can_undo()
             && !matches!(function.aggregation.result, SqlType::Array(_));
         let has_drifted =

@@ -1,7 +1,8 @@
 //! A priority queue in an operator's store, for rows that wait and for timers.
 //!
-//! Each commit sorts the entries in memory and stores them in chunks, under the start of their first entry. So a changelog
-//! record holds many entries, and only the chunks that overlap the current entry are in memory.
+//! Each commit sorts the entries in memory and stores them in chunks, under the start of their
+//! first entry. So a changelog record holds many entries, and only the chunks that overlap the
+//! current entry are in memory.
 use super::{
     Context, Outcome,
     encoding::{Decoder, behind, from_sortable, sortable, write_bytes, write_number},
@@ -50,7 +51,8 @@ impl Unsorted {
         self.first_time = Some(self.first_time.map_or(time, |first| first.min(time)));
     }
 
-    /// Takes all entries in their order. In a chunk, each follows its distance in time from the one before.
+    /// Takes all entries in their order. In a chunk, each follows its distance in time from the one
+    /// before.
     fn take_chunks(&mut self, max_bytes: usize) -> Vec<Bytes> {
         let Self {
             bytes, mut entries, ..
@@ -316,7 +318,8 @@ fn chunk_key(tag: u8, (time, first_entry): (i64, &[u8]), number: [u8; 8]) -> Byt
         .into()
 }
 
-/// Whether the chunk with this key can begin before an entry of the same time. If not, no later chunk can.
+/// Whether the chunk with this key can begin before an entry of the same time. If not, no later
+/// chunk can.
 fn may_precede(key: &[u8], entry: &[u8]) -> bool {
     let length = entry.len().min(PREFIX_BYTES);
     key.get(9..9 + length) <= Some(&entry[..length])

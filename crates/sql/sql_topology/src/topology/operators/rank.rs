@@ -1,6 +1,7 @@
 //! `RANK` and `DENSE_RANK` with a limit, over a table or over the rows of a window.
 //!
-//! Rows can share a rank, so a result has the key of its row. All rows are stored under their sort keys.
+//! Rows can share a rank, so a result has the key of its row. All rows are stored under their sort
+//! keys.
 use super::{
     Context, Input, Outcome, closed_until,
     encoding::{Decoder, behind, key_of, write_bytes, write_order, write_row, write_sorted},
@@ -43,7 +44,8 @@ struct RankedRow {
     row: Bytes,
 }
 
-/// Returns the rows of a group that are within the limit. An entry has the sort keys of a row, and the row.
+/// Returns the rows of a group that are within the limit. An entry has the sort keys of a row, and
+/// the row.
 fn stored_top(
     context: &Context<'_, '_>,
     group: &[u8],
@@ -85,7 +87,8 @@ fn stored_top(
     }
 
     Err(OperatorError::state(format!(
-        "more than {MAX_RANKED_ROWS} rows of a partition have a rank up to {}; add a key to ORDER BY, or use ROW_NUMBER",
+        "more than {MAX_RANKED_ROWS} rows of a partition have a rank up to {}; add a key to \
+         ORDER BY, or use ROW_NUMBER",
         limit.max_rank
     )))
 }

@@ -1,4 +1,5 @@
-//! The repartition topics before operators. The bytes of their rows are stored, and must never change.
+//! The repartition topics before operators. The bytes of their rows are stored, and must never
+//! change.
 use super::{
     Input,
     encoding::{Decoder, write_row, write_sorted},
@@ -28,7 +29,8 @@ fn are_commutative(calls: &[Expression]) -> bool {
         .all(|call| matches!(call, Expression::Call(call) if NAMES.contains(&call.name.as_str())))
 }
 
-/// Whether the results of an operator, or their order, show in which order the rows of different writers have come.
+/// Whether the results of an operator, or their order, show in which order the rows of different
+/// writers have come.
 fn needs_order(plan: &Operator, calls: &[Expression]) -> bool {
     match plan.kind {
         OperatorKind::StreamJoin(_) => true,

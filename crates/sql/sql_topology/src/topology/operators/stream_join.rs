@@ -1,10 +1,10 @@
 //! Joins two streams by equal keys and any further condition.
 //!
-//! Each row searches the other side when it comes, so pairs never wait. A row without a partner waits until the watermark has
-//! passed the last time at which it could get one.
+//! Each row searches the other side when it comes, so pairs never wait. A row without a partner
+//! waits until the watermark has passed the last time at which it could get one.
 //!
-//! Rows of a side and a key that are near in time are stored as one block, under the side, the key, their first time and a
-//! number. A row that waits for a partner has a block of its own.
+//! Rows of a side and a key that are near in time are stored as one block, under the side, the key,
+//! their first time and a number. A row that waits for a partner has a block of its own.
 use super::{
     Context, Horizon, Input, Outcome, closed_until,
     encoding::{Decoder, behind, damaged, key_of, sortable, write_bytes, write_number, write_row},
@@ -29,7 +29,8 @@ const MAX_CACHED_BLOCKS: usize = 8;
 /// A block of this size takes no more rows.
 const BLOCK_BYTES: usize = 1 << 10;
 
-/// The first byte of a block: its row waits for a partner, or needs none any more, or was sent without one.
+/// The first byte of a block: its row waits for a partner, or needs none any more, or was sent
+/// without one.
 const UNMATCHED: u8 = 0;
 const SETTLED: u8 = 1;
 const SENT_ALONE: u8 = 2;
@@ -50,7 +51,8 @@ pub(super) struct Join {
     expiry: Queue,
     /// For each side, the last such time of a block that has expired.
     horizons: [Horizon; 2],
-    /// Both sides of the keys that have had a row since the last commit, under the prefix of the left side.
+    /// Both sides of the keys that have had a row since the last commit, under the prefix of the
+    /// left side.
     keys: Groups<[Side; 2]>,
     buffer: Vec<u8>,
 }
@@ -62,7 +64,8 @@ struct Side {
     stored: StoredBlocks,
 }
 
-/// Most joins have a side with few rows for each key, which need not be searched again for each row.
+/// Most joins have a side with few rows for each key, which need not be searched again for each
+/// row.
 #[derive(Default)]
 enum StoredBlocks {
     #[default]
@@ -136,7 +139,8 @@ fn joined(side: usize, own: &[Value], other: &[Value]) -> Row {
 }
 
 impl JoinDefinition {
-    /// Returns how far apart the rows of a block can be. Searches begin so much earlier, so it must never shrink.
+    /// Returns how far apart the rows of a block can be. Searches begin so much earlier, so it must
+    /// never shrink.
     fn block_span(&self) -> i64 {
         let [Some(left), Some(right)] = self.join.reach_ms else {
             return 60_000;

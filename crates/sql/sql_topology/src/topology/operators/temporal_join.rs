@@ -1,7 +1,8 @@
-//! FOR SYSTEM_TIME AS OF. Each row waits until the watermark has passed it, and then reads the version of its time.
+//! FOR SYSTEM_TIME AS OF. Each row waits until the watermark has passed it, and then reads the
+//! version of its time.
 //!
-//! The versions of a key are stored with the newest first, and a deletion is an empty one. When a version is older than the
-//! retention, those that it has replaced are deleted.
+//! The versions of a key are stored with the newest first, and a deletion is an empty one. When a
+//! version is older than the retention, those that it has replaced are deleted.
 use super::{
     Context, Horizon, Input, Outcome,
     encoding::{Decoder, behind, from_sortable, key_of, sortable, write_row},
@@ -98,7 +99,8 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
 
         if let delay @ 0.. = self.joined.get(context)? - time {
             let message = format!(
-                "A version of the table has come after rows that are up to {delay} ms later. Those with its key have missed it."
+                "A version of the table has come after rows that are up to {delay} ms later. \
+                 Those with its key have missed it."
             );
             (self.host.log)(LogEntry {
                 message,

@@ -1,8 +1,9 @@
 //! Top-N, and the deduplication that keeps the last row.
 //!
-//! Of a stream, only the top rows are stored, under their rank. Of a table, all rows are stored under their sort keys, so that a
-//! deletion promotes the next. Each commit sends the ranks that have changed. With a retention, a partition also has the time of
-//! its last row, under its own key.
+//! Of a stream, only the top rows are stored, under their rank. Of a table, all rows are stored
+//! under their sort keys, so that a deletion promotes the next. Each commit sends the ranks that
+//! have changed. With a retention, a partition also has the time of its last row, under its own
+//! key.
 use super::{
     Context, Input, Outcome, closed_until,
     encoding::{

@@ -35,7 +35,8 @@ impl WaitingRows {
             - i64::from(self.awaits_peers || context.waits_for_writers())
     }
 
-    /// An entry has the keys, a number for the order of arrival, the row, its headers, and the length of the keys.
+    /// An entry has the keys, a number for the order of arrival, the row, its headers, and the
+    /// length of the keys.
     pub(super) fn push(
         &mut self,
         context: &mut Context<'_, '_>,

@@ -1,4 +1,5 @@
-//! The operators without state: those that add the bounds of windows to rows, and that take windows out of keys.
+//! The operators without state: those that add the bounds of windows to rows, and that take windows
+//! out of keys.
 use crate::{
     eval::{Scope, compile},
     plan::{FixedWindows, Operator, Step},

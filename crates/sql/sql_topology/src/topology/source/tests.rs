@@ -32,7 +32,8 @@ fn record(offset: i64, random: &mut Scratch) -> InputRecord {
     }
 }
 
-/// Returns the rows of a query, its failures and its log. `header` is the name of a header that all records have.
+/// Returns the rows of a query, its failures and its log. `header` is the name of a header that all
+/// records have.
 fn run(query: &str, header: &str) -> [Vec<String>; 3] {
     let source = "CREATE STREAM s (k STRING KEY, v INT, w STRING, t BIGINT)
         WITH (kafka_topic='s', value_format='JSON', timestamp='t');";
@@ -117,7 +118,8 @@ fn a_fused_filter_gives_the_results_of_a_separate_one() {
 fn plain_aggregates_give_the_results_of_general_ones() {
     for window in [
         "",
-        "WINDOW HOPPING (SIZE 250 MILLISECONDS, ADVANCE BY 100 MILLISECONDS, GRACE PERIOD 10 MILLISECONDS)",
+        "WINDOW HOPPING (SIZE 250 MILLISECONDS, ADVANCE BY 100 MILLISECONDS, GRACE PERIOD 10 \
+         MILLISECONDS)",
         "WINDOW SESSION (12 MILLISECONDS, GRACE PERIOD 5 MILLISECONDS)",
     ] {
         for calls in [

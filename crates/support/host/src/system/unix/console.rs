@@ -39,7 +39,8 @@ pub(crate) fn on_stdout_closed(action: Box<dyn FnOnce() + Send>) {
         .is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_socket())
     {
         thread::spawn(move || {
-            // Without events to wait for, `poll` returns only for errors. A closed other end is one.
+            // Without events to wait for, `poll` returns only for errors. A closed other end is
+            // one.
             if wait_for(&out, PollFlags::empty(), None).is_ok_and(|count| count > 0) {
                 action();
             }

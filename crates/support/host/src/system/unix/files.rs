@@ -77,7 +77,8 @@ pub(crate) fn space(folder: &Path) -> io::Result<Space> {
 /// A device and an inode.
 type FileId = (u64, u64);
 
-/// The files that this process has locked. They must not be opened again, because closing any descriptor ends a lock of `fcntl`.
+/// The files that this process has locked. They must not be opened again, because closing any
+/// descriptor ends a lock of `fcntl`.
 static LOCKED: Mutex<BTreeSet<FileId>> = Mutex::new(BTreeSet::new());
 
 fn file_id(metadata: &Metadata) -> FileId {
@@ -116,7 +117,8 @@ pub(crate) fn lock(path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
     let id = file_id(&file.metadata()?);
     let mut result = rustix::fs::fcntl_lock(&file, NonBlockingLockExclusive);
 
-    // This kind lasts even if a connector reads the file. On macOS the two kinds exclude each other.
+    // This kind lasts even if a connector reads the file. On macOS the two kinds exclude each
+    // other.
     if cfg!(target_os = "linux") {
         result = result.and_then(|()| rustix::fs::flock(&file, NonBlockingLockExclusive));
     }

@@ -141,7 +141,8 @@ impl SignalStream {
 }
 
 fn is_ignored(signal: libc::c_int) -> bool {
-    // SAFETY: zeros are a valid `sigaction`. Without a new action, the system only writes the present one.
+    // SAFETY: zeros are a valid `sigaction`. Without a new action, the system only writes the
+    // present one.
     unsafe {
         let mut action: libc::sigaction = mem::zeroed();
         libc::sigaction(signal, ptr::null(), &raw mut action) == 0

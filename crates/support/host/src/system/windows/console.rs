@@ -17,8 +17,8 @@ use windows_sys::Win32::System::{
     Pipes::PeekNamedPipe,
 };
 
-/// A pipe with the lines that a person types, in UTF-8 and without carriage returns. The console itself would give bytes of its
-/// code page, and cannot tell whether a line is complete.
+/// A pipe with the lines that a person types, in UTF-8 and without carriage returns. The console
+/// itself would give bytes of its code page, and cannot tell whether a line is complete.
 static TYPED_LINES: LazyLock<io::Result<OwnedHandle>> = LazyLock::new(|| {
     let (reader, mut writer) = io::pipe()?;
     let copy = move || {

@@ -1,7 +1,7 @@
 //! Files and folders on Windows.
 //!
-//! The standard library opens files so that they can be renamed and removed meanwhile. New files inherit the access list of their
-//! folder, so Unix's modes have no effect.
+//! The standard library opens files so that they can be renamed and removed meanwhile. New files
+//! inherit the access list of their folder, so Unix's modes have no effect.
 use super::{check, wide};
 use crate::files::{Lock, Space};
 use std::{
@@ -26,7 +26,8 @@ use windows_sys::Win32::{
     },
 };
 
-/// Returns a path in which no name stands for a device, as `aux.events-0` would. Canonical paths begin with `\\?\`, which says so.
+/// Returns a path in which no name stands for a device, as `aux.events-0` would. Canonical paths
+/// begin with `\\?\`, which says so.
 pub(crate) fn literal_path(path: &Path) -> Cow<'_, Path> {
     let literal = || {
         let device = path
@@ -61,7 +62,8 @@ fn has_code(error: &io::Error, codes: &[u32]) -> bool {
         .is_some_and(|code| codes.contains(&code.cast_unsigned()))
 }
 
-/// Whether an open file can be the cause. Access is denied to a folder with one, and to a file that is being removed.
+/// Whether an open file can be the cause. Access is denied to a folder with one, and to a file that
+/// is being removed.
 pub(crate) fn is_blocked(error: &io::Error) -> bool {
     has_code(error, &[ERROR_SHARING_VIOLATION, ERROR_ACCESS_DENIED])
 }
@@ -124,7 +126,8 @@ pub(crate) fn mode(_: &Metadata) -> Option<u32> {
 }
 
 pub(crate) fn sync_folder(folder: &Path) -> io::Result<()> {
-    // A flush needs a right to write. This one is for adding folders, which users have even in the root of a drive.
+    // A flush needs a right to write. This one is for adding folders, which users have even in the
+    // root of a drive.
     let folder = File::options()
         .access_mode(FILE_APPEND_DATA)
         .custom_flags(FILE_FLAG_BACKUP_SEMANTICS)
@@ -154,7 +157,8 @@ struct FileLock(#[expect(dead_code, reason = "the lock goes with the file")] Fil
 
 impl Lock for FileLock {}
 
-/// The lock is to be the file's only writer, which excludes a JVM, too. The file has the id of the process.
+/// The lock is to be the file's only writer, which excludes a JVM, too. The file has the id of the
+/// process.
 pub(crate) fn lock(path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
     match File::options()
         .write(true)

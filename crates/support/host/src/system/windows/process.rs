@@ -1,6 +1,7 @@
 //! Processes, their signals and their machine on Windows.
 //!
-//! Windows has no SIGTERM. In its place, a process waits for an event whose name has the id of the process.
+//! Windows has no SIGTERM. In its place, a process waits for an event whose name has the id of the
+//! process.
 use super::{check, console::Utf8Console, wide};
 use crate::signals::Signal;
 use std::{
@@ -118,7 +119,8 @@ pub(crate) fn create_alias(program: &Path, name: &str, alias: &Path) -> io::Resu
     fs::write(alias, [before, &program, after].concat())
 }
 
-/// `cmd` does not read UTF-8. A path from the batch file's own folder leaves out the name of the user, which may need that.
+/// `cmd` does not read UTF-8. A path from the batch file's own folder leaves out the name of the
+/// user, which may need that.
 fn path_in_batch_file(program: &Path, folder: &Path) -> String {
     let escaped = |path: &Path| path.to_string_lossy().replace('%', "%%");
     for (levels, common) in folder.ancestors().enumerate() {

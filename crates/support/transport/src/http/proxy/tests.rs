@@ -84,7 +84,8 @@ async fn server() -> (u16, Tls) {
     (port, tls)
 }
 
-/// Sends two requests with a proxy that responds with `status`. Returns the requests that the proxy has seen.
+/// Sends two requests with a proxy that responds with `status`. Returns the requests that the proxy
+/// has seen.
 async fn requests_at_proxy(status: u16) -> Vec<String> {
     let (port, tls) = server().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,4 +1,5 @@
-//! Decryption with a password: PBES2 (RFC 8018), the two older schemes of PKCS#12 that Java used, and that of JKS.
+//! Decryption with a password: PBES2 (RFC 8018), the two older schemes of PKCS#12 that Java used,
+//! and that of JKS.
 use super::{
     Error,
     der::{Der, INTEGER, OCTETS, OID, SEQUENCE, oid},
@@ -11,7 +12,8 @@ use rc2::Rc2;
 use ring::{digest, hmac, pbkdf2};
 use std::num::NonZeroU32;
 
-/// Limit for all key derivations of a store together. Java has the same limit for one. keytool writes 10 000.
+/// Limit for all key derivations of a store together. Java has the same limit for one. keytool
+/// writes 10 000.
 pub(super) const MAX_ITERATIONS: u32 = 5_000_000;
 
 const JKS_KEY: &[u8] = oid!("1.3.6.1.4.1.42.2.17.1.1");

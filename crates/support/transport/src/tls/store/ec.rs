@@ -1,5 +1,5 @@
-//! Adds the public half to keys on elliptic curves. Java leaves it out, but `ring` needs it. It is in the
-//! certificate.
+//! Adds the public half to keys on elliptic curves. Java leaves it out, but `ring` needs it. It is
+//! in the certificate.
 use super::der::{self, BITS, Der, EXPLICIT_0, INTEGER, OCTETS, OID, SEQUENCE, oid};
 use crate::tls::CertificateFields;
 
@@ -7,8 +7,8 @@ const EC_PUBLIC_KEY: &[u8] = oid!("1.2.840.10045.2.1");
 /// Context-specific, constructed, number 1.
 const EXPLICIT_1: u8 = 0xa1;
 
-/// Returns the key (PKCS#8) with the public half from its certificate. Keys that have it, or are not on a curve, stay
-/// as they are.
+/// Returns the key (PKCS#8) with the public half from its certificate. Keys that have it, or are
+/// not on a curve, stay as they are.
 pub(super) fn with_public_half(key: Vec<u8>, certificate: &[u8]) -> Vec<u8> {
     completed(&key, certificate).unwrap_or(key)
 }

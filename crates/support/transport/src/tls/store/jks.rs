@@ -1,4 +1,5 @@
-//! Reads JKS stores. Each key is encrypted by itself, and a digest at the end protects all entries with the password.
+//! Reads JKS stores. Each key is encrypted by itself, and a digest at the end protects all entries
+//! with the password.
 use super::{Error, Key, KeyEntry, Store};
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN};
 use rustls::pki_types::CertificateDer;
@@ -67,8 +68,8 @@ pub(super) fn parse(bytes: &[u8], password: Option<&str>) -> Result<Store, Error
     Ok(store)
 }
 
-/// Decrypts a key with the scheme of JKS: a stream of SHA-1 digests, each of the password and the last digest. A
-/// digest of the result follows.
+/// Decrypts a key with the scheme of JKS: a stream of SHA-1 digests, each of the password and the
+/// last digest. A digest of the result follows.
 pub(super) fn decrypt(password: &str, data: &[u8]) -> Result<Vec<u8>, Error> {
     let parts = data.split_first_chunk::<SHA1_OUTPUT_LEN>();
     let (salt, data) = parts.ok_or(CUT)?;

@@ -1,4 +1,5 @@
-//! Reads PKCS#12 stores (RFC 7292). They have several parts, which can be encrypted, and a MAC over all of them.
+//! Reads PKCS#12 stores (RFC 7292). They have several parts, which can be encrypted, and a MAC over
+//! all of them.
 use super::{
     Certificate, Decryptor, Error, Key, KeyEntry, Store,
     der::{Der, EXPLICIT_0, OCTETS, OID, SEQUENCE, SET, oid},

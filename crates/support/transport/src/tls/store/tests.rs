@@ -1,4 +1,5 @@
-//! The stores are Java 17's. With `P="-storepass storepass"`, `C="-validity 36500 -keyalg EC -groupname secp256r1"`:
+//! The stores are Java 17's. With `P="-storepass storepass"`,
+//! `C="-validity 36500 -keyalg EC -groupname secp256r1"`:
 //!
 //! ```text
 //! keytool -genkeypair -alias me $C -dname CN=localhost -ext SAN=dns:localhost -keystore key.p12 -storetype PKCS12 $P

@@ -220,7 +220,8 @@ fn time(seconds: u64) -> String {
     }
 }
 
-/// The progress on standard error: a line that is redrawn on a terminal, and otherwise a new line from time to time.
+/// The progress on standard error: a line that is redrawn on a terminal, and otherwise a new line
+/// from time to time.
 pub(super) struct Bar {
     is_terminal: bool,
     /// When the first progress was shown, and the bytes that an earlier run had copied by then.

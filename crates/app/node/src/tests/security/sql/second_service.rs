@@ -44,7 +44,8 @@ pub(in super::super) async fn check(fixture: &mut Fixture, registry: SocketAddr)
     Box::pin(check_termination(&sql)).await;
 }
 
-/// Schema 2 is that of the topic `secret`, and 3 that of `sales`, which the reader may describe. Both are BYTES.
+/// Schema 2 is that of the topic `secret`, and 3 that of `sales`, which the reader may describe.
+/// Both are BYTES.
 async fn check_schema_ids(sql: &Sql<'_>) {
     let with =
         |id: i32| format!("VALUE_FORMAT='AVRO', WRAP_SINGLE_VALUE=false, VALUE_SCHEMA_ID={id}");

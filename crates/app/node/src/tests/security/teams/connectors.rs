@@ -1,7 +1,8 @@
-//! What a team's connector may use, what its status shows, and what happens when its owner changes or loses a right.
+//! What a team's connector may use, what its status shows, and what happens when its owner changes
+//! or loses a right.
 //!
-//! Every address here is that of a listener of this test, and each store has keys or takes them only from variables. So nothing else is
-//! contacted, even if a check is broken.
+//! Every address here is that of a listener of this test, and each store has keys or takes them
+//! only from variables. So nothing else is contacted, even if a check is broken.
 use super::{super::AclFilter, Platform, until, with};
 use serde_json::{Value, json};
 use std::{fs, io::Write, net::TcpListener};

@@ -8,7 +8,8 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 impl Platform<'_> {
-    /// Returns a line for each fact about the topics, connectors and subjects whose names begin with `prefix`.
+    /// Returns a line for each fact about the topics, connectors and subjects whose names begin
+    /// with `prefix`.
     pub(super) async fn ledger(&self, prefix: &str) -> BTreeSet<String> {
         let admin = &self.fixture.admin;
         let mut facts = BTreeSet::new();

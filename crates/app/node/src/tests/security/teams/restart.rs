@@ -1,4 +1,5 @@
-//! A team's work on a distributed worker and a SQL server that both start again. The team loses a right while they are down.
+//! A team's work on a distributed worker and a SQL server that both start again. The team loses a
+//! right while they are down.
 //!
 //! On our own broker, the team has that right through a group. Apache Kafka has no groups.
 use super::{

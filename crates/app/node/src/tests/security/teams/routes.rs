@@ -1,5 +1,5 @@
-//! Sends each route that names a connector or a subject, and each kind of statement that names a topic. The routes come from the
-//! servers' tables, so a new one is tried without a change here.
+//! Sends each route that names a connector or a subject, and each kind of statement that names a
+//! topic. The routes come from the servers' tables, so a new one is tried without a change here.
 use super::{Platform, TEAMS, USERS, with};
 use serde_json::{Value, json};
 use std::net::SocketAddr;

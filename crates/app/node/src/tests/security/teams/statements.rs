@@ -12,15 +12,18 @@ enum Audience {
     Administrators,
 }
 
-/// `@` stands for the team. Each statement builds on those before it. The queries have no results, so that nothing changes by itself.
+/// `@` stands for the team. Each statement builds on those before it. The queries have no results,
+/// so that nothing changes by itself.
 const STATEMENTS: &[(Audience, &str)] = &[
     (
         Team,
-        "CREATE STREAM @_s (id INT KEY, v STRING) WITH (KAFKA_TOPIC='@-sql-s', FORMAT='JSON', PARTITIONS=1)",
+        "CREATE STREAM @_s (id INT KEY, v STRING) WITH (KAFKA_TOPIC='@-sql-s', FORMAT='JSON', \
+         PARTITIONS=1)",
     ),
     (
         Team,
-        "CREATE TABLE @_t (id INT PRIMARY KEY, v STRING) WITH (KAFKA_TOPIC='@-sql-t', FORMAT='JSON', PARTITIONS=1)",
+        "CREATE TABLE @_t (id INT PRIMARY KEY, v STRING) WITH (KAFKA_TOPIC='@-sql-t', \
+         FORMAT='JSON', PARTITIONS=1)",
     ),
     (Team, "INSERT INTO @_s VALUES (1, '@-private')"),
     (Team, "INSERT INTO @_t VALUES (1, '@-private'), (2, '')"),
@@ -32,7 +35,8 @@ const STATEMENTS: &[(Audience, &str)] = &[
     ),
     (
         Team,
-        "CREATE OR REPLACE STREAM @_c WITH (KAFKA_TOPIC='@-sql-c') AS SELECT * FROM @_s WHERE id < -1",
+        "CREATE OR REPLACE STREAM @_c WITH (KAFKA_TOPIC='@-sql-c') AS SELECT * FROM @_s WHERE id \
+         < -1",
     ),
     (
         Team,
@@ -56,7 +60,8 @@ const STATEMENTS: &[(Audience, &str)] = &[
     (Readers, "ASSERT TOPIC '@-sql-s'"),
     (
         Users,
-        "SHOW STREAMS; SHOW TABLES EXTENDED; SHOW ALL TOPICS; SHOW QUERIES; SHOW QUERIES EXTENDED; DESCRIBE STREAMS",
+        "SHOW STREAMS; SHOW TABLES EXTENDED; SHOW ALL TOPICS; SHOW QUERIES; SHOW QUERIES \
+         EXTENDED; DESCRIBE STREAMS",
     ),
     (
         Users,
@@ -64,7 +69,8 @@ const STATEMENTS: &[(Audience, &str)] = &[
     ),
     (
         Users,
-        "SET 'auto.offset.reset'='latest'; UNSET 'auto.offset.reset'; DEFINE a='b'; SHOW VARIABLES; UNDEFINE a",
+        "SET 'auto.offset.reset'='latest'; UNSET 'auto.offset.reset'; DEFINE a='b'; SHOW \
+         VARIABLES; UNDEFINE a",
     ),
     (Administrators, "ALTER QUERY @_q OWNER TO 'User:@'"),
     (Administrators, "ALTER SYSTEM 'auto.offset.reset'='latest'"),

@@ -126,7 +126,8 @@ fn column(column: &mysql_async::Column) -> Column {
     }
 }
 
-/// Describes a column for writing. A `TIMESTAMP` takes what the session's clock shows, as a `DATETIME` does.
+/// Describes a column for writing. A `TIMESTAMP` takes what the session's clock shows, as a
+/// `DATETIME` does.
 pub(super) fn written_column(found: &mysql_async::Column) -> Column {
     match column(found) {
         column @ Column {

@@ -1,4 +1,5 @@
-//! Writes instants into `TIMESTAMP` columns, which take what the session's clock shows. Only the server knows the rules of its time zone.
+//! Writes instants into `TIMESTAMP` columns, which take what the session's clock shows. Only the
+//! server knows the rules of its time zone.
 
 use super::{Error, Server, columns::values, explain};
 use crate::database::cell::{Cell, SECOND};
@@ -58,13 +59,15 @@ impl Server {
             .map_err(|error| explain(&error, &self.place))
     }
 
-    /// Returns the session's offset from UTC at each of these seconds. `None` if its clock cannot name one, as in the repeated hour in autumn.
+    /// Returns the session's offset from UTC at each of these seconds. `None` if its clock cannot
+    /// name one, as in the repeated hour in autumn.
     async fn offsets(&mut self, seconds: &[i64]) -> Result<Option<HashMap<i64, i64>>, Error> {
         let mut offsets = HashMap::new();
         for chunk in seconds.chunks(MAX_EXPRESSIONS) {
             let offset = |at| {
                 format!(
-                    "IF(UNIX_TIMESTAMP(FROM_UNIXTIME({at})) = {at}, TIMESTAMPDIFF(SECOND, '1970-01-01', FROM_UNIXTIME({at})) - {at}, NULL)"
+                    "IF(UNIX_TIMESTAMP(FROM_UNIXTIME({at})) = {at}, TIMESTAMPDIFF(SECOND, \
+                     '1970-01-01', FROM_UNIXTIME({at})) - {at}, NULL)"
                 )
             };
             let sql = format!(

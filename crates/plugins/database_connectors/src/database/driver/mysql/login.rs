@@ -16,11 +16,12 @@ use std::{panic::AssertUnwindSafe, time::Duration};
 /// What the connector relies on, whatever the server's defaults are:
 ///
 /// - Each query sees the rows that were committed before it, and a commit ends a transaction.
-/// - A value that a column cannot hold is an error, also in a later row of a statement on a table without transactions.
+/// - A value that a column cannot hold is an error, also in a later row of a statement on a table
+///   without transactions.
 /// - No result is cut off, and a long one may wait for its reader.
-const SESSION: &str = "SET autocommit = 1, completion_type = 'NO_CHAIN', \
-    sql_mode = CONCAT_WS(',', 'STRICT_ALL_TABLES', NULLIF(@@sql_mode, '')), \
-    sql_select_limit = 18446744073709551615, net_write_timeout = CAST(GREATEST(@@net_write_timeout, 600) AS UNSIGNED)";
+const SESSION: &str = "SET autocommit = 1, completion_type = 'NO_CHAIN', sql_mode = CONCAT_WS(',', \
+     'STRICT_ALL_TABLES', NULLIF(@@sql_mode, '')), sql_select_limit = 18446744073709551615, \
+     net_write_timeout = CAST(GREATEST(@@net_write_timeout, 600) AS UNSIGNED)";
 
 /// `sslMode`, in the words of MySQL's own programs, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +33,8 @@ enum SslMode {
     VerifyIdentity,
 }
 
-/// Connects to the first host that lets the user in. `max_packet` replaces the server's `max_allowed_packet` as the limit of the client.
+/// Connects to the first host that lets the user in. `max_packet` replaces the server's
+/// `max_allowed_packet` as the limit of the client.
 pub(super) async fn connect(address: &Address, max_packet: Option<usize>) -> Result<Conn, Error> {
     let mode = ssl_mode(address)?;
     let verification = match mode {
@@ -120,7 +122,8 @@ async fn connect_to(
     }
 }
 
-/// Returns the statements that prepare a session. Its time zone stays that of the server unless the URL says otherwise.
+/// Returns the statements that prepare a session. Its time zone stays that of the server unless the
+/// URL says otherwise.
 fn setup(address: &Address) -> Vec<String> {
     let given = |name: &str| {
         address
@@ -154,7 +157,8 @@ fn ssl_mode(address: &Address) -> Result<SslMode, Error> {
         None => SslMode::Preferred,
     };
 
-    // To MariaDB's driver, `useSsl` means that TLS is required and verified. To MySQL's, it only means that TLS may be used.
+    // To MariaDB's driver, `useSsl` means that TLS is required and verified. To MySQL's, it only
+    // means that TLS may be used.
     if !address.is_mariadb || address.flag("useSSL") != Some(true) {
         return Ok(mode);
     }

@@ -30,7 +30,8 @@ pub(crate) struct TextSession {
 /// Where the log is read from.
 pub(crate) enum BinlogStart<'a> {
     File(&'a str, u64),
-    /// Behind these GTIDs of MySQL: for each server and tag, the first and last numbers of its intervals.
+    /// Behind these GTIDs of MySQL: for each server and tag, the first and last numbers of its
+    /// intervals.
     After(&'a BTreeMap<(u128, String), Vec<(u64, u64)>>),
 }
 
@@ -118,7 +119,8 @@ impl TextSession {
         Ok(self.part.next())
     }
 
-    /// Registers as a replica. Returns the stream with its first event, which shows that the server has the log.
+    /// Registers as a replica. Returns the stream with its first event, which shows that the server
+    /// has the log.
     pub(crate) async fn binlog(
         self,
         server_id: u32,

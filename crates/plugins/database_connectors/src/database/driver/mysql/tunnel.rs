@@ -1,8 +1,10 @@
 //! Carries the connection of `mysql_async` through our own TLS.
 //!
-//! That crate has no way to set a verifier. It refuses certificates of version 1 even unchecked, and cannot check an issuer without the host
-//! name, so it cannot verify the certificate that MySQL generates for itself. Here it connects to a Unix socket of this process instead.
-//! The tunnel adds the request for TLS to the handshake, and corrects the numbers of the packets until the login has ended.
+//! That crate has no way to set a verifier. It refuses certificates of version 1 even unchecked,
+//! and cannot check an issuer without the host name, so it cannot verify the certificate that MySQL
+//! generates for itself. Here it connects to a Unix socket of this process instead. The tunnel adds
+//! the request for TLS to the handshake, and corrects the numbers of the packets until the login
+//! has ended.
 
 use super::super::{
     dial,
@@ -23,7 +25,8 @@ const OK: u8 = 0x00;
 const ERROR: u8 = 0xff;
 /// `caching_sha2_password` knows the password. The server goes on without a response.
 const FAST_AUTHENTICATION: &[u8] = &[0x01, 0x03];
-const UNSUPPORTED: &str = "TLS to MySQL and MariaDB is not supported on Windows; run the worker on Linux or macOS, or set the SSL mode to disabled";
+const UNSUPPORTED: &str = "TLS to MySQL and MariaDB is not supported on Windows; run the worker on Linux or macOS, or \
+     set the SSL mode to disabled";
 
 /// A connection to a server that offers TLS, or that has refused it at once.
 pub(super) struct Tunnel {
@@ -38,7 +41,8 @@ impl Tunnel {
         let mut server = dial(host).await?;
         let (_, greeting) = read(&mut server).await?;
 
-        // The capabilities follow the version, the id of the connection, and nine bytes of the nonce.
+        // The capabilities follow the version, the id of the connection, and nine bytes of the
+        // nonce.
         let capabilities = greeting
             .iter()
             .position(|byte| *byte == 0)
@@ -64,7 +68,8 @@ impl Tunnel {
         self.listener.path().to_string_lossy().into_owned()
     }
 
-    /// Returns when the client has logged in or was refused. The rest of the connection is copied in the background.
+    /// Returns when the client has logged in or was refused. The rest of the connection is copied
+    /// in the background.
     pub(super) async fn run(self, host: &str, tls: &Tls) -> io::Result<()> {
         let Self {
             mut server,

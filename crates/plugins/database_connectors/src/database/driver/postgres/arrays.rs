@@ -1,7 +1,7 @@
 //! Pure: the cells of one column as an array parameter.
 //!
-//! An array goes in binary form if all its cells have the column's own type. Otherwise it goes as text, and the server reads each
-//! element as it would read a single parameter.
+//! An array goes in binary form if all its cells have the column's own type. Otherwise it goes as
+//! text, and the server reads each element as it would read a single parameter.
 
 use super::columns::{
     BOOL, BPCHAR, BYTEA, DATE, EPOCH, EPOCH_DAYS, FLOAT4, FLOAT8, INT2, INT4, INT8, JSON, JSONB,
@@ -18,7 +18,8 @@ pub(super) struct Array {
     pub(super) bytes: Vec<u8>,
 }
 
-/// Returns the type of an array's elements for a column of this type. Other columns take single parameters.
+/// Returns the type of an array's elements for a column of this type. Other columns take single
+/// parameters.
 pub(super) fn element_type(id: u32) -> Option<ElementType> {
     let name = match id {
         BOOL => "bool",

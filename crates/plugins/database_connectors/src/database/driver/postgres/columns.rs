@@ -46,8 +46,9 @@ impl Types {
     pub(super) fn lookup(&self, ids: impl Iterator<Item = u32>) -> Option<String> {
         let unknown = ids.filter(|id| built_in(*id, -1).is_none() && !self.0.contains_key(id));
         let unknown: Vec<String> = unknown.map(|id| id.to_string()).collect();
-        let sql = "SELECT t.oid, t.typname, t.typtype = 'e' OR t.typname = 'citext', t.typcategory = 'A', \
-                   COALESCE(NULLIF(e.typbasetype, 0), t.typelem) FROM pg_catalog.pg_type t LEFT JOIN pg_catalog.pg_type e ON e.oid = t.typelem";
+        let sql = "SELECT t.oid, t.typname, t.typtype = 'e' OR t.typname = 'citext', t.typcategory = \
+             'A', COALESCE(NULLIF(e.typbasetype, 0), t.typelem) FROM pg_catalog.pg_type t LEFT \
+             JOIN pg_catalog.pg_type e ON e.oid = t.typelem";
         (!unknown.is_empty()).then(|| format!("{sql} WHERE t.oid IN ({})", unknown.join(",")))
     }
 

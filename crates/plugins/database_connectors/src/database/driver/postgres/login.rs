@@ -1,4 +1,5 @@
-//! Connects to PostgreSQL as pgjdbc does: the choice among hosts, TLS, and authentication by password.
+//! Connects to PostgreSQL as pgjdbc does: the choice among hosts, TLS, and authentication by
+//! password.
 
 use super::{
     super::{
@@ -121,7 +122,8 @@ async fn is_primary(session: &mut Session) -> Result<bool, Error> {
     }
 }
 
-/// Reads `sslmode`, `ssl`, `sslrootcert`, `sslcert` and `sslkey`. Returns for each attempt whether it uses TLS.
+/// Reads `sslmode`, `ssl`, `sslrootcert`, `sslcert` and `sslkey`. Returns for each attempt whether
+/// it uses TLS.
 fn encryption(address: &Address) -> Result<(&'static [bool], Tls), Error> {
     let (attempts, verification): (&[bool], _) = match address
         .parameter("sslmode")

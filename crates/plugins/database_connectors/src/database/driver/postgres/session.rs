@@ -1,7 +1,8 @@
 //! PostgreSQL's extended query protocol, with unnamed statements only.
 //!
-//! A pooler such as PgBouncer can give each transaction another server, so nothing may outlast a transaction there. That rules out
-//! `tokio-postgres`, which looks up types with named statements. Single parameters go as text, and values come in binary form.
+//! A pooler such as PgBouncer can give each transaction another server, so nothing may outlast a
+//! transaction there. That rules out `tokio-postgres`, which looks up types with named statements.
+//! Single parameters go as text, and values come in binary form.
 
 use super::{
     super::{Error, ErrorClass, tls::Stream},
@@ -174,7 +175,8 @@ impl Session {
         frontend::sync(&mut self.requests);
         let (requests, Self { reader, writer, .. }) = (self.requests.split(), self);
 
-        // The server stops reading when nobody reads its notices. If it has closed the connection, its last message says why.
+        // The server stops reading when nobody reads its notices. If it has closed the connection,
+        // its last message says why.
         let send = async { drop(write(writer, &requests).await) };
         let receive = async {
             let mut results: Vec<ResultSet> = Vec::new();

@@ -16,7 +16,8 @@ use tokio::{
     time::{MissedTickBehavior, interval, sleep},
 };
 
-/// The server ends a stream whose client is silent for `wal_sender_timeout`, which is a minute by default.
+/// The server ends a stream whose client is silent for `wal_sender_timeout`, which is a minute by
+/// default.
 const STATUS_INTERVAL: Duration = Duration::from_secs(2);
 /// The server writes each message alone. A short pause after a small batch lets the next one fill.
 const LINGER: Duration = Duration::from_millis(1);
@@ -205,7 +206,8 @@ fn collect(
     Ok(bytes)
 }
 
-/// Adds a standby status update: the positions written, flushed and applied, no time, and the request for a keepalive.
+/// Adds a standby status update: the positions written, flushed and applied, no time, and the
+/// request for a keepalive.
 fn write_status(session: &mut Session, lsn: u64) {
     let requests = &mut session.requests;
     requests.put_slice(b"d\0\0\0\x26r");

@@ -17,7 +17,8 @@ fn cursor() -> Paging {
     paging(Mode::Cursor("/n".to_owned()))
 }
 
-/// Checks the new items of each response, and the offset behind them. `?` stands for a notice, and `!` for a warning.
+/// Checks the new items of each response, and the offset behind them. `?` stands for a notice, and
+/// `!` for a warning.
 #[track_caller]
 fn check(paging: &Paging, responses: &[&str], expected: &str) -> Position {
     let mut position = paging.start();

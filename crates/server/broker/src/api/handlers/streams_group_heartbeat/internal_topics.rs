@@ -1,4 +1,5 @@
-//! Creates the repartition and changelog topics of a streams group, and tells the group how that went.
+//! Creates the repartition and changelog topics of a streams group, and tells the group how that
+//! went.
 use crate::{
     api::{audit::ChangeLog, request::RequestContext},
     context::tasks,
@@ -18,7 +19,8 @@ const TIMEOUT_MS: i32 = 30_000;
 /// The controller refuses a request with too many partitions as a whole.
 const PARTITIONS_PER_REQUEST: i32 = 5000;
 
-/// Returns at once. Only one such task runs for a group, and the group asks for the next one if topics are still missing.
+/// Returns at once. Only one such task runs for a group, and the group asks for the next one if
+/// topics are still missing.
 pub(super) fn create(
     context: &RequestContext,
     group_id: GroupId,

@@ -1,4 +1,5 @@
-//! Takes a StreamsGroupHeartbeat apart. The topology is checked here, so that a bad one costs the group's shard nothing.
+//! Takes a StreamsGroupHeartbeat apart. The topology is checked here, so that a bad one costs the
+//! group's shard nothing.
 use crate::{api::request::RequestContext, context::internal_topics::is_internal};
 use ::metadata::controller::validate_topic_name;
 use base::CollectOrdered;

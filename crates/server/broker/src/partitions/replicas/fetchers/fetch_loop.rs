@@ -1,10 +1,12 @@
 //! The loop of one fetcher: decides what to ask for and when, and stores the responses.
 //!
-//! A leader holds a fetch until it has records. A partition that comes meanwhile would wait for that, and its producers too. So
-//! the loop gives such a fetch up, and sends the next one on a new connection.
+//! A leader holds a fetch until it has records. A partition that comes meanwhile would wait for
+//! that, and its producers too. So the loop gives such a fetch up, and sends the next one on a new
+//! connection.
 //!
-//! An address can lead to another node than the leader, for example while names follow pods. Such a node refuses every partition.
-//! The loop then finds out who it is, and closes the connection, so that the name is looked up again.
+//! An address can lead to another node than the leader, for example while names follow pods. Such a
+//! node refuses every partition. The loop then finds out who it is, and closes the connection, so
+//! that the name is looked up again.
 use super::{
     Fetcher, FollowerPartition, Key, RECONNECT,
     requests::{EARLIEST, EARLIEST_LOCAL, LATEST, read},
@@ -31,9 +33,11 @@ use wire::RecordBytes;
 
 /// The versions of Fetch that name topics by id and followers with their epoch.
 const FETCH_VERSIONS: std::ops::RangeInclusive<i16> = 15..=18;
-/// How long a fetch may go on after partitions have come. With records under way, its response comes by itself.
+/// How long a fetch may go on after partitions have come. With records under way, its response
+/// comes by itself.
 const MIN_GRACE: Duration = Duration::from_millis(20);
-/// A new leader refuses partitions for a moment, too. After this time, the loop checks who responds.
+/// A new leader refuses partitions for a moment, too. After this time, the loop checks who
+/// responds.
 const MAX_REFUSAL_TIME: Duration = Duration::from_secs(1);
 /// How soon a paused loop notices another rate of the throttle.
 const THROTTLE_CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -342,7 +346,8 @@ impl FetchLoop {
         }
     }
 
-    /// Prepares the next fetch after a failure, and waits for its time. New partitions end the wait: their leader is alive.
+    /// Prepares the next fetch after a failure, and waits for its time. New partitions end the
+    /// wait: their leader is alive.
     async fn recover(&mut self, problem: &Problem) {
         self.session.reset();
         let leader = self.fetcher.leader.0;
@@ -353,7 +358,8 @@ impl FetchLoop {
                 tracing::warn!(leader, %problem, "a leader is not at its address, which is looked up again");
             }
             Problem::WrongNode { .. } => {}
-            // The cause can change during an outage: from no process at the address to another node there.
+            // The cause can change during an outage: from no process at the address to another node
+            // there.
             Problem::Connection(error @ transport::Error::Connect { .. }) => {
                 let cause = transport::Chain(error).to_string();
                 if self.logged_cause.replace(cause.clone()).as_ref() != Some(&cause) {

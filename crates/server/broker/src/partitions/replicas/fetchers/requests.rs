@@ -139,7 +139,8 @@ impl Fetcher {
             .collect_map()
     }
 
-    /// Finds out whether another node than the leader responds on a connection. Returns what that node says about itself.
+    /// Finds out whether another node than the leader responds on a connection. Returns what that
+    /// node says about itself.
     ///
     /// No response names its broker. But a broker describes only its own settings.
     pub(super) async fn find_wrong_node(
@@ -173,7 +174,8 @@ impl Fetcher {
     }
 }
 
-/// What a leader says about a partition that was asked for from this position on. `None` if it has nothing there.
+/// What a leader says about a partition that was asked for from this position on. `None` if it has
+/// nothing there.
 pub(super) fn read(data: PartitionData, asked: &FetchPosition) -> Option<(Answer, Bytes)> {
     let refused = Some((Answer::Refused, Bytes::new()));
     match ErrorCode(data.error_code) {

@@ -1,4 +1,5 @@
-//! Pure: the partitions that a fetcher leaves out for a while. No call costs more because there are many.
+//! Pure: the partitions that a fetcher leaves out for a while. No call costs more because there are
+//! many.
 use super::Key;
 use std::{
     collections::{BTreeMap, BTreeSet},

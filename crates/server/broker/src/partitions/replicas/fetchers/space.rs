@@ -55,7 +55,8 @@ impl PausedMoves {
         if let Some(log) = newly_paused {
             tracing::warn!(
                 partition = %log.partition(), partitions = paused.len(),
-                "a move is paused, because the disk is nearly full; free some space, or cancel the reassignment"
+                "a move is paused, because the disk is nearly full; free some space, or cancel \
+                 the reassignment"
             );
         } else if paused.is_empty() && !self.0.is_empty() {
             tracing::info!(partitions = self.0.len(), "moves are no longer paused");

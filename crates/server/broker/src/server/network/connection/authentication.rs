@@ -263,21 +263,30 @@ fn explain(error: &io::Error) -> String {
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         None => format!("the client left during the TLS handshake: {error}"),
         Some(Error::InvalidMessage(_)) => {
-            "the client does not use TLS; its `security.protocol` must be SSL or SASL_SSL".to_owned()
+            "the client does not use TLS; its `security.protocol` must be SSL or SASL_SSL"
+                .to_owned()
         }
         Some(Error::NoCertificatesPresented) => {
             "the client has no certificate of a trusted issuer".to_owned()
         }
-        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
-            "the issuer of the client's certificate is not in the trust store".to_owned()
-        }
+        Some(Error::InvalidCertificate(
+            CertificateError::UnknownIssuer | CertificateError::BadSignature,
+        )) => "the issuer of the client's certificate is not in the trust store".to_owned(),
         // rustls passes these causes on from its verifier, which has only names for them.
-        Some(Error::InvalidCertificate(CertificateError::Other(cause))) => format!("the client's certificate cannot be accepted ({cause})"),
-        Some(Error::InvalidCertificate(CertificateError::UnsupportedSignatureAlgorithmContext { .. } | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. })) => {
-            "a signature in the client's chain has an unsupported algorithm; use RSA or ECDSA with SHA-2, or Ed25519".to_owned()
+        Some(Error::InvalidCertificate(CertificateError::Other(cause))) => {
+            format!("the client's certificate cannot be accepted ({cause})")
         }
+        Some(Error::InvalidCertificate(
+            CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+        )) => "a signature in the client's chain has an unsupported algorithm; use RSA or ECDSA \
+             with SHA-2, or Ed25519"
+            .to_owned(),
         Some(Error::AlertReceived(alert)) => {
-            format!("the client ended the handshake ({alert:?}); does it trust this broker's certificate?")
+            format!(
+                "the client ended the handshake ({alert:?}); does it trust this broker's \
+                 certificate?"
+            )
         }
         Some(other) => other.to_string(),
     }

@@ -36,7 +36,8 @@ pub(super) fn matching(
     let sources = sources(clause, &all[0]);
     if kinds == (SourceKind::Table, SourceKind::Stream) {
         return Err(Error::new(format!(
-            "Invalid join order: table-stream joins are not supported; only stream-table joins. {sources}"
+            "Invalid join order: table-stream joins are not supported; only stream-table joins. \
+             {sources}"
         )));
     }
 
@@ -148,21 +149,27 @@ fn check_foreign_key(
 ) -> Result<()> {
     let nest = || Some("Put the joins before this one into a subquery.".to_owned());
     match (clause.join.kind, left.key.as_slice()) {
-        (_, [key]) if clause.index > 0 && clause.names.is_key(&criteria.left) => Err(Error::new(format!(
-            "Cannot repartition a TABLE source. If this is a join, make sure that the criteria uses the TABLE's key column {} \
-             instead of [{}]",
-            key.name,
-            clause.names.shown(&criteria.left)
-        ))
-        .hint(nest())),
+        (_, [key]) if clause.index > 0 && clause.names.is_key(&criteria.left) => {
+            Err(Error::new(format!(
+                "Cannot repartition a TABLE source. If this is a join, make sure that the criteria \
+             uses the TABLE's key column {} instead of [{}]",
+                key.name,
+                clause.names.shown(&criteria.left)
+            ))
+            .hint(nest()))
+        }
         (JoinKind::Full, _) => Err(Error::new(format!(
-            "Invalid join type: full-outer join not supported for foreign-key table-table join. {sources}"
+            "Invalid join type: full-outer join not supported for foreign-key table-table join. \
+             {sources}"
         ))),
         _ if clause.index > 0 => Err(Error::new(format!(
-            "Invalid join condition: foreign-key table-table joins are not supported as part of n-way joins. {got}"
+            "Invalid join condition: foreign-key table-table joins are not supported as part of \
+             n-way joins. {got}"
         ))
         .hint(nest())),
-        (JoinKind::Right, _) => Err(Error::new("RIGHT OUTER JOIN on a foreign key is not supported")),
+        (JoinKind::Right, _) => Err(Error::new(
+            "RIGHT OUTER JOIN on a foreign key is not supported",
+        )),
         _ => Ok(()),
     }
 }
@@ -228,15 +235,18 @@ pub(super) fn check_within(clause: &Clause<'_>, kinds: (SourceKind, SourceKind))
             "The window and the grace period of WITHIN must not be negative."
         }
         ((SourceKind::Stream, _), Some(_)) => {
-            "A window definition was provided for a Stream-Table join. These joins are not windowed. Please drop the window \
-             definition (ie. the WITHIN clause) and try to execute your join again."
+            "A window definition was provided for a Stream-Table join. These joins are not \
+             windowed. Please drop the window definition (ie. the WITHIN clause) and try to \
+             execute your join again."
         }
         (_, Some(_)) => {
-            "A window definition was provided for a Table-Table join. These joins are not windowed. Please drop the window \
-             definition (i.e. the WITHIN clause) and try to execute your Table-Table join again."
+            "A window definition was provided for a Table-Table join. These joins are not \
+             windowed. Please drop the window definition (i.e. the WITHIN clause) and try to \
+             execute your Table-Table join again."
         }
         ((SourceKind::Stream, _), None) if clause.join.kind == JoinKind::Right => {
-            "Invalid join type encountered: RIGHT [OUTER] JOIN. Right outer joins between streams and tables are not supported."
+            "Invalid join type encountered: RIGHT [OUTER] JOIN. Right outer joins between \
+             streams and tables are not supported."
         }
         _ => return Ok(()),
     };

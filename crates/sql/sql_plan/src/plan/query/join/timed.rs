@@ -16,7 +16,8 @@ use crate::{
     text::{Comparison, Error, Expression, JoinKind, SelectItem, SourceKind},
 };
 
-/// How long rows are kept for late partners, and replaced versions for late rows, unless a setting says it.
+/// How long rows are kept for late partners, and replaced versions for late rows, unless a setting
+/// says it.
 const DAY_MS: i64 = 86_400_000;
 
 impl Clause<'_> {
@@ -120,8 +121,11 @@ impl Clause<'_> {
         }
 
         if !has_versions(&right.stage.step) {
-            return Err(Error::new("FOR SYSTEM_TIME AS OF needs a table with a topic, or a deduplication that keeps the last row.")
-                .advise("Store the subquery with CREATE TABLE ... AS SELECT."));
+            return Err(Error::new(
+                "FOR SYSTEM_TIME AS OF needs a table with a topic, or a deduplication that keeps \
+                 the last row.",
+            )
+            .advise("Store the subquery with CREATE TABLE ... AS SELECT."));
         }
 
         let key = self.suggested_key(&left, &matching.keys);
@@ -221,7 +225,8 @@ impl Clause<'_> {
 
         if reach.contains(&None) && !options.has_retention {
             let hint = format!(
-                "Or limit the event times in ON from both sides: b.ROWTIME BETWEEN a.ROWTIME AND a.ROWTIME + 60000. Or {SET_RETENTION}"
+                "Or limit the event times in ON from both sides: b.ROWTIME BETWEEN a.ROWTIME AND \
+                 a.ROWTIME + 60000. Or {SET_RETENTION}"
             );
             return Err(Error::new(NEEDS_WITHIN).advise(&hint));
         }
@@ -231,12 +236,16 @@ impl Clause<'_> {
             reach[side].is_none() && [kind, JoinKind::Full].contains(&self.join.kind)
         };
         if waits(0, JoinKind::Left) || waits(1, JoinKind::Right) {
-            return Err(Error::new(NEEDS_WITHIN).advise("An outer join must know when a row can get no partner any more. Limit the event times in ON, or the retention."));
+            return Err(Error::new(NEEDS_WITHIN).advise(
+                "An outer join must know when a row can get no partner any more. Limit the event \
+                 times in ON, or the retention.",
+            ));
         }
         Ok(reach)
     }
 
-    /// Returns the key that the result gets if the query selects it: that of the join, without the bounds of windows.
+    /// Returns the key that the result gets if the query selects it: that of the join, without the
+    /// bounds of windows.
     fn suggested_key(&self, left: &Side, keys: &[Criteria]) -> Vec<KeyColumn> {
         let times = time_columns(&left.stage.step);
         let keys = keys
@@ -339,7 +348,8 @@ fn orderings(condition: &Expression) -> Vec<(&Expression, &Expression)> {
     }
 }
 
-/// Whether each change of a table is one record of a topic. Aggregates and joins leave versions out.
+/// Whether each change of a table is one record of a topic. Aggregates and joins leave versions
+/// out.
 fn has_versions(table: &Step) -> bool {
     match table {
         Step::TableSource(_) => true,
