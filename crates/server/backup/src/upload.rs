@@ -274,7 +274,7 @@ impl Uploader {
             copy.chunks.push(chunk);
             copy.end = chunk.end;
 
-            // Otherwise the pin must stay, because the copy may have to start over.
+            // A copy that may still have to start over keeps the whole log pinned.
             if !needs_every_offset {
                 cut.pin.release_below(chunk.end);
             }

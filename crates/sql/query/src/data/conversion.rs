@@ -1,5 +1,5 @@
 //! Converts between the types and values of streams and those of PostgreSQL.
-use super::{Json, Type, Value, Zone, json};
+use super::{Json, MODIFIER_OFFSET, NO_MODIFIER, Type, Value, Zone, json};
 use schema::data::Value as Datum;
 use sql_plan::text::SqlType;
 use std::sync::Arc;
@@ -12,10 +12,8 @@ impl Type {
             SqlType::Integer => Self::Int4,
             SqlType::Bigint => Self::Int8,
             SqlType::Decimal { precision, scale } => {
-                return (
-                    Self::Numeric,
-                    ((precision << 16) | scale).wrapping_add(4) as i32,
-                );
+                let packed = ((precision << 16) | scale) as i32;
+                return (Self::Numeric, packed.wrapping_add(MODIFIER_OFFSET));
             }
             SqlType::Double => Self::Float8,
             SqlType::String => Self::Text,
@@ -31,7 +29,7 @@ impl Type {
                 Self::Jsonb
             }
         };
-        (kind, -1)
+        (kind, NO_MODIFIER)
     }
 
     /// Returns the nearest type of streams, which is `STRING` where there is none.
@@ -41,13 +39,13 @@ impl Type {
             Self::Int2 | Self::Int4 => SqlType::Integer,
             Self::Int8 | Self::Oid | Self::Xid => SqlType::Bigint,
             Self::Float4 | Self::Float8 => SqlType::Double,
-            Self::Numeric if modifier < 4 => SqlType::Decimal {
+            Self::Numeric if modifier < MODIFIER_OFFSET => SqlType::Decimal {
                 precision: 38,
                 scale: 16,
             },
             Self::Numeric => SqlType::Decimal {
-                precision: (modifier as u32 - 4) >> 16,
-                scale: (modifier as u32 - 4) & 0xffff,
+                precision: ((modifier - MODIFIER_OFFSET) as u32) >> 16,
+                scale: ((modifier - MODIFIER_OFFSET) as u32) & 0xffff,
             },
             Self::Bytea => SqlType::Bytes,
             Self::Date => SqlType::Date,
@@ -71,6 +69,7 @@ impl Value {
             Datum::Int64(number) => Self::Int(number),
             Datum::Float32(number) => Self::Float(number.into()),
             Datum::Float64(number) => Self::Float(number),
+            // PostgreSQL's text cannot hold a zero byte.
             Datum::String(text) if text.as_utf8().contains(&0) => {
                 text.replace('\0', "\u{fffd}").into()
             }
@@ -113,6 +112,7 @@ fn is_scalar(kind: &SqlType) -> bool {
     )
 }
 
+/// Converts an array of scalars to an array, and any other container to `jsonb`.
 fn from_container(value: Datum, kind: &SqlType) -> Value {
     Value::Jsonb(match (value, kind) {
         (Datum::Array(items), SqlType::Array(element)) if is_scalar(element) => {

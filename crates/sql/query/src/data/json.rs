@@ -104,6 +104,7 @@ impl Json {
         }
     }
 
+    /// Returns the elements of an array, and none for other values.
     pub(crate) fn items(&self) -> &[Self] {
         if let Self::Array(items) = self {
             items
@@ -112,6 +113,7 @@ impl Json {
         }
     }
 
+    /// Returns the entries of an object, and none for other values.
     pub(crate) fn entries(&self) -> &[(Arc<str>, Self)] {
         if let Self::Object { entries, .. } = self {
             entries
@@ -124,24 +126,17 @@ impl Json {
         self.entry(key).map(|entry| &entry.1)
     }
 
+    /// Returns the entry for a key. In a struct, a key in another case matches if no exact one
+    /// does.
     pub(crate) fn entry(&self, key: &str) -> Option<&(Arc<str>, Self)> {
-        let index = match (
-            self.entries()
-                .binary_search_by(|entry| key_order(&entry.0, key)),
-            self,
-        ) {
-            (
-                Err(_),
-                Self::Object {
-                    entries,
-                    is_struct: true,
-                },
-            ) => entries
+        let entries = self.entries();
+        match entries.binary_search_by(|(name, _)| key_order(name, key)) {
+            Ok(index) => Some(&entries[index]),
+            Err(_) if self.is_struct() => entries
                 .iter()
-                .position(|entry| entry.0.eq_ignore_ascii_case(key))?,
-            (found, _) => found.ok()?,
-        };
-        Some(&self.entries()[index])
+                .find(|(name, _)| name.eq_ignore_ascii_case(key)),
+            Err(_) => None,
+        }
     }
 
     pub(crate) fn is_scalar(&self) -> bool {
@@ -171,6 +166,7 @@ impl Json {
             .then_with(|| self.compare(other))
     }
 
+    /// Orders by type, then by the number of members, and then member by member.
     fn compare(&self, other: &Self) -> Ordering {
         let shape = |json: &Self| (json.rank(), json.items().len() + json.entries().len());
         match (self, other) {
@@ -261,6 +257,7 @@ pub(crate) fn list(
     out + close
 }
 
+/// Writes a text as a JSON string.
 pub(crate) fn quote(text: &str) -> String {
     let mut out = String::from('"');
     for next in text.chars() {
@@ -286,6 +283,7 @@ pub(crate) fn encode(value: &Value, kind: Type, zone: &Zone) -> String {
             text()
         }
         Value::Timestamp(micros) if !calendar::is_infinite(value) => {
+            // JSON uses ISO 8601, with a `T` and with minutes in the offset.
             let mut text = text().replacen(' ', "T", 1);
             if kind == Type::TimestampTz && zone.offset(*micros) % calendar::HOUR == 0 {
                 text.insert_str(text.find(' ').unwrap_or(text.len()), ":00");

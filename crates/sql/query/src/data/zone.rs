@@ -101,6 +101,7 @@ impl Zone {
         .with_hint("Use a name such as Europe/Paris."))
     }
 
+    /// Returns the zone that is always this far east of UTC.
     pub(crate) fn fixed(micros: i64) -> Result<Self> {
         let offset = i32::try_from(micros / SECOND)
             .ok()
@@ -138,6 +139,7 @@ impl Zone {
     }
 }
 
+/// Adds an offset to a timestamp, unless that is infinite.
 fn shift(micros: i64, offset: i64) -> i64 {
     if matches!(micros, i64::MIN | i64::MAX) {
         micros

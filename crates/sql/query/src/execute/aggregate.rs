@@ -54,15 +54,6 @@ impl Groups {
         }
         Ok(number)
     }
-
-    /// Computes `GROUPING()`: one bit per key, which is set if this grouping set leaves the key
-    /// out.
-    fn grouping_mask(&self, key_numbers: &[Value]) -> i64 {
-        key_numbers.iter().fold(0, |mask, number| {
-            let is_left_out = !self.has_key[number.as_int() as usize];
-            (mask << 1) | i64::from(is_left_out)
-        })
-    }
 }
 
 impl Execution {
@@ -248,7 +239,10 @@ impl Execution {
         for (index, accumulator) in (key.len()..).zip(&mut groups.accumulators) {
             let Expr { op, operands, .. } = &plan.exprs[index];
             self.slots[plan.slots[index]] = if matches!(op, Op::Grouping) {
-                Value::Int(groups.grouping_mask(&self.evaluate_all(operands)?))
+                Value::Int(grouping_mask(
+                    &groups.has_key,
+                    &self.evaluate_all(operands)?,
+                ))
             } else {
                 std::mem::take(&mut accumulator.states[group])
                     .result(&self.call(&operands[0], &[]))?
@@ -256,4 +250,12 @@ impl Execution {
         }
         Ok(())
     }
+}
+
+/// Computes `GROUPING()`: one bit per key, which is set if the grouping set leaves the key out.
+fn grouping_mask(has_key: &[bool], key_numbers: &[Value]) -> i64 {
+    key_numbers.iter().fold(0, |mask, number| {
+        let is_left_out = !has_key[number.as_int() as usize];
+        (mask << 1) | i64::from(is_left_out)
+    })
 }

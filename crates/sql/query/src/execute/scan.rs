@@ -43,7 +43,6 @@ impl Execution {
         let mut scan = self.session.environment.scan(&request)?;
 
         // A scan may ignore constraints, so each row is checked against all conditions.
-
         Ok(Box::new(move |run| {
             while scan.next(&mut run.slots[first..first + plan.slots.len()])? {
                 run.session.step()?;

@@ -224,7 +224,7 @@ macro_rules! impl_into_value {
 
 impl_into_value!(bool, Value::Bool);
 impl_into_value!(i64, Value::Int);
-impl_into_value!(usize, |count| Value::Int(count as i64));
+impl_into_value!(usize, |count: Self| Value::Int(count as i64));
 impl_into_value!(f64, Value::Float);
 impl_into_value!(Decimal, Value::numeric);
 impl_into_value!(Interval, Value::Interval);

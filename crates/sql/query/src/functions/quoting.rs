@@ -61,7 +61,7 @@ fn format(
     };
     let mut out = String::new();
     // The position of the argument that was used last, counted from 1.
-    let mut position = 0;
+    let mut position: usize = 0;
 
     while let Some((literal, specifier)) = rest.split_once('%') {
         out.push_str(literal);

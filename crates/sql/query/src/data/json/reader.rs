@@ -84,7 +84,7 @@ impl<'a> Reader<'a> {
         } else if self.eat("{") {
             let mut entries = Vec::new();
             self.container("}", depth, &mut |key, value, _| {
-                entries.push((key.into(), value))
+                entries.push((key.into(), value));
             })?;
             Json::object(entries)
         } else if self.eat("[") {
@@ -102,6 +102,8 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// Reads the members up to the closing bracket. `member` gets the key, the value and its
+    /// original text.
     fn container(
         &mut self,
         close: &str,
@@ -118,6 +120,7 @@ impl<'a> Reader<'a> {
                 key = self.string()?;
                 self.expect(":")?;
             }
+
             let start = self.rest.trim_ascii_start();
             let value = self.value(depth + 1)?;
             member(key, value, &start[..start.len() - self.rest.len()]);
@@ -136,6 +139,7 @@ impl<'a> Reader<'a> {
         let (text, rest) = self.rest.split_at(length);
         let digits = text.strip_prefix('-').unwrap_or(text);
 
+        // JSON allows no leading zero, and needs a digit on both sides of the point.
         if matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..])
             || !digits
                 .split('.')
@@ -210,6 +214,8 @@ fn escape(text: &str) -> Option<(char, usize)> {
     if let Some(index) = "\"\\/bfnrt".find(letter) {
         return Some((b"\"\\/\x08\x0c\n\r\t"[index].into(), 2));
     }
+
+    // A character beyond 16 bits is written as two escapes `\uXXXX`, of 6 bytes each.
     let unit = |start: usize| {
         u16::from_str_radix(text.get(start..start + 6)?.strip_prefix("\\u")?, 16).ok()
     };
