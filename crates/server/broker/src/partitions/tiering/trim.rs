@@ -81,9 +81,7 @@ impl RemoteLog {
             }
 
             let stored = self.load_manifest_of(leader_epoch).await?;
-            if leader_manifest
-                .is_some_and(|leader_manifest| Some(leader_manifest) != stored.as_ref())
-            {
+            if leader_manifest.is_some_and(|own| Some(own) != stored.as_ref()) {
                 self.is_stale.store(true, Relaxed);
                 return Err(Error::Conflict);
             }

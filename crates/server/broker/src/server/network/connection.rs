@@ -478,7 +478,7 @@ impl Connection<'_> {
 
         match response {
             Response::Segments(segments) => {
-                self.outbox.push(segments.into_iter().map(Part::Memory))
+                self.outbox.push(segments.into_iter().map(Part::Memory));
             }
             Response::Parts(parts) => self.outbox.push(parts),
             Response::Close => return Err(CloseReason::ByHandler),

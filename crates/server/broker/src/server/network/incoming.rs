@@ -56,12 +56,9 @@ impl Incoming {
     }
 
     /// Lowers the length that requests may have, or restores it.
-    pub(super) fn restrict(&mut self, max_request_bytes: Option<usize>) {
-        self.frames.set_limit(
-            max_request_bytes.map_or(self.max_request_bytes, |max_request_bytes| {
-                max_request_bytes.min(self.max_request_bytes)
-            }),
-        );
+    pub(super) fn restrict(&mut self, limit: Option<usize>) {
+        let limit = limit.unwrap_or(usize::MAX);
+        self.frames.set_limit(limit.min(self.max_request_bytes));
     }
 
     /// The next whole request with its share of the memory, which it keeps until it is answered.
