@@ -7,10 +7,31 @@
 //! 3. [`topology`] turns the plan into one that `streams` runs.
 //!
 //! [`engine`] holds the state that the commands so far have built, [`server`] puts a cluster around it, and [`rest`] speaks HTTP.
-//! `page` serves the page for browsers.
 //! [`tester`] runs statements without a cluster.
 //! [`eval`] compiles expressions for [`plan`] and [`topology`], [`functions`] has the table of all functions, and [`mod@format`]
 //! reads and writes keys and values. [`registry`] takes columns from a schema registry, and registers those of statements.
+//!
+//! The modules form layers. Each uses only those before it, which `cargo xtask tidy` checks.
+//!
+//! | layer | what it has |
+//! |---|---|
+//! | `http`, `registry` | Clients of a SQL server and of the schema registry. |
+//! | `engine`, `tester` (each one module) | Plans and applies statements without a cluster. |
+//! | `cluster` | Access to the Kafka cluster: topics, readers and transactions. |
+//! | `request` | Statements and their kinds, replies, failures, and their JSON. |
+//! | `context` | The surroundings of the server, and the engine with the current catalog. |
+//! | `rights` | What a caller, or the owner of a query, may do and how much. |
+//! | `runtime` | What queries of all kinds need: state, memory, and the handling of bad records. |
+//! | `persistent` | Persistent queries, on this server and on the others. |
+//! | `tables` | The rows of tables, and the columns of undeclared topics. |
+//! | `commands` | The command topic, and all statements other than SELECT and PRINT. |
+//! | `reading` | Push queries, pull queries and PRINT, in ksqlDB's dialect. |
+//! | `adhoc` | Ad-hoc queries in PostgreSQL's dialect, which the crate `query` runs. |
+//! | `entrance` | Takes requests from the ports, chooses who runs them, and returns a `Reply`. |
+//! | `server` | Builds and starts all of the above, behind the public `Server`. |
+//! | `ports` | The REST API with its websocket and its page, and PostgreSQL's protocol. |
+//!
+//! Each concern is a type whose fields are the parts that it needs; `server::components` connects them. A method that acts for a caller takes an `Access`.
 //!
 //! Invariants:
 //!
@@ -23,14 +44,25 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+mod adhoc;
+mod cluster;
+mod commands;
+mod context;
 pub mod engine;
+mod entrance;
 pub mod http;
-mod page;
+mod persistent;
+mod ports;
+mod reading;
 pub mod registry;
-pub mod rest;
+mod request;
+mod rights;
+mod runtime;
 pub mod server;
+mod tables;
 pub mod tester;
 
+pub use ports::rest;
 pub use sql_plan::{catalogue, eval, functions, plan, text};
 
 /// Reads and writes the keys and values of records.

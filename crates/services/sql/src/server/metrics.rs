@@ -1,94 +1,81 @@
 //! The metrics of a server in Prometheus' text format: its own, and those of Streams for each persistent query.
-use super::{Server, observer::Observer};
-use crate::engine::QueryState;
-use parking_lot::Mutex;
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    time::{Duration, Instant},
+use crate::{
+    adhoc::queries::AdHocQueries,
+    context::catalog::SharedEngine,
+    engine::QueryState,
+    persistent::applications::Queries,
+    reading::{
+        metrics::{PullMetrics, histogram},
+        selects::Selects,
+    },
+    runtime::{observer::Observer, services::Services},
+    tables::views::Views,
 };
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use streams::Status;
 use telemetry::{Encoder, Kind, Recent};
 
-/// The upper bounds of the buckets of pull queries, in seconds.
-const BUCKETS: [f64; 8] = [0.001, 0.005, 0.025, 0.1, 0.5, 2.5, 10.0, f64::INFINITY];
-
-#[derive(Debug, Default)]
-pub(super) struct Metrics {
-    pulls: Arc<Mutex<PullQueries>>,
+/// Collects the metrics of all layers.
+pub(crate) struct MetricsPage {
+    engine: Arc<SharedEngine>,
+    services: Arc<Services>,
+    queries: Arc<dyn Queries>,
+    views: Arc<Views>,
+    pull_metrics: Arc<PullMetrics>,
+    selects: Arc<Selects>,
+    adhoc: Arc<AdHocQueries>,
     /// Earlier counts of the records that each query has read and written.
     recent_rows: Mutex<BTreeMap<String, [Recent<u64>; 2]>>,
 }
 
-#[derive(Clone, Debug, Default)]
-struct PullQueries {
-    failed: u64,
-    time: Duration,
-    /// How many took at most as long as each bound.
-    buckets: [u64; BUCKETS.len()],
-}
-
-impl Metrics {
-    pub(super) fn time_pull_query(&self) -> Timing {
-        Timing {
-            queries: Arc::clone(&self.pulls),
-            began: Instant::now(),
-            has_succeeded: false,
+impl MetricsPage {
+    pub(crate) fn new(
+        engine: &Arc<SharedEngine>,
+        services: &Arc<Services>,
+        queries: &Arc<dyn Queries>,
+        views: &Arc<Views>,
+        pull_metrics: &Arc<PullMetrics>,
+        selects: &Arc<Selects>,
+        adhoc: &Arc<AdHocQueries>,
+    ) -> Self {
+        Self {
+            engine: Arc::clone(engine),
+            services: Arc::clone(services),
+            queries: Arc::clone(queries),
+            views: Arc::clone(views),
+            pull_metrics: Arc::clone(pull_metrics),
+            selects: Arc::clone(selects),
+            adhoc: Arc::clone(adhoc),
+            recent_rows: Mutex::default(),
         }
     }
-}
 
-/// Counts a pull query when it is dropped.
-pub(super) struct Timing {
-    queries: Arc<Mutex<PullQueries>>,
-    began: Instant,
-    has_succeeded: bool,
-}
-
-impl Timing {
-    pub(super) fn finish(mut self, has_succeeded: bool) {
-        self.has_succeeded = has_succeeded;
-    }
-}
-
-impl Drop for Timing {
-    fn drop(&mut self) {
-        let took = self.began.elapsed();
-        let mut queries = self.queries.lock();
-        queries.failed += u64::from(!self.has_succeeded);
-        queries.time += took;
-        for (count, bound) in queries.buckets.iter_mut().zip(BUCKETS) {
-            *count += u64::from(took.as_secs_f64() <= bound);
-        }
-    }
-}
-
-impl Server {
     /// Returns the response of `/metrics`.
-    pub fn metrics(&self) -> String {
+    pub(super) fn render(&self) -> String {
         let mut page = Encoder::default();
         self.encode_queries(&mut page);
         self.encode_as_ksqldb(&mut page);
-        self.0.adhoc.counters.encode(&mut page);
+        self.adhoc.counters.encode(&mut page);
         page.gauge(
             "mainstem_sql_transient_queries",
             "Push queries, pull queries and PRINTs that run.",
-            self.0.selects.count(),
+            self.selects.count(),
         );
         page.gauge(
             "mainstem_sql_views",
             "Tables that pull queries read from a copy of their topic.",
-            self.0.views.count(),
+            self.views.count(),
         );
 
-        let lost = self.0.services.log.lost();
+        let lost = self.services.log.lost();
         page.counter(
             "mainstem_sql_processing_log_lost_total",
             "Entries that have not reached the processing log.",
             lost,
         );
 
-        if let Some(bytes) = self.0.services.storage.size_bytes() {
+        if let Some(bytes) = self.services.storage.size_bytes() {
             page.gauge(
                 "mainstem_sql_state_bytes",
                 "Size of the state of all queries on disk.",
@@ -96,7 +83,7 @@ impl Server {
             );
         }
 
-        let pulls = self.0.metrics.pulls.lock().clone();
+        let pulls = self.pull_metrics.snapshot();
         page.counter(
             "mainstem_sql_pull_query_errors_total",
             "Pull queries that have not ended well.",
@@ -105,6 +92,7 @@ impl Server {
         telemetry::collect_process(&mut page);
 
         let applications: Vec<String> = self
+            .queries
             .instances()
             .iter()
             .map(|instance| instance.handle.metrics())
@@ -114,11 +102,11 @@ impl Server {
 
     /// Writes ksqlDB's metrics, as the usual rules of the JMX exporter spell them.
     fn encode_as_ksqldb(&self, page: &mut Encoder) {
-        let service = self.setting("ksql.service.id");
-        let instances = self.instances();
+        let service = self.engine.setting("ksql.service.id");
+        let instances = self.queries.instances();
         let rates = self.row_rates();
-        let transient = self.0.selects.count();
-        let engine = self.engine();
+        let transient = self.selects.count();
+        let engine = self.engine.current();
         let cluster = ("ksql_cluster", service.as_deref().unwrap_or_default());
         let persistent = engine.queries().count();
         let with = |status| {
@@ -203,10 +191,10 @@ impl Server {
 
     /// Returns the records that each query has recently read and written in a second.
     fn row_rates(&self) -> Vec<[f64; 2]> {
-        let engine = self.engine();
-        let applications = self.0.parts.queries.applications();
+        let engine = self.engine.current();
+        let applications = self.queries.applications();
         let now = Instant::now();
-        let mut recent = self.0.metrics.recent_rows.lock();
+        let mut recent = self.recent_rows.lock();
         let mut earlier = std::mem::take(&mut *recent);
         let mut rates = Vec::new();
 
@@ -232,7 +220,7 @@ impl Server {
     }
 
     fn encode_queries(&self, page: &mut Encoder) {
-        let engine = self.engine();
+        let engine = self.engine.current();
         let mut family = page.family(
             "mainstem_sql_queries",
             Kind::Gauge,
@@ -257,7 +245,7 @@ impl Server {
             family.sample(&[("query_id", id), ("state", query.state.name())], 1_u64);
         }
 
-        let applications = self.0.parts.queries.applications();
+        let applications = self.queries.applications();
         let observers: Vec<(&str, Arc<Observer>)> = engine
             .queries()
             .filter_map(|(id, _)| Some((id, applications?.observer(id)?)))
@@ -303,24 +291,6 @@ impl Server {
             family.sample(&[("query_id", id), ("kind", "late")], observer.late.count());
         }
     }
-}
-
-fn histogram(pulls: &PullQueries) -> String {
-    let name = "mainstem_sql_pull_query_seconds";
-    let bucket = |(count, bound): (&u64, f64)| {
-        let bound = if bound.is_finite() {
-            bound.to_string()
-        } else {
-            "+Inf".to_owned()
-        };
-        format!("{name}_bucket{{le=\"{bound}\"}} {count}\n")
-    };
-    let buckets: String = pulls.buckets.iter().zip(BUCKETS).map(bucket).collect();
-    let sum = pulls.time.as_secs_f64();
-    let count = pulls.buckets[BUCKETS.len() - 1];
-    format!(
-        "# HELP {name} How long pull queries have taken.\n# TYPE {name} histogram\n{buckets}{name}_sum {sum}\n{name}_count {count}\n"
-    )
 }
 
 /// Joins pages, so that each family has its comments once and its samples together.

@@ -12,15 +12,18 @@ use super::*;
 use crate::{
     engine::{Insertion, NewTopic, Response, StatementError, Topics, find_setting},
     eval::LogEntry,
+    runtime::row_memory,
     topology::ResultRow,
 };
+use parking_lot::Mutex;
 use schema::{
     data::Value as Data,
     registry::{self, Memory, Registry},
 };
 use serde_json::{Value, json};
-use std::sync::Barrier;
+use std::{sync::Barrier, time::Duration};
 use streams::InputRecord;
+use tokio::time::timeout;
 
 /// Waits until a condition holds. It fails after a time in which even a busy machine gets there.
 async fn eventually<T, F: Future<Output = Option<T>>>(
@@ -240,7 +243,7 @@ async fn a_closed_query_ends() {
     let abandoned = server.ask("SELECT * FROM orders EMIT CHANGES;").await;
     drop(abandoned);
     eventually("the end of a query without a client", || async {
-        (server.0.selects.count() == 0).then_some(())
+        (server.components.selects.count() == 0).then_some(())
     })
     .await;
 }

@@ -345,7 +345,11 @@ fn write_days(node: &Node, topic: &str, days: std::ops::Range<i64>) {
 
 fn await_watermark(node: &Node, day: i64) {
     testkit::eventually("the watermark", || {
-        let queries = node.server.own_queries();
+        let queries = node
+            .server
+            .components
+            .status
+            .own_queries(&node.server.access);
         let tasks = queries["CSAS_J_2"]["watermarks"].as_array()?;
         let has_passed = tasks.iter().any(|task| task["watermark"] == day * DAY);
         (has_passed && tasks.iter().all(|task| task["heldBy"].is_null())).then_some(())
@@ -353,7 +357,11 @@ fn await_watermark(node: &Node, day: i64) {
 }
 
 fn late_records(node: &Node) -> Value {
-    node.server.own_queries()["CSAS_J_2"]["recordErrors"]["late"].take()
+    node.server
+        .components
+        .status
+        .own_queries(&node.server.access)["CSAS_J_2"]["recordErrors"]["late"]
+        .take()
 }
 
 #[test]

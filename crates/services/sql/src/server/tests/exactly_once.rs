@@ -16,7 +16,7 @@ const COUNTS: &str = "CREATE TABLE counts AS SELECT id, COUNT(*) AS n FROM order
 
 impl Node {
     fn guarantee_of(&self, name: &str) -> Option<String> {
-        let engine = self.server.engine();
+        let engine = self.server.components.engine.current();
         let (id, _) = engine
             .queries()
             .find(|(_, query)| query.plan.sink == name)
@@ -128,7 +128,9 @@ fn new_queries_are_exactly_once_unless_a_setting_says_otherwise() {
 
     assert!(
         node.server
-            .engine()
+            .components
+            .engine
+            .current()
             .queries()
             .any(|(id, _)| id == "CSAS_COPY_2"),
         "markers count in the ids of queries"
@@ -257,11 +259,15 @@ fn of_two_servers_that_create_the_same_stream_one_is_refused() {
         );
     }
 
-    assert!(
-        nodes
-            .iter()
-            .all(|node| node.server.engine().broken().next().is_none())
-    );
+    assert!(nodes.iter().all(|node| {
+        node.server
+            .components
+            .engine
+            .current()
+            .broken()
+            .next()
+            .is_none()
+    }));
 }
 
 #[test]
@@ -358,7 +364,11 @@ async fn exactly_once_needs_a_cluster_with_transactions() {
     server.must(&format!("{ORDERS} {COUNTS}")).await;
     assert_eq!(
         find_setting(
-            &server.engine().settings_of("CTAS_COUNTS_1"),
+            &server
+                .components
+                .engine
+                .current()
+                .settings_of("CTAS_COUNTS_1"),
             "processing.guarantee"
         ),
         None

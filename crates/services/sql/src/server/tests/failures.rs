@@ -4,6 +4,7 @@ use super::{
     broker::{Node, quick_broker},
     *,
 };
+use crate::engine::Engine;
 use schema::registry::{Definition, Version};
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
@@ -272,7 +273,7 @@ fn a_server_without_its_command_reader_is_unhealthy() {
     node.must(ORDERS);
     assert!(node.block_on(node.server.health()).0);
     let (_, ended) = tokio::sync::mpsc::channel(1);
-    node.block_on(node.server.clone().supervise_commands(ended));
+    node.block_on(Arc::clone(&node.server.components.follower).supervise_commands(ended));
     assert!(!node.block_on(node.server.health()).0);
     assert!(
         node.execute("DROP STREAM orders;")

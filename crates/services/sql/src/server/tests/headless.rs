@@ -57,7 +57,9 @@ async fn a_function_in_the_file_changes_no_query_id() {
         .unwrap();
     assert_eq!(
         server
-            .engine()
+            .components
+            .engine
+            .current()
             .queries()
             .map(|(id, _)| id)
             .collect::<Vec<_>>(),
@@ -88,7 +90,12 @@ async fn only_a_join_without_earlier_state_waits_for_all_sources() {
             parts.cluster.create_topic(&topic).await.unwrap();
         }
 
-        let engine = Server::headless(parts, &statements).await.unwrap().engine();
+        let engine = Server::headless(parts, &statements)
+            .await
+            .unwrap()
+            .components
+            .engine
+            .current();
         let waits = |id: &&str| {
             engine
                 .settings_of(id)

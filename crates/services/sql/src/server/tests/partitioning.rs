@@ -1,5 +1,6 @@
 //! Joins and groups over topics whose producers partition keys in different ways.
 use super::{broker::Node, *};
+use crate::{cluster::kafka, persistent::applications};
 use client::{Admin, Partitioner, Producer, producer};
 use testkit::TestBroker;
 
@@ -251,6 +252,8 @@ fn all_servers_repartition_a_table_for_one_misplaced_row() {
     let await_both = |what: &str, is_ready: &dyn Fn(&applications::Instance) -> bool| {
         let is_ready = |node: &Node| {
             node.server
+                .components
+                .queries
                 .instances()
                 .iter()
                 .any(|instance| is_ready(instance))

@@ -4,6 +4,7 @@ use super::{
     broker::{Node, quick_broker},
     *,
 };
+use crate::rights::credentials::PeerCredentials;
 
 const TOTALS: &str =
     "CREATE TABLE totals AS SELECT k, SUM(n) AS total FROM sales GROUP BY k HAVING SUM(n) <> 7;";
@@ -25,7 +26,7 @@ fn fill(node: &Node, topic: &str) {
 
 impl Node {
     fn has_view(&self) -> bool {
-        self.server.0.views.count() > 0
+        self.server.components.adhoc.views.count() > 0
     }
 
     fn metric(&self, name: &str) -> u64 {
@@ -149,8 +150,16 @@ fn any_server_answers_for_the_others_and_for_one_that_is_gone() {
     first.must(&create("STREAM sales", "k STRING KEY, n INT", 3));
     first.must(TOTALS);
 
-    let status =
-        || first.block_on(first.server.cluster_status(&Caller::default()))["clusterStatus"].clone();
+    let status = || {
+        first.block_on(
+            first
+                .server
+                .components
+                .status
+                .cluster_status(&first.server.access, &PeerCredentials::default()),
+        )["clusterStatus"]
+            .clone()
+    };
     let has = |host: &Value, role: &str| {
         host["activeStandbyPerQuery"]["CTAS_TOTALS_1"][role][0].is_object()
     };
@@ -174,7 +183,7 @@ fn any_server_answers_for_the_others_and_for_one_that_is_gone() {
     check(&first);
     check(&second);
 
-    let name = second.server.own_name();
+    let name = second.server.components.status.own_name();
     second.kill();
     testkit::eventually("the end of the second server", || {
         (status()[&name]["hostAlive"] == false).then_some(())
@@ -362,8 +371,8 @@ fn a_deletion_leaves_no_row_for_compaction_to_keep() {
     node.block_on(async {
         let mut reader = node
             .server
-            .0
-            .parts
+            .components
+            .environment
             .cluster
             .read(vec!["plain".to_owned()], StartAt::Beginning);
         while let Some(Ok(Read::Record(TopicRecord {

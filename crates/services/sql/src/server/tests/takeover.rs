@@ -45,8 +45,14 @@ impl Node {
             replicas: None,
             configs: BTreeMap::new(),
         };
-        self.block_on(self.server.0.parts.cluster.create_topic(&topic))
-            .unwrap();
+        self.block_on(
+            self.server
+                .components
+                .environment
+                .cluster
+                .create_topic(&topic),
+        )
+        .unwrap();
     }
 
     /// Commits the ends of topics, as a query that has read them.
@@ -309,7 +315,15 @@ fn state_that_kcat_has_partitioned_stays_until_a_join_would_miss_rows() {
     node.fill("s", JAVA);
 
     let error = testkit::eventually("an error", || {
-        node.server.engine().queries().next()?.1.error.clone()
+        node.server
+            .components
+            .engine
+            .current()
+            .queries()
+            .next()?
+            .1
+            .error
+            .clone()
     });
     assert!(
         error.contains("different partitioners") && error.contains("create it again"),

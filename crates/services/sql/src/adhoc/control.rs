@@ -1,0 +1,250 @@
+//! Lets the thread of a statement wait for futures, take turns with others, and notice that it must end.
+use super::limits::AdHocLimits;
+use crate::{
+    request::failure::{Failure, FailureKind},
+    rights::access::Access,
+};
+use parking_lot::Mutex;
+use postgres_wire::codes;
+use query::{Error, Result, SqlState};
+use std::{
+    pin::pin,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    task::{Context, Poll, Wake, Waker},
+    thread::{self, Thread},
+    time::{Duration, Instant},
+};
+use tokio::{
+    runtime::Handle,
+    sync::{OwnedSemaphorePermit, Semaphore},
+};
+use web::{Denial, StatusCode};
+
+/// A statement needs no turn for so long, and then keeps each turn for so long.
+const TIME_SLICE: Duration = Duration::from_millis(10);
+/// How soon a waiting statement notices that it must end.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// How often a statement looks whether its client has left.
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Controls the statements of one thread.
+pub(crate) struct Control {
+    pub runtime: Handle,
+    pub is_canceled: AtomicBool,
+    stop_reason: OnceLock<&'static str>,
+    has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
+    timers: Mutex<Timers>,
+    turns: Arc<Semaphore>,
+    turn: Mutex<Option<(OwnedSemaphorePermit, Instant)>>,
+    /// The number of unreadable records that the client has not been told of, and why the first one is.
+    skipped: Mutex<Option<(u64, String)>>,
+}
+
+struct Timers {
+    start: Instant,
+    timeout: Option<Duration>,
+    last_probe: Instant,
+}
+
+impl Timers {
+    fn start(timeout: Option<Duration>) -> Self {
+        let start = Instant::now();
+        Self {
+            start,
+            timeout,
+            last_probe: start,
+        }
+    }
+}
+
+struct ThreadWaker(Thread);
+
+impl Wake for ThreadWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+thread_local! {
+    static WAKER: Waker = Arc::new(ThreadWaker(thread::current())).into();
+}
+
+impl Control {
+    /// Must be called on the server's runtime.
+    pub(crate) fn new(
+        limits: &AdHocLimits,
+        has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
+    ) -> Arc<Self> {
+        let (is_canceled, stop_reason, turn, skipped) = Default::default();
+        let runtime = Handle::current();
+        let timers = Mutex::new(Timers::start(None));
+        let turns = Arc::clone(&limits.turns);
+        Arc::new(Self {
+            runtime,
+            is_canceled,
+            stop_reason,
+            has_client_left,
+            timers,
+            turns,
+            turn,
+            skipped,
+        })
+    }
+
+    /// Starts the thread.
+    pub(crate) fn spawn(&self, work: Box<dyn FnOnce() + Send>) -> std::io::Result<()> {
+        let runtime = self.runtime.clone();
+        let run = move || {
+            let _context = runtime.enter();
+            work();
+        };
+        thread::Builder::new()
+            .name("sql-adhoc".to_owned())
+            .stack_size(query::STACK_BYTES)
+            .spawn(run)
+            .map(drop)
+    }
+
+    pub(crate) fn start_statement(&self, timeout: Option<Duration>) {
+        self.end_turn();
+        *self.timers.lock() = Timers::start(timeout);
+    }
+
+    /// Fails this statement and all later ones. Returns whether it is the first call.
+    pub(crate) fn stop(&self, reason: &'static str) -> bool {
+        self.stop_reason.set(reason).is_ok()
+    }
+
+    pub(crate) fn check_not_stopped(&self) -> Result<()> {
+        self.stop_reason.get().map_or(Ok(()), |reason| {
+            Err(Error::new(codes::ADMIN_SHUTDOWN, reason))
+        })
+    }
+
+    /// Fails if the statement must end. Otherwise returns how long it has run.
+    pub(crate) fn check(&self) -> Result<Duration> {
+        let canceled = |cause| {
+            Err(Error::new(
+                SqlState::QUERY_CANCELED,
+                format!("canceling statement due to {cause}"),
+            ))
+        };
+        self.check_not_stopped()?;
+        if self.is_canceled.swap(false, Relaxed) {
+            return canceled("user request");
+        }
+
+        let now = Instant::now();
+        let mut timers = self.timers.lock();
+        if timers
+            .timeout
+            .is_some_and(|timeout| now - timers.start >= timeout)
+        {
+            return canceled("statement timeout")
+                .map_err(|error| error.with_hint("The setting is statement_timeout."));
+        }
+
+        if now - timers.last_probe >= PROBE_INTERVAL {
+            timers.last_probe = now;
+            if (self.has_client_left)() {
+                return Err(Error::new(
+                    codes::CONNECTION_FAILURE,
+                    "the client has closed the connection",
+                ));
+            }
+        }
+        Ok(now - timers.start)
+    }
+
+    /// Blocks until a future is ready, or the statement must end.
+    pub(crate) fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T> {
+        self.wait_checking(future, &|| self.check())
+    }
+
+    /// The same with a stricter check.
+    pub(super) fn wait_checking<T>(
+        &self,
+        future: impl Future<Output = T>,
+        check: &dyn Fn() -> Result<Duration>,
+    ) -> Result<T> {
+        let mut future = pin!(future);
+        let waker = WAKER.with(Waker::clone);
+        loop {
+            if let Poll::Ready(result) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+                return Ok(result);
+            }
+            self.end_turn();
+            thread::park_timeout(CHECK_INTERVAL);
+            check()?;
+        }
+    }
+
+    /// Blocks until the statement may go on computing.
+    pub(super) fn take_turn(&self, check: &dyn Fn() -> Result<Duration>) -> Result<()> {
+        if check()? < TIME_SLICE
+            || self
+                .turn
+                .lock()
+                .as_ref()
+                .is_some_and(|(_, since)| since.elapsed() < TIME_SLICE)
+        {
+            return Ok(());
+        }
+        self.end_turn();
+        let permit = self.wait_checking(Arc::clone(&self.turns).acquire_owned(), check)?;
+        *self.turn.lock() = permit.ok().map(|permit| (permit, Instant::now()));
+        Ok(())
+    }
+
+    /// Lets others compute. The thread must call it before it blocks in another way than by [`wait`](Self::wait).
+    pub(crate) fn end_turn(&self) {
+        self.turn.lock().take();
+    }
+
+    pub(super) fn count_skipped(&self, count: u64, reason: &dyn Fn() -> String) {
+        self.skipped.lock().get_or_insert_with(|| (0, reason())).0 += count;
+    }
+
+    /// Returns a warning if records were skipped since the previous call.
+    pub(crate) fn take_warning(&self) -> Option<Error> {
+        let message = match self.skipped.lock().take()? {
+            (1, reason) => format!("skipped 1 record that cannot be read: {reason}"),
+            (count, reason) => {
+                format!("skipped {count} records that cannot be read; the first is {reason}")
+            }
+        };
+        Some(Error::new(codes::WARNING, message))
+    }
+}
+
+pub(super) fn denied(denial: &Denial) -> Error {
+    let code = match denial.status() {
+        StatusCode::UNAUTHORIZED => codes::INVALID_PASSWORD,
+        StatusCode::FORBIDDEN => codes::INSUFFICIENT_PRIVILEGE,
+        StatusCode::TOO_MANY_REQUESTS => codes::INVALID_AUTHORIZATION,
+        _ => codes::CANNOT_CONNECT_NOW,
+    };
+    Error::new(code, denial)
+}
+
+/// Gives a failure its SQLSTATE. If the caller was denied, the audit log is told.
+pub(crate) fn error_of(access: &Access, failure: &Failure) -> Error {
+    use FailureKind as Kind;
+    if let Some(denial) = access.caller.report_denial() {
+        return denied(&denial);
+    }
+    let code = match failure.kind {
+        Kind::BadRequest | Kind::BadStatement | Kind::NeedsQueryEndpoint => {
+            codes::INVALID_STATEMENT
+        }
+        Kind::NotFound => SqlState::UNDEFINED_OBJECT,
+        Kind::TooManyPushQueries | Kind::TooManyRequests => codes::CONFIGURATION_LIMIT_EXCEEDED,
+        Kind::AssertionFailed | Kind::NoSchemaRegistry => codes::NOT_IN_PREREQUISITE_STATE,
+        Kind::Terminated | Kind::CommandsBehind | Kind::NotReady => codes::CANNOT_CONNECT_NOW,
+        Kind::ServerError => codes::SYSTEM_ERROR,
+    };
+    Error::new(code, &failure.message)
+}

@@ -1,0 +1,374 @@
+//! One execution of an ad-hoc query: the tables that its caller may see, and its limits.
+
+mod scan;
+mod view_scan;
+
+use super::{
+    control::{Control, error_of},
+    limits::{MAX_READ, MEMORY, TIMEOUT},
+    queries::AdHocQueries,
+    rights_watch::RightsWatch,
+    sessions::SessionEntry,
+    tables::{Origin, SourceTable, SourceTables},
+    topic_ends::TopicEnds,
+};
+use crate::{
+    engine::{Engine, Session},
+    functions::Functions,
+    request::failure::Failure,
+    rights::{access::Access, user_limits::Activity},
+    runtime::row_memory::Reservation,
+    text::{SourceKind, quoted},
+    topology::random_seed,
+};
+use parking_lot::Mutex;
+use postgres_wire::{Database, Relation, SessionState, Signal, codes};
+use query::{Error, Options, Result, Scan, ScanRequest, SqlState, Table, Zone};
+use scan::RecordScan;
+use std::{
+    collections::BTreeMap,
+    pin::{Pin, pin},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+use tokio::sync::OwnedSemaphorePermit;
+use view_scan::ViewScan;
+use web::Operation::{Describe, Read, Write};
+
+pub(crate) struct Execution {
+    adhoc: Arc<AdHocQueries>,
+    access: Access,
+    pub(super) engine: Arc<Engine>,
+    pub(super) session: Arc<Session>,
+    pub(super) control: Arc<Control>,
+    /// The entry of a query that came over HTTP.
+    pub(super) http_session: Option<Arc<SessionEntry>>,
+    /// The tables that were looked up, so that a name means the same until the end.
+    resolved: Mutex<SourceTables>,
+    admission: OnceLock<Admission>,
+    read_bytes: AtomicU64,
+    memory: Mutex<Reservation>,
+}
+
+/// What a query has from its start.
+struct Admission {
+    /// By topic. All scans of a stream end at the same offsets.
+    ends: BTreeMap<String, TopicEnds>,
+    rights: RightsWatch,
+    _permits: [Option<OwnedSemaphorePermit>; 2],
+}
+
+impl Execution {
+    pub(crate) fn new(
+        adhoc: Arc<AdHocQueries>,
+        access: Access,
+        session: Arc<Session>,
+        control: Arc<Control>,
+    ) -> Result<Self> {
+        let ready = async {
+            // A user who was deleted loses open connections, too.
+            access.require(Vec::new()).await?;
+            adhoc.commands.ready().await
+        };
+        control
+            .wait(ready)?
+            .map_err(|failure| error_of(&access, &failure))?;
+
+        let (resolved, admission, read_bytes, memory) = Default::default();
+        Ok(Self {
+            engine: adhoc.engine.current(),
+            adhoc,
+            access,
+            session,
+            control,
+            http_session: None,
+            resolved,
+            admission,
+            read_bytes,
+            memory,
+        })
+    }
+
+    /// Fails if the query must end. Otherwise returns how long it has run.
+    fn check(&self) -> Result<Duration> {
+        let elapsed = self.control.check()?;
+        let timeout = self.adhoc.limits.timeout;
+        if elapsed >= timeout {
+            let message = format!(
+                "the query has run for {} ms, which is the limit of {TIMEOUT}",
+                timeout.as_millis()
+            );
+            return Err(Error::new(SqlState::QUERY_CANCELED, message));
+        }
+        self.admission
+            .get()
+            .map_or(Ok(()), |admission| admission.rights.check())
+            .map(|()| elapsed)
+    }
+
+    pub(super) fn wait<T>(
+        &self,
+        future: Pin<&mut (dyn Future<Output = Result<T, Failure>> + '_)>,
+    ) -> Result<T> {
+        self.control
+            .wait_checking(future, &|| self.check())?
+            .map_err(|failure| error_of(&self.access, &failure))
+    }
+
+    fn has(&self, rights: &[web::Right]) -> Result<Vec<bool>> {
+        self.wait(pin!(async { Ok(self.access.caller.has(rights).await?) }))
+    }
+
+    pub(super) fn require_setting(&self, name: &str) -> Result<()> {
+        if self.engine.is_enabled(&self.session, name) {
+            return Ok(());
+        }
+        Err(Error::new(
+            codes::NOT_IN_PREREQUISITE_STATE,
+            format!("this query needs the setting {name}=true"),
+        ))
+    }
+
+    pub(super) fn ends(&self, topic: &str) -> &TopicEnds {
+        &self
+            .admission
+            .get()
+            .expect("a query is admitted before it scans")
+            .ends[topic]
+    }
+
+    pub(super) fn count_read(&self, bytes: u64) -> Result<()> {
+        let shared = &self.adhoc;
+        shared.counters.read_bytes.fetch_add(bytes, Relaxed);
+        if self.read_bytes.fetch_add(bytes, Relaxed) + bytes <= shared.limits.max_read_bytes {
+            return Ok(());
+        }
+        let message = format!(
+            "the query reads more than {} bytes, which is the limit of {MAX_READ}",
+            shared.limits.max_read_bytes
+        );
+        let hint = "Select fewer records by key, rowtime, rowpartition or rowoffset, or raise the setting.";
+        Err(Error::new(codes::CONFIGURATION_LIMIT_EXCEEDED, message).with_hint(hint))
+    }
+
+    /// Takes memory from what all push and pull queries share.
+    pub(super) fn reserve(&self, reservation: &mut Reservation, bytes: usize) -> Result<()> {
+        let memory = &self.adhoc.services.row_memory;
+        if reservation.resize(memory, bytes) {
+            Ok(())
+        } else {
+            Err(Error::new(SqlState::OUT_OF_MEMORY, memory.refusal()))
+        }
+    }
+
+    fn resolve(&self, name: &str) -> Result<Option<Arc<SourceTable>>> {
+        let find = |engine: &Arc<Engine>| {
+            let tables = self.adhoc.adhoc_tables.of(engine);
+            tables
+                .get(name)
+                .or_else(|| tables.values().find(|it| it.source.name == name))
+                .cloned()
+        };
+
+        let mut found = find(&self.engine);
+        if found.is_none() {
+            self.wait(pin!(
+                self.adhoc
+                    .log_stream
+                    .provide_log_stream(&format!("FROM {}", quoted(name)))
+            ))?;
+            found = find(&self.adhoc.engine.current());
+        }
+
+        match found {
+            Some(table) => {
+                Ok((!self.has(&table.rights(Describe))?.contains(&false)).then_some(table))
+            }
+            None => self.wait(pin!(
+                self.adhoc.adhoc_tables.topic_table(&self.access, name)
+            )),
+        }
+    }
+
+    fn source_of(&self, table: &Table) -> Arc<SourceTable> {
+        Arc::clone(&self.resolved.lock()[&table.name])
+    }
+
+    async fn admit(&self, tables: &[Arc<SourceTable>]) -> Result<Admission, Failure> {
+        let mut ends = BTreeMap::new();
+        self.access
+            .require(tables.iter().flat_map(|table| table.rights(Read)).collect())
+            .await?;
+
+        let permits = self
+            .adhoc
+            .user_limits
+            .admit(&self.access, Activity::PullQuery)
+            .await?;
+        for source in tables
+            .iter()
+            .filter(|table| table.origin != Origin::View)
+            .map(|table| &table.source)
+        {
+            if source.kind == SourceKind::Stream && !ends.contains_key(&source.topic) {
+                let found = Box::pin(TopicEnds::look_up(
+                    &*self.adhoc.environment.cluster,
+                    &source.topic,
+                ))
+                .await?;
+                ends.insert(source.topic.clone(), found);
+            }
+        }
+
+        Ok(Admission {
+            ends,
+            rights: RightsWatch::start(&self.adhoc.rights_watches, &self.access),
+            _permits: permits,
+        })
+    }
+}
+
+impl Database for Execution {
+    fn table(&self, name: &str) -> Result<Option<Arc<Table>>> {
+        if let Some(known) = self.resolved.lock().get(name) {
+            return Ok(Some(Arc::clone(&known.table)));
+        }
+        let Some(found) = self.resolve(name)? else {
+            return Ok(None);
+        };
+        Ok(Some(Arc::clone(
+            &self
+                .resolved
+                .lock()
+                .entry(found.table.name.clone())
+                .or_insert(found)
+                .table,
+        )))
+    }
+
+    fn is_folded(&self, name: &str) -> bool {
+        let resolved = self.resolved.lock();
+        let has = |name: &str| {
+            resolved
+                .values()
+                .any(|it| it.source.name == name || it.source.schema.column(name).is_some())
+        };
+        !has(name) && has(&name.to_ascii_uppercase())
+    }
+
+    fn relations(&self) -> Result<Vec<Relation>> {
+        let tables = self.adhoc.adhoc_tables.of(&self.engine);
+        let rights = tables
+            .values()
+            .flat_map(|table| [Describe, Read, Write].map(|it| table.rights(it)).concat());
+        let mut granted = self.has(&Vec::from_iter(rights))?.into_iter();
+        let relation = |found: &Arc<SourceTable>| {
+            let SourceTable {
+                source,
+                table,
+                origin,
+                topics,
+                ..
+            } = &**found;
+
+            let [may_describe, may_read, may_write] = [(); 3].map(|()| {
+                granted
+                    .by_ref()
+                    .take(topics.len())
+                    .filter(|has| !has)
+                    .count()
+                    == 0
+            });
+
+            let (noun, unlisted) = match (origin, source.kind) {
+                (Origin::View, _) => ("View", 0),
+                (_, SourceKind::Stream) => ("Stream", 0),
+                (_, SourceKind::Table) => ("Table", 1),
+            };
+            may_describe.then(|| Relation {
+                table: Arc::clone(table),
+                listed_columns: table.columns.len() - unlisted,
+                view: self
+                    .engine
+                    .catalogue()
+                    .view(&source.name)
+                    .map(ToString::to_string),
+                comment: format!("{noun} of the topic {}", topics.join(", ")),
+                may_select: may_read,
+                may_insert: may_write && !source.read_only && source.window.is_none(),
+            })
+        };
+        Ok(tables.values().filter_map(relation).collect())
+    }
+
+    fn functions(&self) -> (&Functions, i64) {
+        (self.engine.functions(), self.engine.next_offset())
+    }
+
+    fn sessions(&self) -> Result<Vec<Arc<SessionState>>> {
+        self.wait(pin!(self.adhoc.sessions.visible_sessions(&self.access)))
+    }
+
+    fn signal(&self, process_id: i32, signal: Signal) -> Result<bool> {
+        // A console that is read-only lets every SELECT through.
+        if self.http_session.is_some() {
+            return Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                "only the PostgreSQL port can end a session",
+            ));
+        }
+        self.wait(pin!(self.adhoc.sessions.signal_session(
+            &self.access,
+            process_id,
+            signal
+        )))
+    }
+
+    fn options(&self) -> Options {
+        Options {
+            zone: Zone::utc(),
+            now_micros: self.adhoc.environment.now().saturating_mul(1000),
+            seed: random_seed(),
+            max_memory_bytes: self.adhoc.limits.max_memory_bytes,
+            memory_setting: MEMORY,
+        }
+    }
+
+    fn open(&self, tables: &[&Table]) -> Result<()> {
+        self.adhoc.counters.queries.fetch_add(1, Relaxed);
+        if !tables.is_empty() {
+            self.require_setting("ksql.pull.queries.enable")?;
+            let tables: Vec<_> = tables.iter().map(|table| self.source_of(table)).collect();
+            let admission = self.wait(pin!(self.admit(&tables)))?;
+            assert!(
+                self.admission.set(admission).is_ok(),
+                "an execution has one query"
+            );
+        }
+        Ok(())
+    }
+
+    fn scan(self: Arc<Self>, request: &ScanRequest) -> Result<Box<dyn Scan>> {
+        let table = self.source_of(&request.table);
+        if table.origin == Origin::View {
+            return Ok(Box::new(ViewScan::open(table, self)?));
+        }
+        Ok(Box::new(RecordScan::open(table, request, self)?))
+    }
+
+    fn check_interrupt(&self) -> Result<()> {
+        self.control.take_turn(&|| self.check())
+    }
+
+    fn reserve_memory(&self, bytes: usize) -> Result<()> {
+        self.reserve(&mut self.memory.lock(), bytes)
+    }
+
+    fn sleep(&self, time: Duration) -> Result<()> {
+        self.control
+            .wait_checking(tokio::time::sleep(time), &|| self.check())
+    }
+}

@@ -1,0 +1,231 @@
+//! Runs an ad-hoc query for an HTTP client, and gives its rows the form of a pull query.
+use super::{
+    control::Control,
+    execution::Execution,
+    limits::{MAX_THREADS, MEMORY},
+    queries::AdHocQueries,
+    sessions::SessionEntry,
+};
+use crate::{
+    catalogue::Schema,
+    engine::{Engine, Session},
+    format::json::{Dates, write},
+    reading::results::{LARGE_ROW_BYTES, memory_of_row},
+    request::reply::{Item, Warnings},
+    rights::access::Access,
+    text::ColumnRole,
+    topology::{ResultRow, random_seed},
+};
+use postgres_wire::{Context, DATABASE, SessionState, codes};
+use query::{Column, Cursor, Error, Result, SqlState, Value, Zone};
+use std::sync::Arc;
+use tokio::sync::{mpsc, oneshot};
+
+const MAX_BUFFERED_ROWS: usize = 100;
+
+pub(crate) enum AdHocPurpose {
+    /// Only plans it, with the streams and tables of this engine.
+    Check(Arc<Engine>),
+    Run,
+}
+
+/// Starts the thread of a query, and returns its columns and rows once it is planned.
+pub(crate) async fn start_adhoc(
+    adhoc: &Arc<AdHocQueries>,
+    access: &Access,
+    statement: &str,
+    session: &Session,
+    purpose: AdHocPurpose,
+    warnings: Warnings,
+) -> Result<(Schema, mpsc::Receiver<Item>)> {
+    let text = adhoc
+        .engine
+        .current()
+        .substitute(statement, session)
+        .map_err(|error| Error::new(SqlState::SYNTAX_ERROR, error))?;
+    let permit = Arc::clone(&adhoc.limits.http_threads)
+        .try_acquire_owned()
+        .map_err(|_| {
+            Error::new(
+                codes::CONFIGURATION_LIMIT_EXCEEDED,
+                format!("{MAX_THREADS} ad-hoc queries run already; try again later"),
+            )
+        })?;
+
+    let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
+    let (started, start) = oneshot::channel();
+    let watched = sender.downgrade();
+    let control = Control::new(
+        &adhoc.limits,
+        Box::new(move || watched.upgrade().is_none_or(|it| it.is_closed())),
+    );
+    let query = HttpQuery {
+        adhoc: Arc::clone(adhoc),
+        access: access.clone(),
+        warnings,
+        session: Arc::new(session.clone()),
+        control: Arc::clone(&control),
+        sender,
+    };
+    let run = move || {
+        query.run(&text, purpose, started);
+        drop(permit);
+    };
+    control.spawn(Box::new(run)).map_err(|error| {
+        Error::new(
+            codes::SYSTEM_ERROR,
+            format!("cannot start a thread: {error}"),
+        )
+    })?;
+    Ok((
+        start.await.map_err(|_| {
+            Error::new(
+                codes::SYSTEM_ERROR,
+                "the query has failed; the server's log says why",
+            )
+        })??,
+        items,
+    ))
+}
+
+struct HttpQuery {
+    adhoc: Arc<AdHocQueries>,
+    access: Access,
+    warnings: Warnings,
+    session: Arc<Session>,
+    control: Arc<Control>,
+    sender: mpsc::Sender<Item>,
+}
+
+impl HttpQuery {
+    fn run(&self, text: &str, purpose: AdHocPurpose, started: oneshot::Sender<Result<Schema>>) {
+        let (columns, cursor) = match self.open(text, purpose) {
+            Ok(opened) => opened,
+            Err(error) => return drop(started.send(Err(error))),
+        };
+        let mut schema = Schema::default();
+        columns
+            .iter()
+            .for_each(|it| schema.push(&it.name, it.kind.to_sql(it.modifier), ColumnRole::Value));
+
+        let (Ok(()), Some(cursor)) = (started.send(Ok(schema)), cursor) else {
+            return;
+        };
+        let last = match self.send_rows(cursor, &columns) {
+            Ok(()) => Item::Final("Query Completed"),
+            Err(error) => Item::Failed(with_hint(&error)),
+        };
+        if let Some(warning) = self.control.take_warning() {
+            self.warnings.push(warning.message().to_owned());
+        }
+
+        // It fails only if the client has left.
+        let _ = self.send(last);
+    }
+
+    fn open(&self, text: &str, purpose: AdHocPurpose) -> Result<(Vec<Column>, Option<Cursor>)> {
+        let mut execution = Execution::new(
+            Arc::clone(&self.adhoc),
+            self.access.clone(),
+            Arc::clone(&self.session),
+            Arc::clone(&self.control),
+        )?;
+        let runs = matches!(purpose, AdHocPurpose::Run);
+        if let AdHocPurpose::Check(engine) = purpose {
+            execution.engine = engine;
+        }
+
+        let user = self.access.user_name();
+        let now_micros = self.adhoc.environment.now().saturating_mul(1000);
+        let process_id = (random_seed() >> 33) as i32;
+        let state = Arc::new(SessionState::new(
+            user.as_deref().unwrap_or(DATABASE),
+            DATABASE,
+            process_id,
+            now_micros,
+        ));
+        state.start_query(text, now_micros);
+        execution.http_session = Some(self.adhoc.sessions.add(SessionEntry {
+            state: Arc::clone(&state),
+            principal: self.access.caller.principal(),
+            control: Arc::clone(&self.control),
+            socket: None,
+        }));
+
+        let context = Context::new(Arc::new(execution), state);
+        let statement = context.prepare(text, &[])?;
+        if !statement.parameters().is_empty() {
+            return Err(Error::new(
+                SqlState::UNDEFINED_PARAMETER,
+                "only the PostgreSQL port has parameters",
+            ));
+        }
+
+        let cursor = runs
+            .then(|| context.execute(&statement, Vec::new()))
+            .transpose()?;
+        Ok((statement.columns().to_vec(), cursor))
+    }
+
+    fn send_rows(&self, mut cursor: Cursor, columns: &[Column]) -> Result<()> {
+        let zone = Zone::utc();
+        while let Some(values) = cursor.next_row()? {
+            let columns = values
+                .iter()
+                .zip(columns)
+                .map(|(value, column)| cell(value, column, &zone))
+                .collect::<Result<_>>()?;
+            let row = ResultRow {
+                columns,
+                is_tombstone: false,
+            };
+            let bytes = memory_of_row(&row);
+
+            if bytes > self.adhoc.limits.max_memory_bytes {
+                return Err(Error::new(
+                    SqlState::OUT_OF_MEMORY,
+                    format!("a row is larger than {}", MEMORY),
+                ));
+            }
+
+            if bytes > LARGE_ROW_BYTES {
+                drop(
+                    self.control
+                        .wait(self.sender.reserve_many(MAX_BUFFERED_ROWS))?,
+                );
+            }
+            self.send(Item::Row(row))?;
+        }
+        Ok(())
+    }
+
+    fn send(&self, item: Item) -> Result<()> {
+        self.control
+            .wait(self.sender.send(item))?
+            .map_err(|_| Error::new(codes::CONNECTION_FAILURE, "the client has left"))
+    }
+}
+
+/// Refuses a time that the response would show as NULL.
+fn cell(value: &Value, column: &Column, zone: &Zone) -> Result<schema::data::Value> {
+    let cell = value.to_sql(column.kind, zone);
+    let kind = column.kind;
+    if kind.element().unwrap_or(kind).category() == 'D'
+        && write(&mut String::new(), &cell, &kind.to_sql(-1), Dates::Text).is_err()
+    {
+        let message = format!(
+            "'{}' cannot be shown as a time here",
+            value.to_text(kind, zone)
+        );
+        return Err(
+            Error::new(SqlState::DATETIME_FIELD_OVERFLOW, message).with_hint("Cast it to text.")
+        );
+    }
+    Ok(cell)
+}
+
+pub(crate) fn with_hint(error: &Error) -> String {
+    error
+        .hint()
+        .map_or_else(|| error.to_string(), |hint| format!("{error}\n{hint}"))
+}

@@ -1,0 +1,53 @@
+//! What all ad-hoc queries of a server share.
+use super::{
+    limits::AdHocLimits, metrics::Counters, rights_watch::DelayedTasks, sessions::Sessions,
+    tables::AdHocTables,
+};
+use crate::{
+    commands::{log::CommandLog, log_stream::LogStream},
+    context::{catalog::SharedEngine, environment::Environment},
+    engine::Session,
+    reading::{inline::InlineSlot, transient::TransientQueries},
+    request::{failure::Failure, reply::Rows, statement::classify},
+    rights::{access::Access, user_limits::UserLimits},
+    runtime::services::Services,
+    tables::{reader::TableReader, views::Views},
+};
+use std::sync::Arc;
+
+/// The limits, sessions and metrics of ad-hoc queries, and the sources of their rows.
+pub(crate) struct AdHocQueries {
+    pub environment: Arc<Environment>,
+    pub engine: Arc<SharedEngine>,
+    pub services: Arc<Services>,
+    pub views: Arc<Views>,
+    pub user_limits: Arc<UserLimits>,
+    pub tables: Arc<TableReader>,
+    pub commands: Arc<CommandLog>,
+    pub log_stream: Arc<LogStream>,
+    pub transient: Arc<TransientQueries>,
+    pub adhoc_tables: AdHocTables,
+    pub limits: AdHocLimits,
+    pub counters: Counters,
+    pub sessions: Sessions,
+    pub rights_watches: DelayedTasks,
+}
+
+impl AdHocQueries {
+    /// Starts the pull query that reads a view, and leaves it in the slot for the caller to poll.
+    pub(super) async fn select_view(
+        &self,
+        access: &Access,
+        text: &str,
+        session: &Session,
+        slot: InlineSlot,
+    ) -> Result<Rows, Failure> {
+        self.commands.ready().await?;
+        self.log_stream.provide_log_stream(text).await?;
+
+        let statement = classify(&self.engine.current(), text, session)?;
+        self.transient
+            .start_without_gaps(access, &statement, session, Some(slot))
+            .await
+    }
+}

@@ -1,0 +1,339 @@
+//! Streams, tables and topics with PostgreSQL's names and types.
+use super::topic_ends::TopicEnds;
+use crate::{
+    catalogue::{Format, PSEUDO_COLUMNS, Schema, Source, WINDOW_BOUNDS},
+    context::environment::Environment,
+    engine::{Engine, Session},
+    request::failure::Failure,
+    rights::access::Access,
+    tables::inference::{Inference, topic_named},
+    text::{self, SourceKind, SqlType, Statement, quoted},
+    topology::RowScanner,
+};
+use base::CollectOrdered;
+use parking_lot::Mutex;
+use postgres_wire::{PUBLIC, table_oid};
+use query::{Column, Result, Table, Type};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::{Arc, Weak},
+};
+
+const MAX_CACHED_TOPICS: usize = 64;
+
+/// A stream or table, as a query sees it.
+pub(super) struct SourceTable {
+    pub source: Arc<Source>,
+    pub table: Arc<Table>,
+    /// One for each column of the table.
+    pub fields: Vec<SourceField>,
+    pub origin: Origin,
+    /// Those whose rights it has.
+    pub topics: Vec<String>,
+    /// The columns of the latest scan, and an unused scanner for them. Building one costs more than a lookup by key.
+    pub scanner: Mutex<Option<(Vec<usize>, RowScanner)>>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Origin {
+    Declaration,
+    /// Its columns come from a sample or from the schema registry.
+    Topic,
+    /// Only the name and the schema of its source mean anything, and it has no fields.
+    View,
+}
+
+pub(super) struct SourceField {
+    /// The name in ksqlDB's dialect.
+    pub name: String,
+    pub kind: SqlType,
+    /// Its index in the source's processing schema.
+    pub index: usize,
+    /// Whether it is milliseconds there, and a timestamp here.
+    pub is_time: bool,
+    /// Whether it is the text of JSON there, and `jsonb` here.
+    pub is_json: bool,
+}
+
+pub(super) type SourceTables = BTreeMap<String, Arc<SourceTable>>;
+
+impl SourceTable {
+    fn new(name: &str, oid: u32, source: &Arc<Source>) -> Self {
+        let is_table = source.kind == SourceKind::Table;
+        let declared = source.schema.0.len();
+        let mut names: Vec<&str> = source.schema.0.iter().map(|column| &*column.name).collect();
+        names.extend(
+            WINDOW_BOUNDS
+                .map(|(name, _)| name)
+                .into_iter()
+                .filter(|_| source.window.is_some()),
+        );
+
+        let visible = names.len();
+        // A row of a table stands for many records, so it has no partition and offset.
+        names.extend(
+            PSEUDO_COLUMNS
+                .map(|(name, _)| name)
+                .into_iter()
+                .take(if is_table { 1 } else { 3 }),
+        );
+
+        let processing = source.schema.processing(source.window.is_some()).fields();
+        let mut fields = Vec::new();
+        let mut columns = Vec::new();
+        let mut key = Vec::new();
+        for (number, (name, shown)) in names.iter().zip(folded_names(&names)).enumerate() {
+            let index = processing
+                .iter()
+                .position(|it| it.name == *name)
+                .expect("a record has all these columns");
+            let kind = processing[index].kind.clone();
+            let is_time = (declared..=visible).contains(&number);
+            let column = column_of(&shown, if is_time { &SqlType::Timestamp } else { &kind });
+            columns.push(Column {
+                is_hidden: number >= visible,
+                ..column
+            });
+            fields.push(SourceField {
+                name: (*name).to_owned(),
+                kind,
+                index,
+                is_time,
+                is_json: false,
+            });
+
+            if is_table && (source.schema.is_key(name) || (declared..visible).contains(&number)) {
+                key.push(number);
+            }
+        }
+
+        let table = Arc::new(Table {
+            oid,
+            schema: PUBLIC.to_owned(),
+            name: name.to_owned(),
+            columns,
+            key,
+        });
+        Self {
+            source: Arc::clone(source),
+            table,
+            fields,
+            origin: Origin::Declaration,
+            topics: vec![source.topic.clone()],
+            scanner: Mutex::default(),
+        }
+    }
+
+    /// Nested JSON stays as it was written. As a struct, it would lose the case of its names, and what the sample lacks.
+    fn of_topic(name: &str, oid: u32, source: &Arc<Source>) -> Self {
+        let mut topic = Self {
+            origin: Origin::Topic,
+            ..Self::new(name, oid, source)
+        };
+        for (column, field) in Arc::make_mut(&mut topic.source)
+            .schema
+            .0
+            .iter_mut()
+            .zip(&mut topic.fields)
+        {
+            let info = if source.schema.is_key(&column.name) {
+                &source.formats.key_format
+            } else {
+                &source.formats.value_format
+            };
+            if info.format == Format::Json && Type::of(&column.kind).0 == Type::Jsonb {
+                (column.kind, field.is_json) = (SqlType::String, true);
+            }
+        }
+        topic
+    }
+
+    /// Returns `None` for a view that no pull query can read.
+    fn of_view(name: &str, oid: u32, view: &str, engine: &Engine) -> Option<Self> {
+        let Statement::Query(query) = text::parse(&select_all(view)).ok()?.pop()?.statement else {
+            return None;
+        };
+        let query = engine.catalogue().without_views(&query).ok()?;
+        let selection = engine
+            .select_without_key(&query, &Session::default())
+            .ok()?;
+        let first = Source::clone(engine.catalogue().source(selection.plan.sources.first()?)?);
+        let table = Table {
+            oid,
+            schema: PUBLIC.to_owned(),
+            name: name.to_owned(),
+            columns: columns_of(&selection.schema),
+            key: Vec::new(),
+        };
+        Some(Self {
+            source: Arc::new(Source {
+                name: view.to_owned(),
+                schema: selection.schema,
+                read_only: true,
+                ..first
+            }),
+            table: Arc::new(table),
+            fields: Vec::new(),
+            origin: Origin::View,
+            topics: selection
+                .plan
+                .physical_plan
+                .topics()
+                .into_iter()
+                .map(str::to_owned)
+                .collect(),
+            scanner: Mutex::default(),
+        })
+    }
+
+    pub(super) fn rights(&self, operation: web::Operation) -> Vec<web::Right> {
+        self.topics
+            .iter()
+            .map(|topic| operation.on_topic(topic))
+            .collect()
+    }
+}
+
+/// Returns the columns of a result of the engine.
+pub(crate) fn columns_of(schema: &Schema) -> Vec<Column> {
+    let names = folded_names(&Vec::from_iter(schema.0.iter().map(|column| &*column.name)));
+    names
+        .iter()
+        .zip(&schema.0)
+        .map(|(name, column)| column_of(name, &column.kind))
+        .collect()
+}
+
+fn column_of(name: &str, kind: &SqlType) -> Column {
+    let (kind, modifier) = Type::of(kind);
+    Column {
+        modifier,
+        ..Column::new(name, kind)
+    }
+}
+
+/// Puts the names that are in upper case into lower case, unless that is another of the names.
+fn folded_names(names: &[&str]) -> Vec<String> {
+    let all = names.iter().copied().collect_set();
+    let fold = |name: &&str| {
+        let lower = name.to_ascii_lowercase();
+        let stays =
+            name.bytes().any(|byte| byte.is_ascii_lowercase()) || all.contains(lower.as_str());
+        if stays { (*name).to_owned() } else { lower }
+    };
+    names.iter().map(fold).collect()
+}
+
+#[derive(Default)]
+pub(super) struct TableCache {
+    /// Of the latest engine.
+    sources: Mutex<(Weak<Engine>, Arc<SourceTables>)>,
+    /// Inferred columns hold for as long as their topic gets no record.
+    topics: Mutex<VecDeque<(TopicEnds, Arc<SourceTable>)>>,
+}
+
+impl TableCache {
+    pub(super) fn of(&self, engine: &Arc<Engine>) -> Arc<SourceTables> {
+        let mut cached = self.sources.lock();
+        if cached.0.as_ptr() != Arc::as_ptr(engine) {
+            let mut names: Vec<&str> = engine
+                .catalogue()
+                .sources()
+                .map(|source| &*source.name)
+                .collect();
+            names.extend(engine.catalogue().views().map(|(name, _)| name));
+
+            let mut tables = SourceTables::new();
+            let mut oids = BTreeSet::new();
+            for (name, shown) in names.iter().zip(folded_names(&names)) {
+                let oid = (0..)
+                    .map(|attempt| table_oid(name, attempt))
+                    .find(|oid| oids.insert(*oid))
+                    .expect("some OID is free");
+                let table = match engine.catalogue().source(name) {
+                    Some(source) => Some(SourceTable::new(&shown, oid, source)),
+                    None => SourceTable::of_view(&shown, oid, name, engine),
+                };
+                tables.extend(table.map(|table| (shown, Arc::new(table))));
+            }
+            *cached = (Arc::downgrade(engine), Arc::new(tables));
+        }
+        Arc::clone(&cached.1)
+    }
+}
+
+/// Finds the tables that ad-hoc queries name.
+pub(crate) struct AdHocTables {
+    environment: Arc<Environment>,
+    inference: Arc<Inference>,
+    cache: TableCache,
+}
+
+impl AdHocTables {
+    pub(crate) fn new(environment: &Arc<Environment>, inference: &Arc<Inference>) -> Self {
+        Self {
+            environment: Arc::clone(environment),
+            inference: Arc::clone(inference),
+            cache: TableCache::default(),
+        }
+    }
+
+    /// Returns the declared streams, tables and views of an engine.
+    pub(super) fn of(&self, engine: &Arc<Engine>) -> Arc<SourceTables> {
+        self.cache.of(engine)
+    }
+
+    /// Returns the topic of this name as a stream, if the caller may read it.
+    pub(super) async fn topic_table(
+        &self,
+        access: &Access,
+        name: &str,
+    ) -> Result<Option<Arc<SourceTable>>, Failure> {
+        let topics = self.environment.cluster.topics().await?;
+        let cache = &self.cache.topics;
+        let topic =
+            topic_named(name, &topics).or_else(|| topic_named(&name.to_ascii_uppercase(), &topics));
+        let Some(topic) = topic else { return Ok(None) };
+        if access
+            .caller
+            .has(&[web::Operation::Read.on_topic(topic)])
+            .await?
+            != [true]
+        {
+            return Ok(None);
+        }
+
+        let ends = TopicEnds::look_up(&*self.environment.cluster, topic).await?;
+        if let Some((_, table)) = cache
+            .lock()
+            .iter()
+            .find(|(known, it)| it.table.name == name && *known == ends)
+        {
+            return Ok(Some(Arc::clone(table)));
+        }
+
+        let Some(source) = Box::pin(self.inference.infer_source(access, topic, &topics)).await?
+        else {
+            return Ok(None);
+        };
+
+        // No relation of the catalog has this OID.
+        let table = Arc::new(SourceTable::of_topic(
+            name,
+            table_oid(topic, 0) + 3,
+            &source,
+        ));
+
+        if ends.offsets.values().any(|end| *end > 0) {
+            let mut cache = cache.lock();
+            cache.retain(|(_, it)| it.table.name != name);
+            cache.push_front((ends, Arc::clone(&table)));
+            cache.truncate(MAX_CACHED_TOPICS);
+        }
+        Ok(Some(table))
+    }
+}
+
+pub(super) fn select_all(view: &str) -> String {
+    format!("SELECT * FROM {};", quoted(view))
+}

@@ -1,0 +1,7 @@
+//! Access to the Kafka cluster: topics, readers and transactions.
+
+pub(crate) mod interface;
+pub(crate) mod kafka;
+pub(crate) mod ordered;
+pub(crate) mod shared_readers;
+mod transactions;

@@ -1,0 +1,16 @@
+//! The command topic, and all statements other than SELECT and PRINT.
+
+pub(crate) mod assertions;
+mod connect;
+pub(crate) mod deletion;
+pub(crate) mod dry_run;
+pub(crate) mod executor;
+pub(crate) mod external;
+pub(crate) mod follower;
+pub(crate) mod headless;
+pub(crate) mod inserts;
+pub(crate) mod log;
+pub(crate) mod log_stream;
+pub(crate) mod new_features;
+pub(crate) mod validation;
+pub(crate) mod writer;

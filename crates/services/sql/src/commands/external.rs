@@ -1,0 +1,74 @@
+//! Runs the statements that the engine cannot answer: assertions, and those about connectors.
+use super::{assertions::Assertions, connect};
+use crate::{
+    context::{catalog::SharedEngine, environment::Environment},
+    engine::{ExternalRequest, Response, Topics},
+    request::failure::Failure,
+    rights::{access::Access, credentials::credentials_for_connect, required},
+};
+use std::{sync::Arc, time::Duration};
+
+/// Passes statements on to the cluster, the schema registry or Connect.
+pub(crate) struct ExternalRequests {
+    pub environment: Arc<Environment>,
+    pub engine: Arc<SharedEngine>,
+    pub assertions: Assertions,
+}
+
+impl ExternalRequests {
+    pub(crate) async fn run_external(
+        &self,
+        access: &Access,
+        piece: &str,
+        request: ExternalRequest,
+        topics: &Topics,
+    ) -> Result<Response, Failure> {
+        match request {
+            ExternalRequest::AssertTopic {
+                exists,
+                topic,
+                expected,
+                timeout_ms,
+            } => {
+                let limit = Duration::from_millis(timeout_ms.unsigned_abs());
+                self.assertions
+                    .assert_topic(piece, topics.clone(), (exists, &topic), &expected, limit)
+                    .await
+            }
+            ExternalRequest::AssertSchema {
+                exists,
+                subject,
+                id,
+                timeout_ms,
+            } => {
+                let limit = Duration::from_millis(timeout_ms.unsigned_abs());
+                self.assertions
+                    .assert_schema(piece, exists, subject.as_deref(), id, limit)
+                    .await
+            }
+            ExternalRequest::Connect(statement) => {
+                let url = self.engine.setting("ksql.connect.url");
+                let mut worker = connect::Worker::new(&url.unwrap_or_default())?;
+                worker.caller_address = access.caller.address();
+                let of_port = self.environment.security().client_tls();
+                worker.secure(
+                    &self.environment.settings,
+                    of_port,
+                    credentials_for_connect(&self.environment.settings, &access.caller)?,
+                )?;
+
+                let mut response = worker
+                    .run(&statement)
+                    .await
+                    .map_err(|failure| failure.in_statement(piece))?;
+                if let Response::ConnectorDescription { status, .. } = &mut response
+                    && !required::are_checked_by_connect(&self.engine.current())
+                    && !access.is_administrator().await?
+                {
+                    connect::hide_traces(status);
+                }
+                Ok(response)
+            }
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Follows the command topic, and starts and stops the queries that its commands name.
+use super::log::CommandLog;
+use crate::{
+    cluster::interface::{ClusterError, Read, Reader, TopicRecord},
+    context::catalog::SharedEngine,
+    engine::{Action, QueryState},
+    persistent::applications::{self, Queries, QueryChange},
+    runtime::services::Services,
+    tables::views::{self, Views},
+};
+use std::sync::Arc;
+
+/// Applies the commands of all servers to this one.
+pub(crate) struct CommandFollower {
+    pub engine: Arc<SharedEngine>,
+    pub services: Arc<Services>,
+    pub queries: Arc<dyn Queries>,
+    pub views: Arc<Views>,
+    pub commands: Arc<CommandLog>,
+}
+
+impl CommandFollower {
+    /// Follows the command topic, and makes the server unhealthy when that ends.
+    pub(crate) async fn supervise_commands(self: Arc<Self>, reader: Reader) {
+        let reason = match tokio::spawn(Arc::clone(&self).follow_commands(reader)).await {
+            Ok(Ok(())) => return tracing::warn!("this service was terminated"),
+            Ok(Err(error)) => error.0,
+            Err(error) if error.is_cancelled() => return,
+            Err(panic) => panic.to_string(),
+        };
+        let message = format!(
+            "This server no longer reads its command topic, and must be restarted: {reason}"
+        );
+        tracing::error!("{message}");
+        self.commands.mark_reader_failed(message);
+    }
+
+    /// Applies commands until the service is terminated, or the reader ends.
+    async fn follow_commands(self: Arc<Self>, mut reader: Reader) -> Result<(), ClusterError> {
+        let mut last_error = ClusterError("the reader has ended".to_owned());
+        while let Some(read) = reader.recv().await {
+            match read {
+                Ok(Read::Record(TopicRecord { record, .. })) => {
+                    let key = record.key.as_deref();
+                    let value = record.value.as_deref();
+                    let is_ready = self.commands.is_ready();
+                    let before = is_ready.then(|| self.engine.current().catalogue().clone());
+                    let actions = self
+                        .engine
+                        .change(|engine| engine.apply(record.offset, key, value));
+                    if let Some(before) = before {
+                        self.views
+                            .remove_outdated(&before, self.engine.current().catalogue());
+                        actions.into_iter().for_each(|action| self.act(action));
+                        self.commands.mark_applied(record.offset + 1);
+                    } else if let Some(applications) = self.queries.applications() {
+                        for action in &actions {
+                            if let Action::Start(plan) = action {
+                                applications.note_writer(plan);
+                            }
+                        }
+                    }
+
+                    if is_ready && self.engine.current().is_terminated() {
+                        return Ok(());
+                    }
+                }
+                Ok(Read::End) => {
+                    let end = self.engine.current().next_offset();
+                    // Queries that old commands have ended never start.
+                    self.start_all();
+                    self.commands.mark_applied(end);
+                }
+                Err(problem) => {
+                    tracing::error!("cannot read the command topic: {problem}");
+                    last_error = problem;
+                }
+            }
+        }
+        Err(last_error)
+    }
+
+    /// Starts the queries that the engine has, and discards the local state of all others.
+    pub(crate) fn start_all(&self) {
+        let engine = self.engine.current();
+        let tables = engine
+            .catalogue()
+            .sources()
+            .map(|source| views::namespace(source));
+        self.services.storage.keep_only(
+            engine
+                .queries()
+                .map(|(id, _)| applications::namespace(id))
+                .chain(tables),
+        );
+
+        for (id, query) in engine.queries() {
+            self.act(Action::Start(Arc::clone(
+                engine.replacement(id).unwrap_or(&query.plan),
+            )));
+            if query.state == QueryState::Paused {
+                self.act(Action::Pause(id.to_owned()));
+            }
+        }
+    }
+
+    fn act(&self, action: Action) {
+        let queries = &self.queries;
+        match action {
+            Action::Start(plan) => {
+                let settings = self.engine.current().settings_of(&plan.query_id);
+                queries.start(&plan, settings);
+            }
+            Action::Stop(id) => queries.stop(&id),
+            Action::Pause(id) => queries.pause(&id),
+            Action::Resume(id) => queries.resume(&id),
+        }
+    }
+
+    /// Keeps the state of each query in the engine up to date, and logs new errors.
+    pub(crate) async fn follow_queries(self: Arc<Self>) {
+        loop {
+            let QueryChange { id, error } = self.queries.changed().await;
+            // A query that waits gives its reason again and again.
+            let is_known = self
+                .engine
+                .current()
+                .queries()
+                .any(|(known, query)| known == id && query.error == error);
+
+            if let Some(error) = error.as_ref().filter(|_| !is_known) {
+                let observer = self
+                    .queries
+                    .applications()
+                    .and_then(|all| all.observer(&id));
+                let error = observer.map_or(error.as_str(), |observer| observer.loggable(error));
+                tracing::error!("query {id} does not run: {error}");
+            }
+            self.engine
+                .change(|engine| engine.query_changed(&id, error));
+        }
+    }
+}

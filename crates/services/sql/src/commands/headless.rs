@@ -1,0 +1,116 @@
+//! Applies the file of statements of a headless server, which has no command topic.
+
+mod windows;
+
+use super::validation::Validator;
+use crate::{
+    cluster::kafka::await_brokers,
+    context::{catalog::SharedEngine, environment::Environment, session_review::log_notice},
+    engine::{Outcome, Response, Session, with_clause_notices},
+    persistent::guarantee::Guarantees,
+    request::{
+        failure::Failure,
+        statement::{parse_statement, split_script},
+    },
+    rights::{access::Access, read_only::check_writable},
+    text::{Error, Statement},
+};
+use std::sync::Arc;
+use tokio::time::Instant;
+use windows::ignore_window_signs;
+
+/// Builds the catalog from a script at each start.
+pub(crate) struct HeadlessScript {
+    pub environment: Arc<Environment>,
+    pub engine: Arc<SharedEngine>,
+    pub guarantees: Arc<Guarantees>,
+    pub validator: Arc<Validator>,
+}
+
+impl HeadlessScript {
+    /// Applies all statements to the engine, and creates their topics. It starts no query.
+    ///
+    /// Until the deadline, it waits for enough brokers to create a topic.
+    pub(crate) async fn apply(&self, script: &str, deadline: Instant) -> Result<(), Failure> {
+        let access = Access::unrestricted(&self.engine);
+        let mut session = Session::default();
+
+        for piece in split_script(script)? {
+            self.apply_statement(&access, piece, &mut session, deadline)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn apply_statement(
+        &self,
+        access: &Access,
+        piece: &str,
+        session: &mut Session,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        let cluster = &*self.environment.cluster;
+        let failed = |error: &Error| Failure::statement(piece, error);
+
+        let mut parsed = parse_statement(&self.engine.current(), piece, session)?;
+        ignore_window_signs(&mut parsed.statement);
+        if !is_allowed(&parsed.statement) {
+            return Err(failed(&Error::new(
+                "A server with a file of statements runs only CREATE, INSERT INTO ... SELECT, SET, UNSET and DEFINE.",
+            )));
+        }
+
+        let topics = cluster.topics().await?;
+        let outcome = self
+            .validator
+            .prepare(access, parsed.clone(), session, topics.clone())
+            .await?;
+        let mut write = match outcome.map_err(|error| failed(&error.into()))? {
+            Outcome::Write(write) => write,
+            Outcome::Response(Response::Warning(warning)) => {
+                tracing::warn!("{warning}");
+                return Ok(());
+            }
+            _ => return Ok(()),
+        };
+
+        check_writable(&Outcome::Write(write.clone()), &self.engine.current())
+            .map_err(|error| failed(&error))?;
+        for notice in with_clause_notices(&parsed.statement, &write) {
+            log_notice(&notice);
+        }
+
+        let window_marker = self
+            .keep_headless_windows(access, &mut write, parsed, session, &topics)
+            .await?;
+        if let Some(topic) = &write.creates {
+            await_brokers(cluster, topic, deadline).await;
+            cluster.create_topic(topic).await?;
+        }
+
+        // The guarantee comes first: another server would take the marker for a sign that the query has run before.
+        self.guarantees
+            .choose_headless_guarantee(&mut write, session, &topics, deadline)
+            .await?;
+        if let Some(marker) = &window_marker {
+            cluster.create_topic(marker).await?;
+        }
+
+        self.engine.change(|engine| engine.apply_next(&write));
+        Ok(())
+    }
+}
+
+fn is_allowed(statement: &Statement) -> bool {
+    match statement {
+        Statement::CreateSource(_)
+        | Statement::CreateAs(_)
+        | Statement::CreateType { .. }
+        | Statement::InsertInto { .. }
+        | Statement::SetProperty { .. }
+        | Statement::UnsetProperty(_)
+        | Statement::Define { .. }
+        | Statement::Undefine(_) => true,
+        other => other.as_function_text().is_some() || other.as_view().is_some(),
+    }
+}

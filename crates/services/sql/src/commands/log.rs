@@ -1,0 +1,211 @@
+//! The command topic: how far this server has applied it, and how a command gets into it.
+
+mod termination;
+
+use crate::{
+    cluster::interface::CommandWrite,
+    context::{catalog::SharedEngine, environment::Environment},
+    engine::{Insertion, Progress, Response, Write},
+    registry::{delete_subjects, register},
+    request::{
+        failure::{Failure, FailureKind},
+        reply::StatementResponse,
+    },
+    rights::{access::Access, required},
+};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use tokio::{
+    sync::{Mutex as AsyncMutex, watch},
+    time::timeout,
+};
+
+/// How long a request waits for its command to be applied.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Writes commands, and lets requests wait until they are applied.
+pub(crate) struct CommandLog {
+    environment: Arc<Environment>,
+    engine: Arc<SharedEngine>,
+    /// The topic that all servers of this service read.
+    topic: Option<String>,
+    /// One statement is written at a time, so that each is validated with all before it.
+    writing: AsyncMutex<()>,
+    /// The offset after the last command that was applied; `None` until all old ones are.
+    applied_offset: watch::Sender<Option<i64>>,
+    /// Why the command topic is no longer read.
+    command_failure: OnceLock<String>,
+}
+
+impl CommandLog {
+    pub(crate) fn new(
+        environment: &Arc<Environment>,
+        engine: &Arc<SharedEngine>,
+        topic: Option<String>,
+    ) -> Self {
+        Self {
+            environment: Arc::clone(environment),
+            engine: Arc::clone(engine),
+            topic,
+            writing: AsyncMutex::new(()),
+            applied_offset: watch::Sender::new(None),
+            command_failure: OnceLock::new(),
+        }
+    }
+
+    /// Whether all commands are applied that were there when the server started.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.applied_offset.borrow().is_some()
+    }
+
+    /// Waits until the server knows all commands that there were when it started. Fails if the service was ended.
+    pub(crate) async fn ready(&self) -> Result<(), Failure> {
+        if !self.is_ready() {
+            self.check_command_reader()?;
+            self.wait_for(0).await?;
+        }
+        if self.engine.current().is_terminated() {
+            let message = "The cluster has been terminated. No new request will be accepted.";
+            return Err(Failure::new(FailureKind::Terminated, message));
+        }
+        Ok(())
+    }
+
+    /// Waits until all commands before this offset are applied.
+    pub(crate) async fn wait_for(&self, offset: i64) -> Result<(), Failure> {
+        let mut applied_offset = self.applied_offset.subscribe();
+        let is_reached = |done: &Option<i64>| done.is_some_and(|done| done >= offset);
+        let reached = async { applied_offset.wait_for(is_reached).await.is_ok() };
+        match timeout(COMMAND_TIMEOUT, reached).await {
+            Ok(true) => Ok(()),
+            _ if self.applied_offset.borrow().is_none() => Err(Failure::new(
+                FailureKind::NotReady,
+                "The server has not read all commands yet.",
+            )),
+            _ => {
+                let message = format!(
+                    "Timed out while waiting for a previous command to execute. command sequence number: {}",
+                    offset - 1
+                );
+                Err(Failure::new(FailureKind::CommandsBehind, message))
+            }
+        }
+    }
+
+    /// Fails if this server cannot learn of new commands.
+    pub(crate) fn check_command_reader(&self) -> Result<(), Failure> {
+        self.command_failure
+            .get()
+            .map_or(Ok(()), |message| Err(Failure::internal(message)))
+    }
+
+    /// Returns the name of the command topic. A headless server has none.
+    pub(crate) fn topic(&self) -> Option<&str> {
+        self.topic.as_deref()
+    }
+
+    /// Notes that all commands before this offset are applied, and wakes the requests that wait for them.
+    pub(crate) fn mark_applied(&self, next_offset: i64) {
+        self.applied_offset.send_replace(Some(next_offset));
+    }
+
+    /// Notes why the command topic is no longer read. Statements that write fail from now on.
+    pub(super) fn mark_reader_failed(&self, message: String) {
+        self.command_failure.get_or_init(|| message);
+    }
+
+    /// Waits until no other request of this server writes commands.
+    pub(super) async fn lock_for_writing(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.writing.lock().await
+    }
+
+    /// Writes a command that was planned with all before `next_offset`, and waits until it is applied here.
+    ///
+    /// Returns `None` if other commands came first, once these are applied.
+    pub(crate) async fn write(
+        &self,
+        access: &Access,
+        piece: &str,
+        write: Write,
+        next_offset: i64,
+    ) -> Result<Option<StatementResponse>, Failure> {
+        let Some(topic) = self.topic.clone() else {
+            let message = "This server runs a file of statements, and takes no others.";
+            return Err(Failure::bad_request(message));
+        };
+
+        self.check_command_reader()?;
+        let cluster = &self.environment.cluster;
+        let may_register = !access
+            .caller
+            .has(&required::of_schemas(&write))
+            .await?
+            .contains(&false);
+        if let Some(topic) = &write.creates {
+            cluster.create_topic(topic).await?;
+        }
+
+        if let (Some(registry), Some(plan)) = (
+            self.environment.host.registry.clone(),
+            write.command.plan.clone(),
+        ) && may_register
+        {
+            let registered = self
+                .environment
+                .with_registry(move || register(&plan, &registry))
+                .await?;
+            registered.map_err(|error| Failure::statement(piece, &error))?;
+        }
+
+        let record = Insertion {
+            topic,
+            timestamp: self.environment.now(),
+            key: Some(write.id.as_key()),
+            value: Some(write.value()),
+        };
+        let offset = match cluster
+            .write_command(self.environment.service_id(), record, next_offset)
+            .await?
+        {
+            // Without its offset, the next command that this server reads is most likely this one.
+            CommandWrite::Written(offset) => offset.unwrap_or(next_offset),
+            CommandWrite::Outdated { last_offset } => {
+                return self.wait_for(last_offset + 1).await.map(|()| None);
+            }
+        };
+        self.wait_for(offset + 1).await?;
+
+        let status = self.engine.current().status(&write.id).cloned();
+        let Some(status) = status else {
+            return Err(Failure::internal("the result of the command is forgotten"));
+        };
+
+        if let Some(topic) = write.deletes.filter(|_| status.status == Progress::Success) {
+            cluster.delete_topic(&topic).await?;
+            if let Some(registry) = self.environment.host.registry.clone() {
+                // The statement has succeeded, so a registry that refuses only leaves a line in the log.
+                let deleted = self
+                    .environment
+                    .with_registry(move || delete_subjects(&topic, &*registry))
+                    .await;
+                if let Err(reason) = deleted
+                    .map_err(|it| it.message)
+                    .and_then(|it| it.map_err(|it| it.message))
+                {
+                    tracing::warn!("{reason}");
+                }
+            }
+        }
+
+        Ok(Some(StatementResponse::new(
+            piece,
+            Response::Command {
+                id: write.id,
+                status,
+                offset,
+            },
+        )))
+    }
+}

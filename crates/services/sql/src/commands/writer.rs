@@ -1,0 +1,112 @@
+//! Completes a planned command with what only a running server knows, and writes it.
+use super::{
+    log::CommandLog,
+    new_features::{FeatureChecks, envelope_risk, retention_risk},
+};
+use crate::{
+    context::{catalog::SharedEngine, environment::Environment, session_review::SessionReview},
+    engine::{Session, Write, with_clause_notices},
+    persistent::{guarantee::Guarantees, ownership::QueryOwners, start_offsets::fix_start_offsets},
+    registry::message_notices,
+    request::{failure::Failure, reply::StatementResponse},
+    rights::{access::Access, user_limits::UserLimits},
+    text::Statement,
+};
+use config::policy::Notice;
+use std::sync::Arc;
+
+/// A command as the engine has planned it.
+pub(super) struct PlannedCommand<'a> {
+    pub text: &'a str,
+    pub statement: &'a Statement,
+    pub write: Box<Write>,
+    /// The plan has taken all commands before this offset into account.
+    pub next_offset: i64,
+    /// Whether the statement creates the topic of its query, or did so in an earlier attempt.
+    pub creates_sink: bool,
+}
+
+/// Turns planned commands into stored ones.
+pub(crate) struct CommandWriter {
+    pub environment: Arc<Environment>,
+    pub engine: Arc<SharedEngine>,
+    pub session_review: Arc<SessionReview>,
+    pub user_limits: Arc<UserLimits>,
+    pub guarantees: Arc<Guarantees>,
+    pub owners: QueryOwners,
+    pub commands: Arc<CommandLog>,
+    pub features: FeatureChecks,
+}
+
+impl CommandWriter {
+    /// Writes a command and waits until it is applied. Returns `None` if another server's command came first, so that the statement must be planned again.
+    pub(super) async fn submit(
+        &self,
+        access: &Access,
+        command: PlannedCommand<'_>,
+        session: &Session,
+    ) -> Result<Option<StatementResponse>, Failure> {
+        let PlannedCommand {
+            text,
+            statement,
+            mut write,
+            next_offset,
+            creates_sink,
+        } = command;
+        Box::pin(self.features.check_releases(access, text, &write)).await?;
+
+        let mut risks = Box::pin(self.features.compaction_risks(&write)).await;
+        risks.extend(envelope_risk(&write));
+        risks.extend(retention_risk(&write));
+
+        let mut warnings = with_clause_notices(statement, &write);
+        if write.query().is_some() {
+            warnings.extend(self.session_review.review_session(session)?);
+            warnings.extend(Box::pin(self.user_limits.limit_query(access, &mut write)).await?);
+            write.command.set_created_sink(creates_sink);
+        }
+        warnings.extend(self.schema_notices(statement, &write).await?);
+
+        // These choices are stored, so that every server runs the query alike, also after a restart.
+        Box::pin(self.owners.set_owner(access, statement, &mut write)).await?;
+        self.guarantees
+            .choose_guarantee(&mut write, session)
+            .await?;
+        fix_start_offsets(
+            &self.environment,
+            &self.engine.current(),
+            &mut write,
+            session,
+        )
+        .await?;
+
+        let response = self
+            .commands
+            .write(access, text, *write, next_offset)
+            .await?;
+        Ok(response.map(|response| StatementResponse {
+            warnings,
+            risks,
+            ..response
+        }))
+    }
+
+    /// Returns the notices about the registered schemas of a declared stream or table.
+    async fn schema_notices(
+        &self,
+        statement: &Statement,
+        write: &Write,
+    ) -> Result<Vec<Notice>, Failure> {
+        if let Statement::CreateSource(create) = statement
+            && let Some(created) = write.created()
+            && let Some(registry) = self.environment.host.registry.clone()
+        {
+            let columns = create.columns.clone();
+            let formats = created.formats.clone();
+            let notices = move || message_notices(&columns, &formats, &registry);
+            return self.environment.with_registry(notices).await;
+        }
+
+        Ok(Vec::new())
+    }
+}

@@ -1,0 +1,98 @@
+//! What lies outside the server: the cluster, the clock, the schema registry and the settings file.
+use crate::{
+    cluster::interface::Cluster, engine::client_config, request::failure::Failure, topology::Host,
+};
+use config::policy::Refusals;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+use tokio::time::timeout;
+use web::{Dialect, Security, SecuritySettings};
+
+/// How long a statement waits for the schema registry.
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The surroundings of a server. They stay the same for as long as it runs.
+pub(crate) struct Environment {
+    pub cluster: Arc<dyn Cluster>,
+    /// The clock and the schema registry.
+    pub host: Arc<Host>,
+    /// The settings of the server's file, by ksqlDB's names.
+    pub settings: BTreeMap<String, String>,
+    /// Set when the first port starts.
+    security: OnceLock<Security>,
+}
+
+impl Environment {
+    pub(crate) fn new(
+        cluster: Arc<dyn Cluster>,
+        host: Arc<Host>,
+        settings: BTreeMap<String, String>,
+    ) -> Self {
+        Self {
+            cluster,
+            host,
+            settings,
+            security: OnceLock::new(),
+        }
+    }
+
+    pub(crate) fn service_id(&self) -> &str {
+        self.settings
+            .get("ksql.service.id")
+            .map_or("default_", String::as_str)
+    }
+
+    /// Returns the time in milliseconds since 1970.
+    pub(crate) fn now(&self) -> i64 {
+        (self.host.now)()
+    }
+
+    /// Does what may ask the schema registry. That blocks, so it has a thread of its own, and a limit.
+    pub(crate) async fn with_registry<R: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> R + Send + 'static,
+    ) -> Result<R, Failure> {
+        if self.host.registry.is_none() {
+            return Ok(work());
+        }
+        match timeout(REGISTRY_TIMEOUT, tokio::task::spawn_blocking(work)).await {
+            Ok(done) => done.map_err(|error| Failure::internal(error.to_string())),
+            Err(_) => {
+                let seconds = REGISTRY_TIMEOUT.as_secs();
+                let message =
+                    format!("The schema registry has not answered within {seconds} seconds.");
+                Err(Failure::internal(
+                    message
+                        + " Check the setting ksql.schema.registry.url. A slow function in WebAssembly can also be the cause.",
+                ))
+            }
+        }
+    }
+
+    /// Reads the files of the REST API's security. From now on, requests to other servers use it, too.
+    pub(crate) fn open_security(&self) -> Result<Security, Refusals> {
+        let opened = open_security(&self.settings)?;
+        Ok(self.security.get_or_init(|| opened).clone())
+    }
+
+    pub(crate) fn security(&self) -> Security {
+        self.security.get().cloned().unwrap_or_default()
+    }
+}
+
+/// Returns the TLS and the login of the REST API, from the settings of a server's file. It reads the files that they name.
+pub fn open_security(settings: &BTreeMap<String, String>) -> Result<Security, Refusals> {
+    let client::Config {
+        bootstrap,
+        tls,
+        sasl,
+        ..
+    } = client_config(settings)?;
+    let read = SecuritySettings::read(Dialect::Ksql, settings);
+    let opened =
+        read.and_then(|read| read.open_with_cluster(&bootstrap, tls.as_ref(), sasl.as_ref()));
+    opened.map_err(|refusal| Refusals(vec![refusal]))
+}

@@ -1,0 +1,4 @@
+//! Takes requests from the ports, chooses who runs them, and returns a `Reply`.
+
+pub(crate) mod dispatch;
+mod explanation;

@@ -1,0 +1,446 @@
+//! Keeps one persistent query running. One that fails starts again after a backoff, which doubles up to five minutes.
+use super::{QueryChange, Settings, Shared, configured, namespace};
+use crate::{
+    cluster::{
+        interface::{Cluster as _, ClusterError, explain},
+        kafka::KafkaCluster,
+    },
+    engine::{
+        AWAITS_ALL_SOURCES, NewTopic, Ownership, WATERMARK_MODE, aggregate_options, find_setting,
+    },
+    persistent::{
+        growth::has_large_results,
+        retention::WindowTopics,
+        start_offsets,
+        takeover::{Prepared, Takeover},
+    },
+    plan::QueryPlan,
+    rights::{owner::OwnerRights, required::of_running},
+    runtime::{
+        failure_policy::FailurePolicy,
+        observer::Observer,
+        outage::RegistryWait,
+        watermarks::{only_repartitions, retimes_results},
+    },
+    topology::StoredTable,
+};
+use client::Admin;
+use parking_lot::Mutex;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+use streams::{Application, Handle, Status, Subtopology};
+use tokio::{sync::watch, task::JoinHandle};
+
+const FUTURE_LIMIT: &str = "mainstem.timestamp.after.max.ms";
+const INITIAL_BACKOFF: Duration = Duration::from_secs(10);
+const MAX_BACKOFF: Duration = Duration::from_secs(300);
+/// After a query has got a repartition topic, it cannot run beside the servers that have not noticed yet. For so long, a
+/// failure is put down to that.
+const CHANGEOVER_TIME: Duration = Duration::from_secs(10);
+const CHANGEOVER_BACKOFF: Duration = Duration::from_millis(500);
+
+/// A query that a record has stopped will meet that record again. It keeps its error until it has run for so long.
+const RECOVERY_TIME: Duration = Duration::from_secs(5);
+
+/// The state that a query should reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TargetState {
+    Run,
+    Pause,
+    /// End, and leave nothing behind.
+    Forget,
+}
+
+/// What a query does on this server.
+#[derive(Clone, Debug)]
+pub(crate) enum Phase {
+    Starting,
+    /// Its application runs, or is paused.
+    Started(Arc<Instance>),
+    /// It has failed, has ended, or was paused before it began.
+    Down,
+}
+
+/// The application of a query.
+#[derive(Debug)]
+pub(crate) struct Instance {
+    pub query_id: String,
+    pub application_id: String,
+    pub handle: Handle,
+    pub parts: Vec<Subtopology>,
+    /// Set if pull queries can read the query's table from its state.
+    pub table: Option<Arc<StoredTable>>,
+    /// What the operator should know about its state.
+    pub notices: Vec<String>,
+}
+
+pub(super) struct RunningQuery {
+    shared: Arc<Shared>,
+    plan: Arc<QueryPlan>,
+    settings: Settings,
+    pub observer: Arc<Observer>,
+    rights: Arc<OwnerRights>,
+    phase: Mutex<Phase>,
+    /// Whether a record or the state has stopped the query, and it has not recovered since.
+    has_failed: AtomicBool,
+}
+
+/// Lets the threads of an application wait for the schema registry until it is dropped.
+struct MayWait(Arc<AtomicBool>);
+
+impl Drop for MayWait {
+    fn drop(&mut self) {
+        self.0.store(false, Ordering::Relaxed);
+    }
+}
+
+/// Takes the application of a query away from pull queries when it is dropped, so that it ends.
+struct Published<'a>(&'a RunningQuery);
+
+impl Drop for Published<'_> {
+    fn drop(&mut self) {
+        self.0.set_phase(Phase::Down);
+    }
+}
+
+impl RunningQuery {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        plan: Arc<QueryPlan>,
+        settings: Settings,
+        observer: Arc<Observer>,
+    ) -> Self {
+        let ownership = Ownership::of(&settings);
+        let needed = of_running(&plan.physical_plan, &ownership);
+        let rights = Arc::new(OwnerRights::new(
+            shared.owners.clone(),
+            ownership.owner.map(str::to_owned),
+            needed,
+        ));
+        Self {
+            shared,
+            plan,
+            settings,
+            observer,
+            rights,
+            phase: Mutex::new(Phase::Starting),
+            has_failed: false.into(),
+        }
+    }
+
+    pub(super) fn phase(&self) -> Phase {
+        self.phase.lock().clone()
+    }
+
+    fn set_phase(&self, phase: Phase) {
+        *self.phase.lock() = phase;
+    }
+
+    /// Runs the query for as long as somebody wants it. `earlier` has its state before.
+    pub(super) async fn keep_running(
+        self: Arc<Self>,
+        earlier: Option<JoinHandle<()>>,
+        mut targets: watch::Receiver<TargetState>,
+    ) {
+        if let Some(earlier) = earlier {
+            let _ = earlier.await;
+        }
+        let mut backoff = INITIAL_BACKOFF;
+        let mut takeover = Takeover::default();
+        let admin = Admin::new(&self.shared.cluster);
+        let mut changed = None;
+
+        loop {
+            let target = *targets.borrow_and_update();
+            match target {
+                TargetState::Forget => return self.shared.forget(&self.plan.query_id).await,
+                _ if targets.has_changed().is_err() => return,
+                TargetState::Pause => {
+                    self.set_phase(Phase::Down);
+                    let _ = targets.changed().await;
+                    continue;
+                }
+                TargetState::Run => {}
+            }
+
+            let allowed = tokio::select! {
+                biased;
+                _ = targets.changed() => continue,
+                allowed = self.rights.check_start() => allowed,
+            };
+            if let Err(error) = allowed {
+                self.set_phase(Phase::Down);
+                self.shared.report(&self.plan.query_id, Some(error));
+                let _ = tokio::time::timeout(web::Owners::INTERVAL, targets.changed()).await;
+                continue;
+            }
+
+            let started = Instant::now();
+            let outcome = Box::pin(self.run(&admin, &mut targets, &mut takeover)).await;
+            let is_wanted =
+                targets.has_changed().is_ok() && *targets.borrow() != TargetState::Forget;
+            if is_wanted && takeover.wants_restart(&admin).await {
+                self.set_phase(Phase::Starting);
+                changed = Some(Instant::now());
+                continue;
+            }
+
+            let Err(error) = outcome else { continue };
+            let logged = self.observer.loggable(&error);
+            if is_wanted && changed.is_some_and(|changed| changed.elapsed() < CHANGEOVER_TIME) {
+                tracing::info!("query {} starts again: {logged}", self.plan.query_id);
+                tokio::time::sleep(CHANGEOVER_BACKOFF).await;
+                continue;
+            }
+
+            if targets.has_changed().is_err() {
+                tracing::warn!("query {} has not ended well: {logged}", self.plan.query_id);
+                continue;
+            }
+
+            self.observer.report_failure(&error);
+            self.shared.report(&self.plan.query_id, Some(error));
+            if started.elapsed() > MAX_BACKOFF {
+                // It ran well for a while, so this is another failure than the last one.
+                backoff = INITIAL_BACKOFF;
+            }
+
+            tokio::select! {
+                () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(MAX_BACKOFF),
+                _ = targets.changed() => {}
+            }
+        }
+    }
+
+    /// Runs the application until it fails, loses a right, needs a repartition topic, or is to end. While it is paused, it serves pull queries.
+    async fn run(
+        &self,
+        admin: &Admin,
+        targets: &mut watch::Receiver<TargetState>,
+        takeover: &mut Takeover,
+    ) -> Result<(), String> {
+        self.set_phase(Phase::Starting);
+        let _published = Published(self);
+        let may_wait = MayWait(Arc::new(true.into()));
+        let wait = {
+            let may_wait = Arc::clone(&may_wait.0);
+            let shared = Arc::clone(&self.shared);
+            let id = self.plan.query_id.clone();
+            let targets = targets.clone();
+            let is_wanted = move |_| {
+                may_wait.load(Ordering::Relaxed)
+                    && targets.has_changed().is_ok()
+                    && *targets.borrow() != TargetState::Forget
+            };
+            RegistryWait::new(is_wanted, move |reason| shared.report(&id, reason))
+        };
+
+        let (application, instance) = self.start(&wait, takeover).await?;
+        if !self.has_failed.load(Ordering::Relaxed) {
+            self.shared.report(&self.plan.query_id, None);
+        }
+
+        let handle = instance.handle.clone();
+        self.set_phase(Phase::Started(Arc::new(instance)));
+        let end = async {
+            while targets.changed().await.is_ok() {
+                match *targets.borrow() {
+                    TargetState::Run => handle.resume(),
+                    TargetState::Pause => handle.pause(),
+                    TargetState::Forget => break,
+                }
+            }
+        };
+
+        let end = async {
+            tokio::select! {
+                () = end => {}
+                () = self.report_recovery(&handle) => {}
+                () = self.rights.until_lost() => {}
+                () = takeover.until_outdated(admin) => {}
+            }
+        };
+
+        let outcome = application.run_until(end).await;
+        let has_failed = matches!(
+            outcome,
+            Err(streams::Error::Record { .. } | streams::Error::State(_))
+        );
+        self.has_failed.fetch_or(has_failed, Ordering::Relaxed);
+        outcome.map_err(|error| explain(&error))
+    }
+
+    /// Takes the error of the last attempt back once the tasks have run for a while. It never returns.
+    async fn report_recovery(&self, handle: &Handle) {
+        let mut since = Instant::now();
+        while self.has_failed.load(Ordering::Relaxed) {
+            tokio::time::sleep(RECOVERY_TIME / 20).await;
+            if handle.status() != Status::Running {
+                since = Instant::now();
+            } else if since.elapsed() >= RECOVERY_TIME {
+                self.has_failed.store(false, Ordering::Relaxed);
+                self.shared.report(&self.plan.query_id, None);
+            }
+        }
+        std::future::pending::<()>().await;
+    }
+
+    async fn create_dead_letter_topic(&self, name: &str) -> Result<(), ClusterError> {
+        let cluster = KafkaCluster::new(self.shared.cluster.clone());
+        if cluster.topics().await?.contains_key(name) {
+            return Ok(());
+        }
+
+        if Ownership::of(&self.settings).dead_letter_topic.is_some() {
+            self.rights
+                .check_again(&[web::Operation::Create.on_topic(name)])
+                .await
+                .map_err(ClusterError)?;
+        }
+
+        let replicas = find_setting(&self.settings, "ksql.internal.topic.replicas")
+            .and_then(|it| it.parse().ok());
+
+        // A dead letter keeps its timestamp, which may be years old or in the future.
+        let configs = [(
+            "message.timestamp.type".to_owned(),
+            "LogAppendTime".to_owned(),
+        )]
+        .into();
+        cluster
+            .create_topic(&NewTopic {
+                name: name.to_owned(),
+                partitions: 1,
+                replicas,
+                configs,
+            })
+            .await
+    }
+
+    async fn start(
+        &self,
+        wait: &Arc<RegistryWait>,
+        takeover: &mut Takeover,
+    ) -> Result<(Application, Instance), String> {
+        let shared = &self.shared;
+        let plan = &self.plan.physical_plan;
+        let query_id = self.plan.query_id.clone();
+        let admin = Admin::new(&shared.cluster);
+        let id = format!("{}{query_id}", shared.prefix);
+        let prepared = takeover
+            .prepare(
+                &admin,
+                &self.plan,
+                &id,
+                (
+                    &self.observer.host(wait),
+                    &self.observer.rows,
+                    aggregate_options(&self.settings),
+                ),
+            )
+            .await;
+        let Prepared {
+            topology,
+            table,
+            application_id,
+            is_rebuilt,
+            mut notices,
+        } = prepared.map_err(|error| error.0)?;
+        let mut windows =
+            WindowTopics::new(plan, &topology, &application_id, Arc::clone(&self.rights));
+        notices.extend(Box::pin(windows.prepare(&admin, Ownership::of(&self.settings).sink)).await);
+        for notice in &notices {
+            tracing::warn!("query {query_id}: {notice}");
+        }
+        shared.windows().insert(query_id.clone(), windows);
+        shared.writers.add(&application_id, &topology);
+        if is_rebuilt {
+            shared.writers.remove(&id);
+        }
+
+        let config = streams::Config::new(&application_id, shared.cluster.config().clone());
+        let mut config = config.map_err(|error| error.to_string())?;
+        let rules = FailurePolicy::new(&self.settings, plan);
+        if let Some(topic) = &rules.dead_letter_topic {
+            self.create_dead_letter_topic(topic)
+                .await
+                .map_err(|error| {
+                    format!("the dead letter queue `{topic}` cannot be created: {error}")
+                })?;
+        }
+        config.errors = self.observer.policy(wait, rules);
+        if let Some(services) = shared.services.get() {
+            config.host.clone_from(&services.address);
+            if plan.has_state() {
+                config.state = services.storage.namespace(&namespace(&query_id))?;
+            }
+        }
+        let mut settings = configured(config, &self.settings)?;
+        settings.wait_for_writers(&shared.writers);
+        if only_repartitions(plan) {
+            settings.order_results();
+        }
+        if has_large_results(plan) {
+            settings.expect_large_results();
+        }
+        if retimes_results(plan) {
+            settings.results_have_own_timestamps();
+        }
+        let mode = if self.settings.contains_key(AWAITS_ALL_SOURCES) {
+            "always"
+        } else {
+            "auto"
+        };
+        for (name, default) in [(FUTURE_LIMIT, "topics"), (WATERMARK_MODE, mode)] {
+            if find_setting(&self.settings, name).is_none() {
+                settings
+                    .apply([(name, default)])
+                    .map_err(|refusals| refusals.to_string())?;
+            }
+        }
+        settings.share_threads(&shared.pool().map_err(|error| explain(&error))?);
+        for topic in if is_rebuilt {
+            plan.topics()
+        } else {
+            plan.table_topics()
+        } {
+            settings.read_from_start(topic);
+        }
+        if !is_rebuilt {
+            start_offsets::apply(&self.settings, &mut settings);
+        }
+        if table.is_some() {
+            settings.follow_state_at_start();
+        }
+        let application = Application::start_with(&topology, settings)
+            .await
+            .map_err(|error| explain(&error))?;
+        let handle = application.handle();
+        let parts = topology.subtopologies(&application_id);
+        Ok((
+            application,
+            Instance {
+                query_id,
+                application_id,
+                handle,
+                parts,
+                table: table.map(Arc::new),
+                notices,
+            },
+        ))
+    }
+}
+
+impl Shared {
+    fn report(&self, id: &str, error: Option<String>) {
+        let _ = self.changed.send(QueryChange {
+            id: id.to_owned(),
+            error,
+        });
+    }
+}

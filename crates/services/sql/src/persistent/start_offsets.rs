@@ -1,0 +1,74 @@
+//! Fixes where a query with `auto.offset.reset=latest` starts: at the ends that its streams have when it is created.
+//!
+//! The offsets are in its command. So the query has every record that is written after its statement has returned, however
+//! long the servers take to start it.
+use crate::{
+    cluster::{
+        interface::ClusterError,
+        kafka::{offsets, partitions_of},
+    },
+    context::environment::Environment,
+    engine::{Engine, START_OFFSETS, Session, Write, starts_at_latest},
+};
+use client::{TopicPartition, admin::OffsetSpec};
+use std::collections::BTreeMap;
+
+/// The offset of each partition, by topic.
+type Offsets = BTreeMap<String, Vec<i64>>;
+
+/// Adds the start offsets to the command of a query that needs them.
+pub(crate) async fn fix_start_offsets(
+    environment: &Environment,
+    engine: &Engine,
+    write: &mut Write,
+    session: &Session,
+) -> Result<(), ClusterError> {
+    let Some((query, client)) = write.query().zip(environment.cluster.client()) else {
+        return Ok(());
+    };
+
+    let fixed = if engine.queries().any(|(id, _)| id == query.query_id) {
+        // CREATE OR REPLACE continues a query, which may not have committed yet.
+        engine.settings_of(&query.query_id).remove(START_OFFSETS)
+    } else if starts_at_latest(&engine.settings_for(session).0) == Some(true) {
+        let tables = query.physical_plan.table_topics();
+        let mut ends = Offsets::new();
+        for topic in query
+            .physical_plan
+            .topics()
+            .into_iter()
+            .filter(|topic| !tables.contains(topic))
+        {
+            let (_, partitions) = partitions_of(client, topic).await?;
+            ends.insert(
+                topic.to_owned(),
+                offsets(client, &partitions, OffsetSpec::Latest)
+                    .await?
+                    .into_values()
+                    .collect(),
+            );
+        }
+        serde_json::to_string(&ends).ok()
+    } else {
+        None
+    };
+    write
+        .command
+        .original_properties
+        .extend(fixed.map(|fixed| (START_OFFSETS.to_owned(), fixed.into())));
+    Ok(())
+}
+
+/// Hands the start offsets of a query to its application.
+pub(crate) fn apply(settings: &BTreeMap<String, String>, application: &mut streams::Settings) {
+    let fixed = settings
+        .get(START_OFFSETS)
+        .and_then(|fixed| serde_json::from_str::<Offsets>(fixed).ok());
+    for (topic, offsets) in fixed.unwrap_or_default() {
+        for (partition, offset) in (0..).zip(offsets) {
+            application.start_at(TopicPartition::new(topic.as_str(), partition), offset);
+        }
+        // All records of a partition that is added later are new.
+        application.read_from_start(topic);
+    }
+}

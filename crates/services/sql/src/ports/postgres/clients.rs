@@ -1,0 +1,194 @@
+//! The connections of the port: their limits, their cancel keys, and their end.
+use crate::{adhoc::control::Control, engine::Session, server::Server};
+use parking_lot::Mutex;
+use postgres_wire::{CancelKey, codes};
+use query::{Error, Result};
+use ring::rand::{SystemRandom, generate};
+use std::{
+    io,
+    net::Shutdown,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::{Duration, Instant},
+};
+use tokio::{sync::Notify, time::timeout};
+use web::BlockingSocket;
+
+const MAX_CONNECTIONS: &str = "mainstem.postgres.max.connections";
+const MAX_OF_USER: &str = "mainstem.postgres.user.max.connections";
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum number of connections that have not logged in. Cancel requests are among them, so they work on a full port.
+const MAX_STARTING: usize = 64;
+/// The timeout of a login while there are so many.
+const CROWDED_LOGIN_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) struct Clients {
+    server: Server,
+    /// The oldest comes first.
+    all: Mutex<Vec<Client>>,
+    changes: Notify,
+}
+
+struct Client {
+    key: CancelKey,
+    socket: Arc<BlockingSocket>,
+    control: Arc<Control>,
+    phase: Phase,
+}
+
+#[derive(PartialEq)]
+enum Phase {
+    Starting { since: Instant },
+    Session { principal: Option<String> },
+}
+
+impl Client {
+    fn stop(&self, how: Shutdown) {
+        self.control.stop("the server is stopping");
+        self.socket.shut_down(how);
+    }
+
+    fn is_starting(&self) -> bool {
+        matches!(self.phase, Phase::Starting { .. })
+    }
+}
+
+/// A connection's entry, until it is dropped.
+pub(super) struct Registration {
+    pub clients: Arc<Clients>,
+    pub key: CancelKey,
+}
+
+impl Clients {
+    pub(super) fn new(server: Server) -> Self {
+        Self {
+            server,
+            all: Mutex::default(),
+            changes: Notify::new(),
+        }
+    }
+
+    pub(super) fn register(
+        self: &Arc<Self>,
+        socket: &Arc<BlockingSocket>,
+        control: &Arc<Control>,
+    ) -> io::Result<Registration> {
+        let random = generate::<[u8; 8]>(&SystemRandom::new())
+            .map_err(|_| io::Error::other("there are no random numbers"))?;
+        let bits = u64::from_le_bytes(random.expose());
+        let key = CancelKey {
+            process_id: (bits >> 33) as i32,
+            secret: bits as i32,
+        };
+        let phase = Phase::Starting {
+            since: Instant::now(),
+        };
+        self.all.lock().push(Client {
+            key,
+            socket: Arc::clone(socket),
+            control: Arc::clone(control),
+            phase,
+        });
+        Ok(Registration {
+            clients: Arc::clone(self),
+            key,
+        })
+    }
+
+    /// Closes the connections whose login is late, and waits until another may start.
+    pub(super) async fn make_room(&self) {
+        while self.close_late_logins() {
+            let _ = timeout(CROWDED_LOGIN_TIMEOUT / 4, self.changes.notified()).await;
+        }
+    }
+
+    /// Returns whether the maximum number of connections is starting.
+    fn close_late_logins(&self) -> bool {
+        let all = self.all.lock();
+        let is_crowded = all.iter().filter(|client| client.is_starting()).count() >= MAX_STARTING;
+        let (limit, count) = if is_crowded {
+            (CROWDED_LOGIN_TIMEOUT, 1)
+        } else {
+            (LOGIN_TIMEOUT, usize::MAX)
+        };
+        let late = all.iter().filter(
+            |client| matches!(client.phase, Phase::Starting { since } if since.elapsed() >= limit),
+        );
+        late.take(count)
+            .for_each(|client| client.stop(Shutdown::Both));
+        is_crowded
+    }
+
+    pub(super) fn cancel(&self, key: CancelKey) {
+        if let Some(client) = self.all.lock().iter().find(|client| client.key == key) {
+            client.control.is_canceled.store(true, Relaxed);
+        }
+    }
+
+    pub(super) fn stop(&self, how: Shutdown) {
+        self.all.lock().iter().for_each(|client| client.stop(how));
+    }
+
+    pub(super) async fn all_ended(&self) {
+        while !self.all.lock().is_empty() {
+            self.changes.notified().await;
+        }
+    }
+
+    fn announce_change(&self, all: &[Client]) {
+        self.server
+            .components
+            .adhoc
+            .counters
+            .connections
+            .store(count_sessions(all) as u64, Relaxed);
+        self.changes.notify_one();
+    }
+}
+
+fn count_sessions(all: &[Client]) -> usize {
+    all.iter().filter(|client| !client.is_starting()).count()
+}
+
+impl Registration {
+    /// Counts the connection as a session, unless there are too many.
+    pub(super) fn admit(&self, principal: Option<String>) -> Result<()> {
+        let engine = self.clients.server.components.engine.current();
+        let mut all = self.clients.all.lock();
+        let has_login = principal.is_some();
+        let phase = Phase::Session { principal };
+        let of_user = all
+            .iter()
+            .filter(|client| has_login && client.phase == phase)
+            .count();
+
+        for (count, setting) in [
+            (count_sessions(&all), MAX_CONNECTIONS),
+            (of_user, MAX_OF_USER),
+        ] {
+            if engine
+                .number(&Session::default(), setting)
+                .is_some_and(|limit: usize| count >= limit)
+            {
+                return Err(Error::new(
+                    codes::TOO_MANY_CONNECTIONS,
+                    format!("too many connections: {setting} allows {count}"),
+                ));
+            }
+        }
+
+        all.iter_mut()
+            .find(|client| client.key == self.key)
+            .expect("it is registered")
+            .phase = phase;
+        self.clients.announce_change(&all);
+        Ok(())
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        let mut all = self.clients.all.lock();
+        all.retain(|client| client.key != self.key);
+        self.clients.announce_change(&all);
+    }
+}

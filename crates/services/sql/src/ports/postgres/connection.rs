@@ -1,0 +1,257 @@
+//! The thread of a connection: its socket, its login, and its way to the server.
+use super::{clients::Registration, statements::EngineCall};
+use crate::{
+    adhoc::{
+        control::{Control, error_of},
+        execution::Execution,
+        limits::TIMEOUT,
+        sessions::SessionEntry,
+    },
+    engine::Session,
+    server::Server,
+};
+use postgres_wire::{
+    Backend, CancelKey, Connection, Database, Description, Login, Next, Rows, SessionState, codes,
+};
+use query::{Error, Result, SqlState};
+use std::{
+    io::{self, ErrorKind},
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::{Duration, Instant},
+};
+use web::{BlockingConnection, Credentials};
+
+const READ_BYTES: usize = 16 << 10;
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) struct ServerBackend {
+    server: Server,
+    transport: BlockingConnection,
+    control: Arc<Control>,
+    credentials: Option<Credentials>,
+    /// The settings and variables of ksqlDB's dialect.
+    session: Arc<Session>,
+    notices: Vec<Error>,
+    registration: Registration,
+    principal: Option<String>,
+    entry: Option<Arc<SessionEntry>>,
+}
+
+impl ServerBackend {
+    pub(super) fn new(
+        server: Server,
+        transport: BlockingConnection,
+        control: Arc<Control>,
+        registration: Registration,
+    ) -> Self {
+        let (credentials, session, notices) = Default::default();
+        Self {
+            server,
+            transport,
+            control,
+            credentials,
+            session,
+            notices,
+            registration,
+            principal: None,
+            entry: None,
+        }
+    }
+
+    pub(super) fn serve(mut self) {
+        let mut connection = Connection::default();
+        let outcome = self.exchange(&mut connection);
+        if let Err(error) = outcome {
+            tracing::debug!("a PostgreSQL connection has ended: {error}");
+            if let Err(reason) = self.control.check_not_stopped() {
+                connection.abort(&reason, &mut self);
+            }
+        }
+        drop(self.entry.take());
+        self.transport.close();
+    }
+
+    fn exchange(&mut self, connection: &mut Connection) -> io::Result<()> {
+        let mut buffer = vec![0; READ_BYTES];
+        let mut next = if self.transport.begins_with_tls() {
+            Next::StartTls
+        } else {
+            Next::Read
+        };
+
+        while next != Next::Close {
+            if next == Next::StartTls {
+                self.transport.start_tls("postgresql")?;
+            }
+            let length = self.wait_for_bytes(connection, &mut buffer)?;
+            // A cancel request has no effect on an idle connection.
+            self.control.is_canceled.store(false, Relaxed);
+            next = connection.receive(&buffer[..length], self);
+            self.control.end_turn();
+        }
+        Ok(())
+    }
+
+    fn wait_for_bytes(
+        &mut self,
+        connection: &mut Connection,
+        buffer: &mut [u8],
+    ) -> io::Result<usize> {
+        let since = Instant::now();
+        let timeout = connection.has_open_work().then_some(IDLE_CHECK_INTERVAL);
+        loop {
+            if let length @ 1.. = self.transport.receive(buffer, timeout)? {
+                return Ok(length);
+            }
+            if since.elapsed() >= self.server.components.adhoc.limits.timeout {
+                connection.expire_cursors(&Error::new(
+                    SqlState::QUERY_CANCELED,
+                    format!("the cursor was idle for longer than {TIMEOUT}"),
+                ));
+            }
+            if let Err(error) = connection.check_idle_time(since.elapsed()) {
+                connection.abort(&error, self);
+                return Err(ErrorKind::TimedOut.into());
+            }
+        }
+    }
+
+    /// Returns the server with the user's rights, for one statement.
+    fn for_user(&self, call: &str) -> Server {
+        self.server
+            .acting_for(self.transport.caller(self.credentials.as_ref(), call))
+    }
+
+    fn engine_call(&mut self) -> EngineCall<'_> {
+        EngineCall {
+            server: self.for_user("statement"),
+            control: &self.control,
+            session: &mut self.session,
+            notices: &mut self.notices,
+        }
+    }
+}
+
+impl Backend for ServerBackend {
+    fn send(&mut self, bytes: &[u8]) -> Result<()> {
+        self.control.end_turn();
+        self.transport
+            .send(bytes)
+            .map_err(|error| Error::new(codes::CONNECTION_FAILURE, error))
+    }
+
+    fn offers_tls(&self) -> bool {
+        self.transport.lacks_tls()
+    }
+
+    fn log_in(&mut self, user: &str, password: Option<&str>) -> Result<Option<Login>> {
+        if self.transport.lacks_tls() {
+            return Err(
+                Error::new(codes::INVALID_AUTHORIZATION, "this port needs TLS")
+                    .with_hint("Connect with sslmode=verify-full."),
+            );
+        }
+
+        self.credentials = match password {
+            Some(token) if token.starts_with("Bearer ") => Credentials::parse(token),
+            Some(password) => Some(Credentials::Password {
+                user: user.to_owned(),
+                password: password.to_owned(),
+            }),
+            None => self
+                .transport
+                .certificate_user()
+                .map_err(|denial| Error::new(codes::INVALID_AUTHORIZATION, denial))?,
+        };
+
+        let server = self.for_user("login");
+        if !server.access.caller.is_unrestricted()
+            && self.credentials.is_none()
+            && password.is_none()
+        {
+            return Ok(None);
+        }
+
+        // Credentials are remembered, and passed on to other servers, as `USER:PASSWORD`.
+        if password.is_some() && user.contains(':') {
+            return Err(Error::new(
+                codes::INVALID_AUTHORIZATION,
+                "a user name cannot have a colon",
+            ));
+        }
+
+        self.control
+            .wait(server.access.require(Vec::new()))?
+            .map_err(|failure| error_of(&server.access, &failure))?;
+        self.principal = server.access.caller.principal();
+        self.registration.admit(self.principal.clone())?;
+        Ok(Some(Login {
+            user: server.access.user_name().unwrap_or_else(|| user.to_owned()),
+            key: self.registration.key,
+        }))
+    }
+
+    fn register(&mut self, session: &Arc<SessionState>) {
+        self.entry = Some(self.server.components.adhoc.sessions.add(SessionEntry {
+            state: Arc::clone(session),
+            principal: self.principal.clone(),
+            control: Arc::clone(&self.control),
+            socket: Some(Arc::clone(self.transport.socket())),
+        }));
+    }
+
+    fn cancel(&mut self, key: CancelKey) {
+        self.registration.clients.cancel(key);
+    }
+
+    fn now_micros(&self) -> i64 {
+        self.server
+            .components
+            .environment
+            .now()
+            .saturating_mul(1000)
+    }
+
+    fn start_statement(&mut self, timeout: Option<Duration>) -> Result<()> {
+        self.control.start_statement(timeout);
+        self.control.check().map(drop)
+    }
+
+    fn database(&mut self) -> Result<Arc<dyn Database>> {
+        Ok(Arc::new(Execution::new(
+            Arc::clone(&self.server.components.adhoc),
+            self.for_user("query").access,
+            Arc::clone(&self.session),
+            Arc::clone(&self.control),
+        )?))
+    }
+
+    fn describe(&mut self, statement: &str) -> Result<Description> {
+        self.engine_call().describe(statement)
+    }
+
+    fn run(&mut self, statement: &str) -> Result<Rows> {
+        self.engine_call().run(statement)
+    }
+
+    fn has_variables(&self) -> bool {
+        self.server
+            .components
+            .engine
+            .current()
+            .is_enabled(&self.session, "ksql.variable.substitution.enable")
+    }
+
+    fn reset(&mut self) {
+        self.session = Arc::default();
+    }
+
+    fn take_notices(&mut self) -> Vec<Error> {
+        self.notices.extend(self.control.take_warning());
+        std::mem::take(&mut self.notices)
+    }
+
+    fn count_error(&mut self, error: &Error) {
+        self.server.components.adhoc.counters.count_error(error);
+    }
+}

@@ -1,0 +1,66 @@
+//! Adds, lists and removes WebAssembly modules. The routes check the caller's rights.
+use crate::{
+    request::failure::{Failure, FailureKind},
+    server::Server,
+};
+use axum::{Json, body::Bytes, extract::Path};
+use serde_json::{Value, json};
+use std::sync::Arc;
+use web::{Need, Operation, Routes};
+
+pub(crate) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
+    routes
+        .get("/modules", Need::Cluster(Operation::Describe), list)
+        .put("/modules/{name}", Need::Cluster(Operation::Alter), add)
+        .delete("/modules/{name}", Need::Cluster(Operation::Alter), remove)
+}
+
+fn library(server: &Server) -> Result<Arc<wasm::Library>, Failure> {
+    server
+        .components
+        .engine
+        .current()
+        .library()
+        .cloned()
+        .ok_or_else(|| Failure::bad_request("Modules need a Kafka cluster."))
+}
+
+impl From<wasm::Error> for Failure {
+    fn from(error: wasm::Error) -> Self {
+        let kind = match error {
+            wasm::Error::Invalid(_) => FailureKind::BadRequest,
+            wasm::Error::NotFound(_) => FailureKind::NotFound,
+            _ => FailureKind::ServerError,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
+async fn list(server: Server) -> Result<Json<Value>, Failure> {
+    Ok(Json(json!(library(&server)?.list()?)))
+}
+
+async fn add(
+    server: Server,
+    Path(name): Path<String>,
+    bytes: Bytes,
+) -> Result<Json<Value>, Failure> {
+    let version = library(&server)?.add(&name, &bytes, server.access.caller.principal())?;
+    server
+        .access
+        .caller
+        .describe_change(format!("added the module {}", version.reference()));
+    Ok(Json(json!([version])))
+}
+
+async fn remove(server: Server, Path(name): Path<String>) -> Result<Json<Value>, Failure> {
+    server.components.commands.ready().await?;
+    let removed = library(&server)?.remove(&name, &|version| {
+        server.components.engine.current().user_of(version)
+    })?;
+    server
+        .access
+        .caller
+        .describe_change(format!("removed the module {name}"));
+    Ok(Json(json!(removed)))
+}

@@ -1,0 +1,205 @@
+//! Pure: says for each statement of a text how to run it, or what is wrong with it and where.
+use crate::{
+    commands::dry_run::DryRun,
+    engine::{Engine, Session},
+    request::statement::is_adhoc_query,
+    text::{self, Emit, Error, ParsedStatement, Position, Statement},
+};
+use serde::Serialize;
+use std::{collections::BTreeMap, sync::Arc};
+
+/// Maximum number of ad-hoc queries in a text. Each keeps a copy of the engine.
+const MAX_ADHOC_QUERIES: usize = 100;
+
+/// A statement as the page runs it.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct CheckResult {
+    pub(super) text: String,
+    /// SELECT and PRINT have an endpoint of their own.
+    has_rows: bool,
+    /// Whether its rows end only when somebody stops it.
+    pub(super) is_endless: bool,
+    /// What the page must remember, because the server does not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sets: Option<SessionChanges>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) problem: Option<Problem>,
+    /// Set if the problem does not count when the statement is a valid ad-hoc query.
+    #[serde(skip)]
+    pub(super) adhoc: Option<AdHocCheck>,
+}
+
+/// What a query sees after the statements before it.
+#[derive(Debug)]
+pub(super) struct AdHocCheck {
+    pub(super) engine: Arc<Engine>,
+    pub(super) session: Session,
+    /// Where it begins in the whole text, in JavaScript's units.
+    start: usize,
+}
+
+impl AdHocCheck {
+    pub(super) fn problem(&self, statement: &str, explanation: &str, offset: usize) -> Problem {
+        let mut parts = explanation.splitn(2, '\n').map(str::to_owned);
+        let at = self.start + utf16_length(statement.get(..offset).unwrap_or_default());
+        Problem {
+            message: parts.next().unwrap_or_default(),
+            advice: parts.next(),
+            at,
+        }
+    }
+}
+
+/// New values by name; without a value, the name is forgotten.
+#[derive(Debug, Default, Serialize)]
+struct SessionChanges {
+    properties: BTreeMap<String, Option<String>>,
+    variables: BTreeMap<String, Option<String>>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Problem {
+    pub(super) message: String,
+    pub(super) advice: Option<String>,
+    /// Where it is in the whole text, in JavaScript's units.
+    pub(super) at: usize,
+}
+
+/// Validates statements up to the first certain mistake. Each is tried with all before it.
+pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
+    let script = text::split(text);
+    // At an editor, the last semicolon may be missing. It must not become a part of a comment.
+    let last = script.unfinished.map(|piece| {
+        let has_comment = piece
+            .lines()
+            .next_back()
+            .is_some_and(|line| line.contains("--"));
+        (
+            piece,
+            format!("{piece}{}", if has_comment { "\n;" } else { ";" }),
+        )
+    });
+
+    let pieces = script
+        .statements
+        .into_iter()
+        .map(|piece| (piece, piece.to_owned()))
+        .chain(last);
+    let mut checked = Vec::new();
+    let mut start = 0;
+    let mut adhoc_queries = 0;
+
+    for (piece, statement) in pieces {
+        start += text[start..].find(piece).unwrap_or_default();
+        match judge(&statement, dry_run) {
+            Ok(parsed) => checked.push(described(statement, &parsed.statement)),
+            Err(error) => {
+                let at = utf16_length(&text[..start]) + utf16_offset(piece, error.at);
+                let problem = Problem {
+                    message: error.message,
+                    advice: error.hint,
+                    at,
+                };
+                let has_rows = is_adhoc_query(&statement) && adhoc_queries < MAX_ADHOC_QUERIES;
+                let adhoc = has_rows.then(|| AdHocCheck {
+                    engine: Arc::new(dry_run.engine.clone()),
+                    session: dry_run.session.clone(),
+                    start: utf16_length(&text[..start]),
+                });
+                checked.push(CheckResult {
+                    has_rows,
+                    adhoc,
+                    text: statement,
+                    problem: Some(problem),
+                    ..CheckResult::default()
+                });
+
+                if !has_rows {
+                    break;
+                }
+                adhoc_queries += 1;
+            }
+        }
+        start += piece.len();
+    }
+    checked
+}
+
+fn judge(statement: &str, dry_run: &mut DryRun) -> Result<ParsedStatement, Error> {
+    let substituted = dry_run.engine.substitute(statement, &dry_run.session)?;
+    // Positions in a text with other values in it lead nowhere.
+    let here = |error: Error| {
+        let at = if substituted == statement {
+            error.at
+        } else {
+            Position::default()
+        };
+        Error { at, ..error }
+    };
+
+    let parsed = text::parse(&substituted).map_err(here)?.pop();
+    let parsed = parsed.ok_or_else(|| Error::new("there is no statement"))?;
+    let tried = dry_run.run(&parsed);
+
+    // Some mistakes are about the statement as a whole.
+    tried.map_err(|error| here(Error::from(error).at(text::Location(parsed.at))))?;
+    Ok(parsed)
+}
+
+fn described(text: String, statement: &Statement) -> CheckResult {
+    let (has_rows, is_endless) = match statement {
+        Statement::Query(query) => (
+            true,
+            query.emit == Some(Emit::Changes) && query.limit.is_none(),
+        ),
+        Statement::Print(print) => (true, print.limit.is_none()),
+        _ => (false, false),
+    };
+
+    let mut sets = SessionChanges::default();
+    match statement {
+        Statement::SetProperty { name, value } => {
+            sets.properties.insert(name.clone(), Some(value.clone()));
+        }
+        Statement::UnsetProperty(name) => drop(sets.properties.insert(name.clone(), None)),
+        Statement::Define { name, value } => {
+            drop(sets.variables.insert(name.clone(), Some(value.clone())))
+        }
+        Statement::Undefine(name) => drop(sets.variables.insert(name.clone(), None)),
+        _ => {}
+    }
+
+    let sets = (!sets.properties.is_empty() || !sets.variables.is_empty()).then_some(sets);
+    CheckResult {
+        text,
+        has_rows,
+        is_endless,
+        sets,
+        problem: None,
+        adhoc: None,
+    }
+}
+
+/// Where a position is in a text. One that is not known is the beginning.
+fn utf16_offset(text: &str, at: Position) -> usize {
+    let [line, column] =
+        [at.line, at.column].map(|number| usize::try_from(number).unwrap_or(usize::MAX));
+    let mut lines = text.split_inclusive('\n');
+    let before: usize = lines
+        .by_ref()
+        .take(line.saturating_sub(1))
+        .map(utf16_length)
+        .sum();
+    let line = lines.next().unwrap_or_default();
+    before
+        + line
+            .chars()
+            .take(column.saturating_sub(1))
+            .map(char::len_utf16)
+            .sum::<usize>()
+}
+
+fn utf16_length(text: &str) -> usize {
+    text.chars().map(char::len_utf16).sum()
+}

@@ -1,0 +1,165 @@
+//! Checks the rights of the caller of a request. `required` says which ones are needed.
+//!
+//! Statements run with the server's own Kafka user. So each is checked after it is planned, when its topics are known, and before
+//! anything is read or changed.
+use super::{owner::STOPPED, required};
+use crate::{
+    context::catalog::SharedEngine,
+    engine::{Outcome, Response},
+    request::failure::Failure,
+    text::{SourceNames, Statement},
+};
+use std::sync::Arc;
+use web::{Operation, Right};
+
+/// The caller of a request, and the checks of their rights.
+#[derive(Clone)]
+pub(crate) struct Access {
+    /// Says which topics are behind the names in a statement.
+    engine: Arc<SharedEngine>,
+    pub caller: web::Caller,
+}
+
+impl Access {
+    pub(crate) fn new(engine: &Arc<SharedEngine>, caller: web::Caller) -> Self {
+        Self {
+            engine: Arc::clone(engine),
+            caller,
+        }
+    }
+
+    /// Returns the access of the server itself, which has every right.
+    pub(crate) fn unrestricted(engine: &Arc<SharedEngine>) -> Self {
+        Self::new(engine, web::Caller::unrestricted())
+    }
+
+    /// Fails unless the caller has all these rights. Without any, it still checks their login.
+    pub(crate) async fn require(&self, mut rights: Vec<Right>) -> Result<(), Failure> {
+        // As in Kafka, Create on the cluster allows every topic.
+        let creates = |right: &Right| right.operation == Operation::Create;
+        if rights.iter().any(creates)
+            && self.caller.has(&[Operation::Create.on_cluster()]).await? == [true]
+        {
+            rights.retain(|right| !creates(right));
+        }
+        Ok(self.caller.require(&rights).await?)
+    }
+
+    pub(crate) async fn require_outcome(
+        &self,
+        statement: &Statement,
+        outcome: &Outcome,
+    ) -> Result<(), Failure> {
+        let engine = self.engine.current();
+        let mut needed = required::of_outcome(&engine, statement, outcome);
+        needed.extend(required::of_protection(
+            &engine,
+            statement,
+            outcome,
+            self.caller.principal().as_deref(),
+        ));
+        self.require(needed).await
+    }
+
+    pub(crate) async fn is_administrator(&self) -> Result<bool, Failure> {
+        Ok(self.caller.has(&[Operation::Alter.on_cluster()]).await? == [true])
+    }
+
+    /// Checks that the caller may insert rows into a stream or table.
+    pub(crate) async fn require_insert(&self, target: &str) -> Result<(), Failure> {
+        self.require(Vec::from_iter(required::on_source(
+            &self.engine.current(),
+            Operation::Write,
+            target,
+        )))
+        .await
+    }
+
+    /// Checks that the caller may see the status of a command.
+    pub(crate) async fn require_status(&self, command_id: &str) -> Result<(), Failure> {
+        self.require(vec![required::of_status(
+            &self.engine.current(),
+            command_id,
+        )])
+        .await
+    }
+
+    /// Checks a request of another server for a page of a state store. The caller's credentials come with it.
+    pub(crate) async fn require_stores(&self, query_id: &str) -> Result<(), Failure> {
+        self.require(required::of_stores(&self.engine.current(), query_id))
+            .await
+    }
+
+    /// Whether other servers would give the caller the pages of a query's state stores.
+    pub(crate) async fn may_read_stores(&self, query_id: &str) -> Result<bool, Failure> {
+        Ok(self.caller.is_unrestricted()
+            || !self
+                .caller
+                .has(&required::of_stores(&self.engine.current(), query_id))
+                .await?
+                .contains(&false))
+    }
+
+    /// Removes from a list what the caller may not see.
+    pub(crate) async fn hide_items(&self, response: &mut Response) -> Result<(), Failure> {
+        if self.caller.is_unrestricted() {
+            return Ok(());
+        }
+        let items = required::of_items(&self.engine.current(), response);
+        let mut granted = self.caller.has(&items.concat()).await?.into_iter();
+        let mut visible = items.iter().map(|rights| {
+            granted
+                .by_ref()
+                .take(rights.len())
+                .filter(|has| !has)
+                .count()
+                == 0
+        });
+        required::retain_items(response, || visible.next() == Some(true));
+        Ok(())
+    }
+
+    /// The error of a query can quote a record, so only those see it who may read its sources.
+    pub(crate) async fn hide_errors(&self, response: &mut Response) -> Result<(), Failure> {
+        for (id, error) in response.query_errors() {
+            if !error.starts_with(STOPPED) && !self.may_read_stores(id).await? {
+                "[hidden]; the reason needs Read on the sources of the query".clone_into(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the streams and tables that the caller may see, with their columns.
+    pub(crate) async fn visible_names(&self) -> Result<Vec<SourceNames>, Failure> {
+        let engine = self.engine.current();
+        let mut names = self.engine.names();
+        let right = |source: &SourceNames| {
+            required::on_source(&engine, Operation::Describe, &source.name)
+                .unwrap_or_else(|| Operation::Describe.on_cluster())
+        };
+        let rights: Vec<_> = names.iter().map(right).collect();
+        let mut visible = self.caller.has(&rights).await?.into_iter();
+        names.retain(|_| visible.next() == Some(true));
+        Ok(names)
+    }
+
+    /// Returns those of the rights that the caller lacks.
+    pub(crate) async fn missing_rights(
+        &self,
+        mut rights: Vec<web::Right>,
+    ) -> Result<Vec<web::Right>, Failure> {
+        let mut granted = self.caller.has(&rights).await?.into_iter();
+        rights.retain(|_| granted.next() != Some(true));
+        Ok(rights)
+    }
+
+    /// Returns the result of `current_user`, if the caller has logged in.
+    pub(crate) fn user_name(&self) -> Option<String> {
+        self.caller.principal().map(|principal| {
+            principal
+                .strip_prefix("User:")
+                .unwrap_or(&principal)
+                .to_owned()
+        })
+    }
+}

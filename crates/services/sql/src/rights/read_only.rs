@@ -1,0 +1,73 @@
+//! Keeps statements from writing or deleting the topics of SQL itself, and the audit trail.
+//!
+//! A row in the command topic would be a command that nobody has validated, and a row in a changelog would be wrong state.
+use crate::{
+    engine::{Engine, Outcome},
+    text::Error,
+};
+
+/// Begins the names of the command topics, changelogs and repartition topics of every service.
+pub(crate) const INTERNAL_PREFIX: &str = "_confluent-ksql-";
+
+/// Checks every topic that a statement writes, creates or deletes.
+pub(crate) fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), Error> {
+    match outcome {
+        Outcome::Insert(record) => check_topic(&record.topic),
+        Outcome::InsertAll(records) => records
+            .iter()
+            .try_for_each(|record| check_topic(&record.topic)),
+        Outcome::Write(write) => {
+            let sink = write.query().and_then(|query| match write.created() {
+                Some(create) => Some(&create.topic_name),
+                None => engine
+                    .catalogue()
+                    .source(&query.sink)
+                    .map(|sink| &sink.topic),
+            });
+            let created = write.creates.as_ref().map(|topic| &topic.name);
+            [sink, created, write.deletes.as_ref()]
+                .into_iter()
+                .flatten()
+                .try_for_each(|topic| check_topic(topic))
+        }
+        _ => Ok(()),
+    }
+}
+
+pub(crate) fn check_topic(topic: &str) -> Result<(), Error> {
+    // The server's own user may write it.
+    if topic == telemetry::audit::TOPIC {
+        return Err(Error::new(format!(
+            "Cannot write to or delete read-only topic: {topic}"
+        ))
+        .advise("It holds the audit trail."));
+    }
+
+    if topic == wasm::TOPIC {
+        return Err(Error::new(format!(
+            "Cannot write to or delete read-only topic: {topic}"
+        ))
+        .advise("Use `mainstem module`."));
+    }
+
+    if !topic.starts_with(INTERNAL_PREFIX) {
+        return Ok(());
+    }
+    let hint = format!(
+        "Topics that begin with {INTERNAL_PREFIX} hold the commands and the state of SQL. Use another topic."
+    );
+    Err(Error::new(format!(
+        "Cannot write to or delete read-only topic: {topic}"
+    ))
+    .advise(&hint))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_statement_writes_the_audit_trail() {
+        assert!(check_topic(telemetry::audit::TOPIC).is_err() && check_topic("audit").is_ok());
+    }
+}

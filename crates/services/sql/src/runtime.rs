@@ -1,0 +1,11 @@
+//! What queries of all kinds need: state, memory, and the handling of bad records.
+
+pub(crate) mod failure_policy;
+pub(crate) mod observer;
+pub(crate) mod outage;
+pub(crate) mod processing_log;
+pub(crate) mod row_memory;
+pub(crate) mod runner;
+pub(crate) mod services;
+pub(crate) mod storage;
+pub(crate) mod watermarks;

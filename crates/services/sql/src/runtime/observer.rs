@@ -1,0 +1,351 @@
+//! Decides about the records that fail in a query, and tells people: in the processing log, and by counts.
+//!
+//! The [`FailurePolicy`] decides only about what is wrong with a record itself. Everything else stops the query.
+use super::{
+    failure_policy::FailurePolicy,
+    outage::RegistryWait,
+    processing_log::{Entry, Problem, ProcessingLog},
+};
+use crate::{
+    eval::{LogEntry, OVER_BUDGET},
+    rights::owner::STOPPED,
+    text::without_literals,
+    topology::{Host, MisplacedKey, RecordError, RowCounts, Tally, Target, TopicTallies},
+};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+use streams::{Decision, ErrorKind, ErrorPolicy, FailedRecord};
+
+const HIDDEN: &str =
+    "[hidden, because it can quote a record; see ksql.logging.processing.rows.include]";
+
+/// What one query has done on this server.
+#[derive(Debug)]
+pub(crate) struct Observer {
+    id: String,
+    host: Arc<Host>,
+    log: Option<Arc<ProcessingLog>>,
+    hides_values: bool,
+    /// Whether a record has stopped the query, so that its error can quote one.
+    has_failed_record: AtomicBool,
+    is_over_budget: AtomicBool,
+    pub rows: Arc<RowCounts>,
+    /// Records that were skipped because they cannot be read.
+    pub unreadable: TopicTallies,
+    /// Expressions that have failed, and records that were skipped for want of a timestamp.
+    pub failed: Arc<Tally>,
+    /// Only the expressions. Their records are not skipped, so no task counts them.
+    pub failed_expressions: Tally,
+    /// Results that could not be written.
+    pub unwritable: Arc<Tally>,
+    /// Records whose window had closed.
+    pub late: Arc<Tally>,
+    /// Records of any of these kinds that went to the dead letter queue.
+    pub dead_letters: Tally,
+}
+
+impl Observer {
+    pub(crate) fn new(id: &str, host: &Arc<Host>) -> Arc<Self> {
+        Self::with_log(id, host, None, false)
+    }
+
+    pub(crate) fn with_log(
+        id: &str,
+        host: &Arc<Host>,
+        log: Option<Arc<ProcessingLog>>,
+        hides_values: bool,
+    ) -> Arc<Self> {
+        let (rows, unreadable, failed, unwritable) = Default::default();
+        Arc::new(Self {
+            id: id.to_owned(),
+            host: Arc::clone(host),
+            log,
+            hides_values,
+            has_failed_record: AtomicBool::new(false),
+            is_over_budget: AtomicBool::new(false),
+            rows,
+            unreadable,
+            failed,
+            unwritable,
+            late: Arc::default(),
+            dead_letters: Tally::default(),
+            failed_expressions: Tally::default(),
+        })
+    }
+
+    /// Returns the host for a topology of the query.
+    pub(crate) fn host(self: &Arc<Self>, wait: &Arc<RegistryWait>) -> Arc<Host> {
+        let clock = Arc::clone(&self.host);
+        let observer = Arc::clone(self);
+        let log = move |entry| {
+            let LogEntry { message, cause } = if observer.hides_values {
+                without_values(&entry)
+            } else {
+                entry
+            };
+            observer.failed_expressions.add((observer.host.now)());
+            observer
+                .is_over_budget
+                .fetch_or(cause == OVER_BUDGET, Ordering::Relaxed);
+            observer.report(Entry {
+                problem: Problem::Processing,
+                message,
+                cause,
+                record: None,
+            });
+        };
+
+        let registry = self
+            .host
+            .registry
+            .as_ref()
+            .map(|registry| wait.around(registry));
+        Arc::new(Host {
+            now: Box::new(move || (clock.now)()),
+            log: Box::new(log),
+            registry,
+        })
+    }
+
+    /// Whether a value or a row is missing because the budget of expressions was too small.
+    pub(crate) fn is_over_budget(&self) -> bool {
+        self.is_over_budget.load(Ordering::Relaxed)
+    }
+
+    /// Returns the error policy of the query.
+    pub(crate) fn policy(
+        self: &Arc<Self>,
+        wait: &Arc<RegistryWait>,
+        rules: FailurePolicy,
+    ) -> ErrorPolicy {
+        let sources = rules.source_topics.clone();
+        let needs_records = rules.dead_letter_topic.is_some()
+            || self.log.as_ref().is_some_and(|log| log.includes_rows);
+        let observer = Arc::clone(self);
+        let wait = Arc::clone(wait);
+        let decide = move |problem: Option<Problem>, failed: &FailedRecord<'_>| {
+            let Some(problem) = problem.filter(|_| wait.failure().is_none()) else {
+                return Decision::Fail;
+            };
+            let blames_schema =
+                matches!(problem, Problem::Serialization { .. }) && wait.has_rejected_schema();
+            let decision = if blames_schema {
+                Decision::Fail
+            } else {
+                rules.decide(&problem)
+            };
+            if matches!(decision, Decision::DeadLetter(_)) {
+                observer.dead_letters.add((observer.host.now)());
+            }
+            observer.report_record(problem, failed);
+            decision
+        };
+
+        let observer = Arc::clone(self);
+        let decide = move |problem: Option<Problem>, failed: &FailedRecord<'_>| {
+            let decision = decide(problem, failed);
+            observer
+                .has_failed_record
+                .fetch_or(matches!(decision, Decision::Fail), Ordering::Relaxed);
+            decision
+        };
+
+        let decide_late = decide.clone();
+        let counted_sources = sources.clone();
+        let policy = ErrorPolicy::new(move |failed| decide(problem(failed, &sources), failed))
+            .on_late(move |late| decide_late(Some(Problem::Late), late))
+            .count_as(move |failed| match problem(failed, &counted_sources) {
+                Some(Problem::Deserialization { .. }) => "unreadable",
+                Some(Problem::Serialization { .. } | Problem::Production) => "unwritable",
+                _ => "failed",
+            });
+
+        let policy = if self.hides_values {
+            policy.without_logged_causes()
+        } else {
+            policy
+        };
+        if needs_records {
+            policy
+        } else {
+            policy.without_copies()
+        }
+    }
+
+    /// Returns when the last record error happened, or 0.
+    pub(crate) fn last_error_ms(&self) -> i64 {
+        let unreadable = self
+            .unreadable
+            .counts()
+            .into_iter()
+            .map(|(topic, _)| self.unreadable.of(&topic).last_ms());
+        unreadable
+            .chain([&self.late, &self.failed, &self.unwritable].map(|it| it.last_ms()))
+            .fold(0, i64::max)
+    }
+
+    /// Returns the counts by their names in the status of a query.
+    pub(crate) fn counts(&self) -> [(&'static str, u64); 5] {
+        [
+            ("late", self.late.count()),
+            (
+                "unreadable",
+                self.unreadable
+                    .counts()
+                    .into_iter()
+                    .map(|(_, count)| count)
+                    .sum(),
+            ),
+            ("failed", self.failed.count()),
+            ("unwritable", self.unwritable.count()),
+            ("deadLetters", self.dead_letters.count()),
+        ]
+    }
+
+    pub(crate) fn report_record(&self, problem: Problem, failed: &FailedRecord<'_>) {
+        let what = match &problem {
+            Problem::Deserialization { target, .. } => {
+                format!("Failed to deserialize the {target} of a record")
+            }
+            Problem::Serialization { target, .. } => {
+                format!("Failed to serialize the {target} of a result")
+            }
+            Problem::Production => "Failed to produce a result".to_owned(),
+            Problem::Late => "A record is late".to_owned(),
+            Problem::Timestamp | Problem::Processing | Problem::Thread => {
+                "Failed to process a record".to_owned()
+            }
+        };
+
+        let place = match (failed.partition, failed.record) {
+            (Some(at), Some(record)) if failed.kind != ErrorKind::Produce => {
+                format!(
+                    " (topic {}, partition {}, offset {})",
+                    at.topic, at.partition, record.offset
+                )
+            }
+            _ => String::new(),
+        };
+
+        let record = failed.record.and_then(|record| match problem {
+            Problem::Deserialization {
+                target: Target::Key,
+                ..
+            } => record.key.clone(),
+            _ => record.value.clone(),
+        });
+
+        let cause = if self.hides_values {
+            HIDDEN.to_owned()
+        } else {
+            failed.error.to_string()
+        };
+        self.report(Entry {
+            problem,
+            message: format!("{what}{place}: {cause}"),
+            cause,
+            record,
+        });
+    }
+
+    /// Returns what a log may show of the query's error.
+    pub(crate) fn loggable<'a>(&self, error: &'a str) -> &'a str {
+        let can_quote =
+            self.has_failed_record.load(Ordering::Relaxed) && !error.starts_with(STOPPED);
+        if self.hides_values && can_quote {
+            "[hidden]; SHOW QUERIES has the reason"
+        } else {
+            error
+        }
+    }
+
+    /// Notes in the processing log that the query has stopped.
+    pub(crate) fn report_failure(&self, cause: &str) {
+        let message = "The query has failed, and restarts".to_owned();
+        let cause = self.loggable(cause).to_owned();
+        if let Some(log) = &self.log {
+            log.add(
+                &self.id,
+                (self.host.now)(),
+                &Entry {
+                    problem: Problem::Thread,
+                    message,
+                    cause,
+                    record: None,
+                },
+            );
+        }
+    }
+
+    fn report(&self, entry: Entry) {
+        let now = (self.host.now)();
+        match &entry.problem {
+            Problem::Deserialization { topic, .. } => self.unreadable.of(topic).add(now),
+            Problem::Late => self.late.add(now),
+            Problem::Timestamp | Problem::Processing | Problem::Thread => self.failed.add(now),
+            Problem::Serialization { .. } | Problem::Production => self.unwritable.add(now),
+        }
+        if let Some(log) = &self.log {
+            log.add(&self.id, now, &entry);
+        }
+        (self.host.log)(LogEntry {
+            message: format!("query {}: {}", self.id, entry.message),
+            cause: entry.cause,
+        });
+    }
+}
+
+/// Keeps which expression has failed, without its literals.
+fn without_values(LogEntry { message, cause }: &LogEntry) -> LogEntry {
+    let what = without_literals(
+        message
+            .strip_suffix(cause.as_str())
+            .unwrap_or(message)
+            .trim_end_matches([':', ' ']),
+    );
+    let cause = if cause == OVER_BUDGET {
+        OVER_BUDGET
+    } else {
+        HIDDEN
+    };
+    LogEntry {
+        message: format!("{what}: {cause}"),
+        cause: cause.to_owned(),
+    }
+}
+
+/// Returns what is wrong with a record. `None` if its bytes are not to blame, as when an internal topic is damaged.
+fn problem(failed: &FailedRecord<'_>, sources: &[String]) -> Option<Problem> {
+    if failed.error.is::<MisplacedKey>()
+        || failed
+            .error
+            .downcast_ref()
+            .is_some_and(crate::eval::RowError::is_fatal)
+    {
+        return None;
+    }
+
+    let topic = || {
+        failed
+            .partition
+            .map_or_else(String::new, |at| at.topic.to_string())
+    };
+    Some(match (failed.error.downcast_ref(), failed.kind) {
+        (Some(RecordError::Unreadable(target, _)), _) => Problem::Deserialization {
+            target: *target,
+            topic: topic(),
+        },
+        (Some(RecordError::Unwritable(target, _)), _) => Problem::Serialization { target: *target },
+        (Some(RecordError::NoTimestamp(_)), _) => Problem::Timestamp,
+        (None, ErrorKind::Process) => Problem::Processing,
+        (None, ErrorKind::Serialize) => Problem::Serialization {
+            target: Target::Value,
+        },
+        (None, ErrorKind::Produce) => Problem::Production,
+        // Its time is negative, or in the future.
+        (None, ErrorKind::Deserialize) if sources.contains(&topic()) => Problem::Timestamp,
+        (None, ErrorKind::Deserialize) => return None,
+    })
+}

@@ -1,0 +1,279 @@
+//! Builds the parts of a server, layer by layer, and hands each one what it needs.
+use super::{info::ServerInfo, metrics::MetricsPage};
+use crate::{
+    adhoc::{
+        limits::AdHocLimits, metrics::Counters, queries::AdHocQueries, rights_watch::DelayedTasks,
+        sessions::Sessions, tables::AdHocTables,
+    },
+    cluster::shared_readers::SharedReaders,
+    commands::{
+        assertions::Assertions, deletion::Deletions, executor::Executor,
+        external::ExternalRequests, follower::CommandFollower, headless::HeadlessScript,
+        inserts::Inserts, log::CommandLog, log_stream::LogStream, new_features::FeatureChecks,
+        validation::Validator, writer::CommandWriter,
+    },
+    context::{catalog::SharedEngine, environment::Environment, session_review::SessionReview},
+    engine::{Engine, find_setting},
+    entrance::dispatch::Entrance,
+    persistent::{
+        applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
+        statistics::Statistics, status::ServiceStatus,
+    },
+    reading::{metrics::PullMetrics, selects::Selects, transient::TransientQueries},
+    rights::user_limits::UserLimits,
+    runtime::services::Services,
+    tables::{inference::Inference, reader::TableReader, views::Views},
+};
+use std::sync::Arc;
+
+/// The parts that the ports and the public API call. No part knows this struct.
+pub(crate) struct Components {
+    pub environment: Arc<Environment>,
+    pub engine: Arc<SharedEngine>,
+    pub services: Arc<Services>,
+    pub queries: Arc<dyn Queries>,
+    pub session_review: Arc<SessionReview>,
+    pub user_limits: Arc<UserLimits>,
+    pub status: Arc<ServiceStatus>,
+    pub inference: Arc<Inference>,
+    pub commands: Arc<CommandLog>,
+    pub follower: Arc<CommandFollower>,
+    pub validator: Arc<Validator>,
+    pub inserts: Arc<Inserts>,
+    pub log_stream: Arc<LogStream>,
+    pub headless: HeadlessScript,
+    pub selects: Arc<Selects>,
+    pub adhoc: Arc<AdHocQueries>,
+    pub entrance: Entrance,
+    pub info: ServerInfo,
+    pub metrics: MetricsPage,
+}
+
+impl Components {
+    /// Builds a server with an empty catalog. A headless one has no command topic.
+    pub(super) async fn new(
+        environment: Environment,
+        queries: Arc<dyn Queries>,
+        command_topic: Option<String>,
+    ) -> Self {
+        let engine = Engine::new(environment.settings.clone())
+            .with_registry(environment.host.registry.clone())
+            .with_seed(crate::topology::random_seed())
+            .with_library(open_wasm_library(&environment));
+        let services = Arc::new(Services::start(&environment, &engine).await);
+        if let Some(applications) = queries.applications() {
+            applications.attach(&services);
+        }
+
+        let environment = Arc::new(environment);
+        let engine = Arc::new(SharedEngine::new(engine));
+        let session_review = Arc::new(SessionReview::new(&engine));
+        let user_limits = Arc::new(UserLimits::new(&environment, &engine));
+
+        // Persistent queries.
+        let guarantees = Arc::new(Guarantees {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+        });
+        let owners = QueryOwners {
+            engine: Arc::clone(&engine),
+            queries: Arc::clone(&queries),
+        };
+        let status = Arc::new(ServiceStatus::new(
+            &environment,
+            &engine,
+            &services,
+            &queries,
+        ));
+        let statistics = Statistics {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            queries: Arc::clone(&queries),
+            status: Arc::clone(&status),
+        };
+
+        // The rows and columns of tables and topics.
+        let views = Arc::new(Views::new(
+            Arc::clone(&environment.cluster),
+            Arc::clone(&environment.host),
+            Arc::clone(&services),
+        ));
+        let tables = Arc::new(TableReader {
+            environment: Arc::clone(&environment),
+            queries: Arc::clone(&queries),
+            views: Arc::clone(&views),
+        });
+        let inference = Arc::new(Inference {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            user_limits: Arc::clone(&user_limits),
+        });
+
+        // Commands, and the statements that lead to them.
+        let commands = Arc::new(CommandLog::new(&environment, &engine, command_topic));
+        let follower = Arc::new(CommandFollower {
+            engine: Arc::clone(&engine),
+            services: Arc::clone(&services),
+            queries: Arc::clone(&queries),
+            views: Arc::clone(&views),
+            commands: Arc::clone(&commands),
+        });
+        let validator = Arc::new(Validator {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            user_limits: Arc::clone(&user_limits),
+            guarantees: Arc::clone(&guarantees),
+            inference: Arc::clone(&inference),
+        });
+        let features = FeatureChecks {
+            environment: Arc::clone(&environment),
+            status: Arc::clone(&status),
+        };
+        let writer = CommandWriter {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            session_review: Arc::clone(&session_review),
+            user_limits: Arc::clone(&user_limits),
+            guarantees: Arc::clone(&guarantees),
+            owners,
+            commands: Arc::clone(&commands),
+            features,
+        };
+        let inserts = Arc::new(Inserts {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+        });
+        let deletions = Deletions {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            views: Arc::clone(&views),
+        };
+        let assertions = Assertions {
+            environment: Arc::clone(&environment),
+        };
+        let external = ExternalRequests {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            assertions,
+        };
+        let executor = Arc::new(Executor {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            statistics,
+            commands: Arc::clone(&commands),
+            validator: Arc::clone(&validator),
+            writer,
+            inserts: Arc::clone(&inserts),
+            deletions,
+            external,
+        });
+        let log_stream = Arc::new(LogStream {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            services: Arc::clone(&services),
+            commands: Arc::clone(&commands),
+            executor: Arc::clone(&executor),
+        });
+        let headless = HeadlessScript {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            guarantees,
+            validator: Arc::clone(&validator),
+        };
+
+        // Push queries and pull queries.
+        let pull_metrics = Arc::new(PullMetrics::default());
+        let selects = Arc::new(Selects::new(&environment));
+        let transient = Arc::new(TransientQueries {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            services: Arc::clone(&services),
+            queries: Arc::clone(&queries),
+            pull_metrics: Arc::clone(&pull_metrics),
+            user_limits: Arc::clone(&user_limits),
+            tables: Arc::clone(&tables),
+            inference: Arc::clone(&inference),
+            selects: Arc::clone(&selects),
+            readers: SharedReaders::new(Arc::clone(&environment.cluster)),
+        });
+
+        // Ad-hoc queries.
+        let adhoc_tables = AdHocTables::new(&environment, &inference);
+        let adhoc = Arc::new(AdHocQueries {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            services: Arc::clone(&services),
+            views: Arc::clone(&views),
+            user_limits: Arc::clone(&user_limits),
+            tables,
+            commands: Arc::clone(&commands),
+            log_stream: Arc::clone(&log_stream),
+            transient: Arc::clone(&transient),
+            adhoc_tables,
+            limits: AdHocLimits::new(&engine.current()),
+            counters: Counters::default(),
+            sessions: Sessions::default(),
+            rights_watches: DelayedTasks::default(),
+        });
+
+        // What the ports call.
+        let entrance = Entrance {
+            engine: Arc::clone(&engine),
+            session_review: Arc::clone(&session_review),
+            commands: Arc::clone(&commands),
+            executor,
+            log_stream: Arc::clone(&log_stream),
+            selects: Arc::clone(&selects),
+            transient,
+            adhoc: Arc::clone(&adhoc),
+        };
+        let info = ServerInfo {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            commands: Arc::clone(&commands),
+        };
+        let metrics = MetricsPage::new(
+            &engine,
+            &services,
+            &queries,
+            &views,
+            &pull_metrics,
+            &selects,
+            &adhoc,
+        );
+
+        Self {
+            environment,
+            engine,
+            services,
+            queries,
+            session_review,
+            user_limits,
+            status,
+            inference,
+            commands,
+            follower,
+            validator,
+            inserts,
+            log_stream,
+            headless,
+            selects,
+            adhoc,
+            entrance,
+            info,
+            metrics,
+        }
+    }
+}
+
+/// Sets the limits of the process, and returns the library of the cluster.
+fn open_wasm_library(environment: &Environment) -> Option<Arc<wasm::Library>> {
+    let number = |name| find_setting(&environment.settings, name)?.parse().ok();
+    wasm::FUEL.set(number("mainstem.wasm.fuel"));
+    wasm::INSTANCE_MEMORY.set(number("mainstem.wasm.instance.memory.bytes"));
+    wasm::MEMORY.set(number("mainstem.wasm.memory.bytes"));
+    environment
+        .cluster
+        .client()
+        .map(|cluster| wasm::open(cluster.config().clone()))
+}

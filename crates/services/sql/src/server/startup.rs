@@ -1,0 +1,75 @@
+//! Starts a server, either on its command topic or on a file of statements.
+use super::components::Components;
+use crate::{
+    cluster::{interface::ClusterError, kafka::await_brokers},
+    context::environment::Environment,
+    engine::{NewTopic, find_setting},
+    persistent::applications::Queries,
+    request::failure::Failure,
+};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::Instant;
+
+/// How long a start waits for enough brokers. A cluster that starts at the same time answers before all of them have registered.
+const BROKERS_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Starts to follow the command topic. The server is ready once it has applied all old commands.
+pub(super) async fn start_interactive(
+    environment: Environment,
+    queries: Arc<dyn Queries>,
+) -> Result<Components, ClusterError> {
+    let cluster = Arc::clone(&environment.cluster);
+    let topic = command_topic(&environment);
+    await_brokers(&*cluster, &topic, Instant::now() + BROKERS_TIMEOUT).await;
+    cluster.create_topic(&topic).await?;
+
+    let components = Components::new(environment, queries, Some(topic.name.clone())).await;
+    let reader = cluster.read_new_topic(topic.name);
+    tokio::spawn(Arc::clone(&components.follower).supervise_commands(reader));
+    tokio::spawn(Arc::clone(&components.follower).follow_queries());
+
+    if components.services.log.is_created_at_start() {
+        Box::pin(components.log_stream.set_up_processing_log()).await;
+    }
+    Ok(components)
+}
+
+/// Applies a script, and starts its queries.
+pub(super) async fn start_headless(
+    environment: Environment,
+    queries: Arc<dyn Queries>,
+    script: &str,
+) -> Result<Components, Failure> {
+    let components = Components::new(environment, queries, None).await;
+    components.engine.change(|engine| engine.is_headless = true);
+
+    let deadline = Instant::now() + BROKERS_TIMEOUT;
+    Box::pin(components.log_stream.set_up_processing_log()).await;
+    components.headless.apply(script, deadline).await?;
+
+    components.follower.start_all();
+    let next_offset = components.engine.current().next_offset();
+    components.commands.mark_applied(next_offset);
+    tokio::spawn(Arc::clone(&components.follower).follow_queries());
+    Ok(components)
+}
+
+fn command_topic(environment: &Environment) -> NewTopic {
+    let setting = |name| find_setting(&environment.settings, name);
+
+    // Every command is needed for ever.
+    let mut configs = BTreeMap::from([
+        ("cleanup.policy".to_owned(), "delete".to_owned()),
+        ("retention.ms".to_owned(), "-1".to_owned()),
+    ]);
+    if let Some(count) = setting("ksql.internal.topic.min.insync.replicas") {
+        configs.insert("min.insync.replicas".to_owned(), count.to_owned());
+    }
+
+    NewTopic {
+        name: format!("_confluent-ksql-{}_command_topic", environment.service_id()),
+        partitions: 1,
+        replicas: setting("ksql.internal.topic.replicas").and_then(|count| count.parse().ok()),
+        configs,
+    }
+}

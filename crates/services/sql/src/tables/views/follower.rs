@@ -1,0 +1,594 @@
+//! Keeps a view up to date with its topic.
+//!
+//! Rows and the offsets behind them are one write, so a server goes on after a restart where it was. The view is built anew
+//! if that says nothing: the topic is another one, has been truncated, or may have lost deletions meanwhile.
+use super::layout;
+use crate::{
+    catalogue::Source,
+    cluster::{
+        interface::{Cluster, ClusterError, Replay, TopicRecord, explain},
+        kafka::{committed_reader, offsets, partitions_of, received},
+    },
+    context::blocking::blocking,
+    runtime::{
+        observer::Observer, outage::RegistryWait, processing_log::Problem, storage::Storage,
+    },
+    topology::{RecordError, SourceReader, TableChange},
+};
+use bytes::Bytes;
+use client::{
+    Admin, Consumer, TopicPartition,
+    admin::{DescribeConfigsOptions, OffsetSpec, Resource},
+    consumer::{End, Start},
+    partition_for_key,
+};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+};
+use streams::{
+    ChangeBudget, ErrorKind, FailedRecord, InputRecord, State,
+    backend::{Order, WriteBatch},
+};
+
+/// How often the id, the partitions and the log start offsets of the topic are looked up, at most.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often rows are deleted that the topic no longer has, at most. Until then they are hidden.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(3600);
+/// Markers of transactions move a position without a record, so it is looked at so often.
+const POLL_TIMEOUT: Duration = Duration::from_millis(10);
+/// How long a query waits for the schema registry.
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Kafka's default of `delete.retention.ms`.
+const DELETIONS_KEPT_MS: u64 = 24 * 3600 * 1000;
+/// What a change takes in memory besides its key and value.
+const CHANGE_OVERHEAD: usize = 160;
+const SWEEP_BATCH: usize = 10_000;
+
+/// The table of a view, and where the view lies.
+pub(super) struct Table {
+    pub cluster: Arc<dyn Cluster>,
+    pub storage: Arc<Storage>,
+    pub source: Arc<Source>,
+    pub namespace: String,
+    pub observer: Arc<Observer>,
+}
+
+/// A view that has caught up.
+#[derive(Clone)]
+pub(super) struct Snapshot {
+    pub state: State,
+    /// The log start offset of each partition.
+    starts: Arc<[i64]>,
+}
+
+impl Snapshot {
+    /// Whether the topic still has a record.
+    pub(super) fn has(&self, partition: i32, offset: i64) -> bool {
+        let start = usize::try_from(partition)
+            .ok()
+            .and_then(|partition| self.starts.get(partition));
+        start.is_none_or(|start| offset >= *start)
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Checkpoint {
+    topic_id: String,
+    /// The next offset of each partition.
+    positions: Vec<i64>,
+    /// The view has missed no deletion from before this time.
+    complete_ms: u64,
+    /// Whether a key was in another partition than Java's producers choose, so that it can be in two.
+    has_strays: bool,
+    /// Whether the view notes the records that later ones in other partitions hide. Those of earlier versions do not.
+    #[serde(default)]
+    notes_hidden: bool,
+}
+
+enum Input {
+    Kafka(client::Cluster, Consumer),
+    /// Any other cluster is read from its beginning after each start.
+    Replay(Box<dyn Replay>),
+}
+
+pub(super) struct Follower {
+    input: Input,
+    rows: Rows,
+    partitions: Vec<TopicPartition>,
+    checked: Instant,
+    swept: (Instant, Arc<[i64]>),
+}
+
+/// Why a view has not caught up.
+enum Stop {
+    /// It must be compared with its topic again.
+    Outdated,
+    Failed(String),
+}
+
+impl From<client::Error> for Stop {
+    fn from(error: client::Error) -> Self {
+        ClusterError::from(error).into()
+    }
+}
+
+impl From<ClusterError> for Stop {
+    fn from(error: ClusterError) -> Self {
+        Self::Failed(error.0)
+    }
+}
+
+impl From<streams::BoxError> for Stop {
+    fn from(error: streams::BoxError) -> Self {
+        Self::Failed(explain(&*error))
+    }
+}
+
+impl Follower {
+    /// Reads all that the topic has now. After a failure, the next call begins at the checkpoint.
+    pub(super) async fn catch_up(
+        follower: &mut Option<Self>,
+        table: &Table,
+    ) -> Result<Snapshot, String> {
+        loop {
+            let caught_up = async {
+                let mut own = match follower.take() {
+                    Some(own) => own,
+                    None => Self::open(table).await?,
+                };
+                own.read(table).await?;
+                Ok(follower.insert(own).rows.view.clone())
+            };
+            match caught_up.await {
+                Ok(snapshot) => return Ok(snapshot),
+                Err(Stop::Failed(reason)) => return Err(reason),
+                Err(Stop::Outdated) => tokio::time::sleep(POLL_TIMEOUT).await,
+            }
+        }
+    }
+
+    async fn open(table: &Table) -> Result<Self, Stop> {
+        let namespace = || {
+            table
+                .storage
+                .namespace(&table.namespace)
+                .map_err(Stop::Failed)
+        };
+        let empty = || {
+            table.storage.remove(&table.namespace);
+            namespace()
+        };
+        let topic = &table.source.topic;
+        let checked = Instant::now();
+
+        let Some(client) = table.cluster.client() else {
+            let input = Input::Replay(table.cluster.replay(topic).await?);
+            let rows = Rows::new(
+                table,
+                Snapshot {
+                    state: empty()?,
+                    starts: [].into(),
+                },
+                Checkpoint::default(),
+            )?;
+            return Ok(Self {
+                input,
+                rows,
+                partitions: Vec::new(),
+                checked,
+                swept: (checked, [].into()),
+            });
+        };
+
+        let (topic_id, partitions) = partitions_of(client, topic).await?;
+        let starts = list(client, &partitions, OffsetSpec::Earliest).await?;
+        let ends = list(client, &partitions, OffsetSpec::Latest).await?;
+        let mut state = namespace()?;
+        let stored = state.backend().get(&layout::CHECKPOINT)?;
+        let checkpoint = stored
+            .as_ref()
+            .and_then(|stored| serde_json::from_slice::<Checkpoint>(stored).ok());
+        let mut checkpoint = checkpoint.filter(|it| {
+            it.topic_id == topic_id
+                && (it.notes_hidden || !it.has_strays)
+                && it.positions.len() <= ends.len()
+                && it
+                    .positions
+                    .iter()
+                    .zip(&ends)
+                    .all(|(position, end)| position <= end)
+        });
+
+        if let Some(known) = checkpoint.as_ref().filter(|known| known.positions != ends)
+            && now_ms().abs_diff(known.complete_ms) >= deletions_kept_ms(client, topic).await
+        {
+            checkpoint = None;
+        }
+
+        if checkpoint.is_none() && stored.is_some() {
+            tracing::info!(
+                "the view of the table {} no longer fits its topic, and is built anew",
+                table.source.name
+            );
+            state = empty()?;
+        }
+
+        let mut checkpoint = checkpoint.unwrap_or_else(|| Checkpoint {
+            topic_id,
+            complete_ms: now_ms(),
+            ..Checkpoint::default()
+        });
+
+        // With more partitions, a key goes to another one than before.
+        checkpoint.has_strays |= (1..starts.len()).contains(&checkpoint.positions.len());
+        checkpoint.notes_hidden = true;
+        checkpoint.positions.resize(starts.len(), 0);
+
+        let mut assigned = Vec::new();
+        for ((at, position), start) in partitions
+            .iter()
+            .zip(&mut checkpoint.positions)
+            .zip(&starts)
+        {
+            *position = (*position).max(*start);
+            assigned.push((at.clone(), Start::Offset(*position)));
+        }
+
+        let mut consumer = committed_reader(client);
+        consumer.assign(&assigned, End::Never).await?;
+        let rows = Rows::new(
+            table,
+            Snapshot {
+                state,
+                starts: starts.into(),
+            },
+            checkpoint,
+        )?;
+        Ok(Self {
+            input: Input::Kafka(client.clone(), consumer),
+            rows,
+            partitions,
+            checked,
+            swept: (checked, [].into()),
+        })
+    }
+
+    async fn read(&mut self, table: &Table) -> Result<(), Stop> {
+        let Self {
+            input,
+            rows,
+            partitions,
+            checked,
+            swept,
+        } = self;
+
+        let (client, consumer) = match input {
+            Input::Kafka(client, consumer) => (&*client, consumer),
+            Input::Replay(replay) => {
+                let mut outcome = Ok(());
+                let mut take = |record| {
+                    outcome = std::mem::replace(&mut outcome, Ok(()))
+                        .and_then(|()| rows.apply(table, &record));
+                };
+                replay.catch_up(&mut take).await?;
+                return outcome.and_then(|()| rows.save());
+            }
+        };
+
+        let began_ms = now_ms();
+        let is_due = checked.elapsed() >= CHECK_INTERVAL;
+        if is_due {
+            *checked = Instant::now();
+            let (topic_id, present) = partitions_of(client, &table.source.topic).await?;
+            if topic_id != rows.checkpoint.topic_id || present != *partitions {
+                return Err(Stop::Outdated);
+            }
+            rows.view.starts = list(client, partitions, OffsetSpec::Earliest).await?.into();
+        }
+
+        let mut ends = list(client, partitions, OffsetSpec::Latest).await?;
+        let mut has_read = false;
+        let mut asked = Instant::now();
+        while rows
+            .checkpoint
+            .positions
+            .iter()
+            .zip(&ends)
+            .any(|(position, end)| position < end)
+        {
+            has_read = true;
+            let Some(batch) = consumer.poll(POLL_TIMEOUT).await? else {
+                for (at, position) in partitions.iter().zip(&mut rows.checkpoint.positions) {
+                    *position = consumer.position(at).map_or(*position, |it| it.offset);
+                }
+                // A log that was truncated may never reach its earlier end.
+                if asked.elapsed() >= CHECK_INTERVAL {
+                    let present = list(client, partitions, OffsetSpec::Latest).await?;
+                    ends.iter_mut()
+                        .zip(present)
+                        .for_each(|(end, present)| *end = present.min(*end));
+                    asked = Instant::now();
+                }
+                continue;
+            };
+
+            for record in batch.into_records() {
+                rows.apply(table, &received(record?))?;
+            }
+            tokio::task::yield_now().await;
+        }
+
+        if !has_read && rows.checkpoint.positions != ends {
+            // The view has read more than the log has, or the last stable offset was listed a moment too early.
+            let present = list(client, partitions, OffsetSpec::Latest).await?;
+            if rows
+                .checkpoint
+                .positions
+                .iter()
+                .zip(&present)
+                .any(|(position, end)| position > end)
+            {
+                return Err(Stop::Outdated);
+            }
+        }
+
+        if has_read || is_due {
+            rows.checkpoint.complete_ms = began_ms;
+            rows.save()?;
+        }
+
+        // All partitions are read now. If no key is in two of them, tombstones hide nothing.
+        let drops_tombstones = rows.has_tombstones && !rows.checkpoint.has_strays;
+        if swept.0.elapsed() >= SWEEP_INTERVAL && (drops_tombstones || swept.1 != rows.view.starts)
+        {
+            *swept = (Instant::now(), Arc::clone(&rows.view.starts));
+            if drops_tombstones || swept.1.iter().any(|start| *start > 0) {
+                blocking(|| sweep(&rows.view, drops_tombstones))?;
+                rows.has_tombstones = false;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The rows of a view, with the changes that are not written yet.
+struct Rows {
+    view: Snapshot,
+    checkpoint: Checkpoint,
+    reader: SourceReader,
+    wait: Arc<RegistryWait>,
+    changes: BTreeMap<Bytes, Option<Bytes>>,
+    changed_bytes: usize,
+    budget: ChangeBudget,
+    /// Whether a tombstone was stored since the last sweep.
+    has_tombstones: bool,
+}
+
+impl Rows {
+    fn new(table: &Table, view: Snapshot, checkpoint: Checkpoint) -> Result<Self, Stop> {
+        let wait = RegistryWait::new(|waited| waited < REGISTRY_TIMEOUT, drop);
+        let reader = SourceReader::new(&table.source, &table.observer.host(&wait));
+        let reader = reader.map_err(|error| Stop::Failed(error.to_string()))?;
+        let budget = view.state.change_budget();
+        Ok(Self {
+            view,
+            checkpoint,
+            reader,
+            wait,
+            changes: BTreeMap::new(),
+            changed_bytes: 0,
+            budget,
+            has_tombstones: false,
+        })
+    }
+
+    fn apply(&mut self, table: &Table, received: &TopicRecord) -> Result<(), Stop> {
+        match self.reader.change(&received.record) {
+            Ok(Some(change)) => self.change(&change, received)?,
+            Ok(None) => {}
+            Err(error) => match self.wait.failure() {
+                Some(failure) => return Err(Stop::Failed(failure)),
+                None => report(table, received, error),
+            },
+        }
+
+        let partition = usize::try_from(received.partition).unwrap_or(usize::MAX);
+        if let Some(position) = self.checkpoint.positions.get_mut(partition) {
+            *position = received.record.offset + 1;
+        }
+
+        if self.budget.set(self.changed_bytes) {
+            self.save()
+        } else {
+            Ok(())
+        }
+    }
+
+    fn change(
+        &mut self,
+        change: &TableChange,
+        TopicRecord {
+            partition, record, ..
+        }: &TopicRecord,
+    ) -> Result<(), Stop> {
+        let window = record
+            .key
+            .as_ref()
+            .map_or(&[][..], |key| &key[change.partition_key.len()..]);
+        let key = layout::row_key(&change.key, window);
+        let usual = partition_for_key(
+            &change.partition_key,
+            self.checkpoint.positions.len().max(1),
+        );
+        self.checkpoint.has_strays |= usize::try_from(*partition) != Ok(usual);
+
+        if self.checkpoint.has_strays {
+            // Partitions have no order among each other, so the times decide.
+            let known = match self.changes.get(&key) {
+                Some(changed) => changed.clone(),
+                None => self.view.state.backend().get(&key)?,
+            };
+            if let Some((other, known)) = known
+                .and_then(layout::read_row)
+                .filter(|(other, _)| other != partition)
+            {
+                let is_hidden = known.timestamp > record.timestamp;
+                if window.is_empty() {
+                    self.note_hidden(&change.key, *partition, is_hidden.then_some(record));
+                    self.note_hidden(&change.key, other, (!is_hidden).then_some(&known));
+                }
+                if is_hidden {
+                    return Ok(());
+                }
+            }
+        }
+
+        let row = if change.is_deletion {
+            // An older row of the key may yet be read from another partition, so the time of the deletion stays.
+            let tombstone = InputRecord {
+                offset: record.offset,
+                timestamp: record.timestamp,
+                ..InputRecord::default()
+            };
+            self.has_tombstones = true;
+            layout::write_row(*partition, &tombstone)
+        } else {
+            layout::write_row(*partition, record)
+        };
+        self.changed_bytes += CHANGE_OVERHEAD + key.len() + row.len();
+        self.changes.insert(key, Some(row));
+        Ok(())
+    }
+
+    /// Notes the last record of a key in a partition, if it is hidden and no tombstone.
+    fn note_hidden(&mut self, key: &[u8], partition: i32, record: Option<&InputRecord>) {
+        let key = layout::hidden_key(key, partition);
+        let row = record
+            .filter(|record| record.value.is_some())
+            .map(|record| {
+                let offset = record.offset;
+                let key = record.key.clone();
+                layout::write_row(
+                    partition,
+                    &InputRecord {
+                        offset,
+                        key,
+                        ..InputRecord::default()
+                    },
+                )
+            });
+        self.changed_bytes += CHANGE_OVERHEAD + key.len() + row.as_ref().map_or(0, Bytes::len);
+        self.changes.insert(key, row);
+    }
+
+    fn save(&mut self) -> Result<(), Stop> {
+        let checkpoint = serde_json::to_vec(&self.checkpoint).unwrap_or_default();
+        let changes = std::mem::take(&mut self.changes);
+        let entries = [(layout::CHECKPOINT, Some(checkpoint.into()))]
+            .into_iter()
+            .chain(changes)
+            .collect();
+        self.changed_bytes = 0;
+        self.budget.set(0);
+        Ok(blocking(|| {
+            self.view.state.backend().write(WriteBatch {
+                cleared: Vec::new(),
+                entries,
+            })
+        })?)
+    }
+}
+
+/// Logs a record that is skipped. Its key keeps the row that it had, as in a persistent query.
+fn report(table: &Table, received: &TopicRecord, error: RecordError) {
+    let problem = match &error {
+        RecordError::Unreadable(target, _) => Problem::Deserialization {
+            target: *target,
+            topic: received.topic.to_string(),
+        },
+        _ => Problem::Processing,
+    };
+
+    let partition = TopicPartition::new(Arc::clone(&received.topic), received.partition);
+    let kind = ErrorKind::Deserialize;
+    let record = Some(&received.record);
+    let failed = FailedRecord {
+        kind,
+        node: "view",
+        partition: Some(&partition),
+        record,
+        error: &error.into(),
+    };
+    table.observer.report_record(problem, &failed);
+}
+
+/// Deletes the rows whose records the topic no longer has, and tombstones if they are not needed.
+fn sweep(view: &Snapshot, drops_tombstones: bool) -> Result<(), streams::BoxError> {
+    let backend = view.state.backend();
+    let mut from = layout::row_key(&[], &[]);
+    loop {
+        let rows = backend
+            .scan(from, layout::after(None), Order::Ascending)
+            .take(SWEEP_BATCH);
+        let mut rows = rows.collect::<Result<Vec<_>, _>>()?;
+        let next = if rows.len() == SWEEP_BATCH {
+            rows.pop()
+        } else {
+            None
+        };
+        let is_gone = |row: &Bytes| {
+            layout::read_row(row.clone()).is_some_and(|(at, it)| {
+                !view.has(at, it.offset) || (drops_tombstones && it.value.is_none())
+            })
+        };
+        let entries = rows
+            .into_iter()
+            .filter(|(_, row)| is_gone(row))
+            .map(|(key, _)| (key, None))
+            .collect();
+        backend.write(WriteBatch {
+            cleared: Vec::new(),
+            entries,
+        })?;
+
+        let Some((key, _)) = next else { return Ok(()) };
+        from = key;
+    }
+}
+
+async fn list(
+    client: &client::Cluster,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+) -> Result<Vec<i64>, Stop> {
+    Ok(offsets(client, partitions, spec)
+        .await?
+        .into_values()
+        .collect())
+}
+
+async fn deletions_kept_ms(client: &client::Cluster, topic: &str) -> u64 {
+    let options = DescribeConfigsOptions {
+        names: Some(["delete.retention.ms".to_owned()].into()),
+        ..Default::default()
+    };
+    let entries = Admin::new(client)
+        .describe_configs(&[Resource::Topic(topic.to_owned())], &options)
+        .await
+        .only();
+    entries
+        .ok()
+        .and_then(|entries| entries.first()?.value.as_ref()?.parse().ok())
+        .unwrap_or(DELETIONS_KEPT_MS)
+}
+
+fn now_ms() -> u64 {
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |since| {
+            u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+        })
+}
