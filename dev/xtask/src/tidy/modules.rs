@@ -1,8 +1,12 @@
 //! The modules of a large crate form layers, and no circle.
 //!
 //! The crate's `lib.rs` names its top modules in order, in a table whose first column is `layer`.
-//! A layer uses only those before it. Within a layer, no module reaches itself through others. A module and its children count as
-//! one; the layer's own file counts as one more. Tests may use everything.
+//! A layer uses only those before it. Within a layer, no module reaches itself through others. A
+//! module and its children count as one; the layer's own file counts as one more. Tests may use
+//! everything.
+//!
+//! A top module can be one type with its parts, and no group of modules. Its row then says
+//! `(each one module)` after the names, and its files may use each other.
 //!
 //! The rule reads paths, not types. So it refuses imports that would hide from it which module is used.
 
@@ -16,8 +20,17 @@ const LAYERED: &[&str] = &[
     "crates/server/broker/src/",
     "crates/app/cli/src/",
     "crates/connect/src/",
+    "crates/services/sql/src/",
     "crates/streams/src/",
 ];
+
+/// Marks a row of the table whose layers are not divided into modules.
+const ONE_MODULE: &str = "(each one module)";
+
+struct Layer<'a> {
+    name: &'a str,
+    is_one_module: bool,
+}
 
 /// The segments of a path from the crate's root.
 type Path<'a> = Vec<&'a str>;
@@ -44,18 +57,27 @@ pub(super) fn problems(files: &[(String, String)]) -> Vec<String> {
 }
 
 /// Returns the names in the first column of the table of layers.
-fn declared_layers(root: &str) -> Vec<&str> {
+fn declared_layers(root: &str) -> Vec<Layer<'_>> {
     let from_start = root
         .lines()
         .skip_while(|line| !line.starts_with("//! | layer |"));
     let cells = from_start.map_while(|line| line.strip_prefix("//! |")?.split('|').next());
-    cells
-        .flat_map(|cell| cell.split('`').skip(1).step_by(2))
-        .collect()
+
+    let mut layers = Vec::new();
+    for cell in cells {
+        let is_one_module = cell.contains(ONE_MODULE);
+        let names = cell.split('`').skip(1).step_by(2);
+        layers.extend(names.map(|name| Layer {
+            name,
+            is_one_module,
+        }));
+    }
+    layers
 }
 
-fn crate_problems(folder: &str, layers: &[&str], files: &[(String, String)]) -> Vec<String> {
-    let rank = |path: &[&str]| layers.iter().position(|layer| path.first() == Some(layer));
+fn crate_problems(folder: &str, layers: &[Layer<'_>], files: &[(String, String)]) -> Vec<String> {
+    let names: Vec<_> = layers.iter().map(|layer| layer.name).collect();
+    let rank = |path: &[&str]| names.iter().position(|name| path.first() == Some(name));
     let mut sources: Vec<_> = files
         .iter()
         .filter_map(|(file, text)| Source::read(folder, file, text))
@@ -85,7 +107,7 @@ fn crate_problems(folder: &str, layers: &[&str], files: &[(String, String)]) -> 
         let Some(layer) = rank(module) else {
             problems.insert(format!(
                 "{file}: is in no layer; move it into one of {}",
-                layers.join(", ")
+                names.join(", ")
             ));
             continue;
         };
@@ -97,6 +119,10 @@ fn crate_problems(folder: &str, layers: &[&str], files: &[(String, String)]) -> 
                 .map_or(path, |path| *path);
             let from = unit(module, &modules);
             let to = unit(path, &modules);
+            if layers[layer].is_one_module && path[0] == module[0] {
+                continue;
+            }
+
             let hides_modules =
                 path[0] == "*" || path[0] == module[0] && matches!(path[1..], [] | ["*"]);
 

@@ -140,3 +140,23 @@ fn a_circle_in_the_real_broker_is_found() {
             .any(|problem| problem.contains("circle"))
     );
 }
+
+#[test]
+fn the_files_of_a_layer_that_is_one_module_may_use_each_other_but_no_later_layer() {
+    let files = [
+        (
+            "lib",
+            "//! | layer |\n//! | `engine` (each one module) |\n//! | `server` |",
+        ),
+        ("engine", "mod apply; use apply::Action;"),
+        (
+            "engine/apply",
+            "use super::Engine; use crate::server::Server;",
+        ),
+    ];
+    let files = files.map(|(name, text)| (format!("{SOURCES}{name}.rs"), text.to_owned()));
+
+    let found = problems(&files);
+    assert_eq!(found.len(), 1, "{found:#?}");
+    assert!(found[0].contains("`engine` uses `server`"), "{found:#?}");
+}
