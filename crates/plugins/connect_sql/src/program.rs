@@ -166,15 +166,10 @@ impl Computation {
             }
         }
 
-        let program =
-            compile(expression, &Scope::new(&columns, &rules.functions)).map_err(|error| {
-                let is_unknown = error.message.starts_with("Unknown column");
-                invalid(setting)(if is_unknown {
-                    error.advise(&known_fields(record))
-                } else {
-                    error
-                })
-            })?;
+        let hint = known_fields(record);
+        let scope = Scope::new(&columns, &rules.functions).with_unknown_column_hint(&hint);
+        let program = compile(expression, &scope).map_err(invalid(setting))?;
+
         Ok(Self {
             setting,
             columns,

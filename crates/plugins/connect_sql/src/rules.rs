@@ -57,10 +57,13 @@ pub(crate) struct Rules {
 pub(crate) fn located(error: &text::Error) -> String {
     let Position { line, column } = error.at;
     let text = error.to_string().replace('\n', " ");
-    if line == 0 || text.starts_with("line ") {
+    let position = format!("line {line}:{column}: ");
+
+    // Line 0 stands for an unknown position. A known one is shown once.
+    if line == 0 || text.starts_with(&position) {
         text
     } else {
-        format!("line {line}:{column}: {text}")
+        format!("{position}{text}")
     }
 }
 

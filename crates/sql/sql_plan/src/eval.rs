@@ -81,6 +81,11 @@ pub struct LogEntry {
 }
 
 impl LogEntry {
+    /// Whether the expressions of the row have exceeded their memory budget.
+    pub fn is_over_budget(&self) -> bool {
+        self.cause == OVER_BUDGET
+    }
+
     /// Returns the error if it is [fatal](RowError::fatal).
     pub fn fatal_error(&self) -> Option<RowError> {
         self.cause

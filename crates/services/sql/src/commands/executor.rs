@@ -111,7 +111,7 @@ impl Executor {
                 Outcome::Response(mut response) => {
                     access.hide_items(&mut response).await?;
                     self.statistics.add_statistics(access, &mut response).await;
-                    Box::pin(access.hide_errors(&mut response)).await?;
+                    Box::pin(self.statistics.hide_errors(access, &mut response)).await?;
                     Some(StatementResponse::new(&parsed.text, response))
                 }
                 Outcome::SessionChanged => None,

@@ -119,10 +119,13 @@ impl Entrance {
                 content: self.selects.forward_rows(access, schema, items),
                 warnings,
             }),
-            Err(error) => match explanation(text, &refusal.message, &error) {
-                Some(message) => Err(Failure { message, ..refusal }),
-                None => Err(refusal),
-            },
+            Err(error) => {
+                let engine = self.engine.current();
+                match explanation(&engine, text, session, &refusal.message, &error) {
+                    Some(message) => Err(Failure { message, ..refusal }),
+                    None => Err(refusal),
+                }
+            }
         }
     }
 
@@ -142,13 +145,13 @@ impl Entrance {
             access,
             statement,
             session,
-            AdHocPurpose::Check(engine),
+            AdHocPurpose::Check(Arc::clone(&engine)),
             Warnings::default(),
         ))
         .await;
         planned.map(drop).map_err(|error| {
             Some((
-                explanation(statement, refusal, &error)?,
+                explanation(&engine, statement, session, refusal, &error)?,
                 error.offset().unwrap_or(0),
             ))
         })

@@ -1,30 +1,48 @@
 //! Chooses the message for a query that both dialects refuse.
-use crate::{adhoc::http_query::with_hint, request::statement::offset_of, text};
+use crate::{
+    adhoc::http_query::with_hint,
+    engine::{Engine, Session},
+    request::statement::offset_of,
+    text,
+};
 use query::{Error, SqlState};
 
 /// Returns the message for a query that both dialects refuse, or `None` if the engine's says all.
-pub(crate) fn explanation(statement: &str, refusal: &str, error: &Error) -> Option<String> {
+///
+/// `refusal` is the message of the engine, and `error` is that of the ad-hoc query.
+pub(super) fn explanation(
+    engine: &Engine,
+    statement: &str,
+    session: &Session,
+    refusal: &str,
+    error: &Error,
+) -> Option<String> {
     let is_syntax = error.code() == SqlState::SYNTAX_ERROR;
+    let lacks_backticks = || {
+        let substituted = engine.substitute(statement, session);
+        substituted.is_ok_and(|text| text::lacks_backticks(&text))
+    };
+
     match text::parse(statement) {
         // The parser that got further has the dialect that was meant.
         Err(unreadable) if is_syntax && error.offset() <= offset_of(&unreadable, statement) => None,
         // The engine knows that `shop.notes` is probably a topic.
-        Err(_) if error.code() == SqlState::UNDEFINED_TABLE && refusal.contains("backticks") => {
-            None
-        }
+        Err(_) if error.code() == SqlState::UNDEFINED_TABLE && lacks_backticks() => None,
         Err(_) => Some(with_hint(error)),
-        Ok(_) => {
-            let name = error
-                .message()
-                .split('"')
-                .nth(1)
-                .or_else(|| error.message().strip_prefix("function ")?.split('(').next());
-            let mut words =
-                refusal.split(|it: char| it.is_whitespace() || "'`\".,:()".contains(it));
-            let has_same_cause = refusal.contains(error.message())
-                || name.is_some_and(|name| words.any(|it| it.eq_ignore_ascii_case(name)));
-            (!is_syntax && !has_same_cause)
-                .then(|| format!("{refusal}\nAs an ad-hoc query: {}", with_hint(error)))
-        }
+        Ok(_) if is_syntax || repeats(error.message(), refusal) => None,
+        Ok(_) => Some(format!(
+            "{refusal}\nAs an ad-hoc query: {}",
+            with_hint(error)
+        )),
     }
+}
+
+/// Whether a message would tell the reader nothing new: the refusal has its text, or the name that it is about.
+fn repeats(message: &str, refusal: &str) -> bool {
+    let quoted_name = message.split('"').nth(1);
+    let name = quoted_name.or_else(|| message.strip_prefix("function ")?.split('(').next());
+    let mut words = refusal.split(|it: char| it.is_whitespace() || "'`\".,:()".contains(it));
+
+    refusal.contains(message)
+        || name.is_some_and(|name| words.any(|word| word.eq_ignore_ascii_case(name)))
 }

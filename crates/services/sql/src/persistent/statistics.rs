@@ -10,6 +10,7 @@ use crate::{
         PartitionOffsets, QueryDescription, QueryOffsets, QuerySummary, Response,
         SourceDescription, Statistic,
     },
+    request::failure::Failure,
     rights::access::Access,
     runtime::observer::Observer,
     topology::Tally,
@@ -63,6 +64,23 @@ impl Statistics {
                 }
             }
         }
+    }
+
+    /// The error of a query can quote a record, so only those see it who may read its sources.
+    pub(crate) async fn hide_errors(
+        &self,
+        access: &Access,
+        response: &mut Response,
+    ) -> Result<(), Failure> {
+        for (id, error) in response.query_errors() {
+            let observer = self.queries.observer(id);
+            let is_owner_refusal = observer.is_some_and(|it| it.is_owner_refusal(error));
+
+            if !is_owner_refusal && !access.may_read_stores(id).await? {
+                "[hidden]; the reason needs Read on the sources of the query".clone_into(error);
+            }
+        }
+        Ok(())
     }
 
     fn add_notices(&self, query: &mut QueryDescription) {

@@ -1,6 +1,6 @@
 //! What becomes of the rows of a query on their way to the client: the last one of each key, ORDER BY and LIMIT.
 use crate::{
-    cluster::interface::ClusterError,
+    cluster::interface::{ClusterError, explain},
     eval::{OVER_BUDGET, memory_of},
     plan::Sorting,
     request::reply::Item,
@@ -29,7 +29,22 @@ pub(super) enum Stop {
     /// The client has gone.
     Disconnected,
     LimitReached,
+    /// A record could not be processed, and the settings do not let the query skip it.
+    BadRecord(String),
     Failed(String),
+}
+
+impl From<streams::Error> for Stop {
+    fn from(error: streams::Error) -> Self {
+        let reason = explain(&error);
+        match error {
+            streams::Error::Record {
+                kind: streams::ErrorKind::Process,
+                ..
+            } => Self::BadRecord(reason),
+            _ => Self::Failed(reason),
+        }
+    }
 }
 
 impl From<ClusterError> for Stop {

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     cluster::{
-        interface::{Read, Reader, TopicRecord, explain},
+        interface::{Read, Reader, TopicRecord},
         ordered::WatermarkGate,
         shared_readers::SharedRecord,
     },
@@ -252,7 +252,7 @@ impl Run {
     }
 
     async fn hand_over(&mut self, outcome: Result<(), streams::Error>) -> Result<(), Stop> {
-        outcome.map_err(|error| Stop::Failed(explain(&error)))?;
+        outcome?;
         self.results.check_budget()?;
         let mut produced = std::mem::take(&mut *self.produced.lock());
         if produced.is_incomplete {

@@ -2,7 +2,7 @@
 //!
 //! Statements run with the server's own Kafka user. So each is checked after it is planned, when its topics are known, and before
 //! anything is read or changed.
-use super::{owner::STOPPED, required};
+use super::required;
 use crate::{
     context::catalog::SharedEngine,
     engine::{Outcome, Response},
@@ -116,16 +116,6 @@ impl Access {
                 == 0
         });
         required::retain_items(response, || visible.next() == Some(true));
-        Ok(())
-    }
-
-    /// The error of a query can quote a record, so only those see it who may read its sources.
-    pub(crate) async fn hide_errors(&self, response: &mut Response) -> Result<(), Failure> {
-        for (id, error) in response.query_errors() {
-            if !error.starts_with(STOPPED) && !self.may_read_stores(id).await? {
-                "[hidden]; the reason needs Read on the sources of the query".clone_into(error);
-            }
-        }
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 use web::{Judgement, Owner, Owners, Right};
 
 /// Begins the error of a query that may not run. It quotes no record.
-pub(crate) const STOPPED: &str = "stopped until its owner's rights are confirmed";
+const STOPPED: &str = "stopped until its owner's rights are confirmed";
 
 /// The rights of one query. Without an owner, it has those of the server.
 pub(crate) struct OwnerRights {

@@ -8,10 +8,10 @@ use super::{
 };
 use crate::{
     eval::{LogEntry, OVER_BUDGET},
-    rights::owner::STOPPED,
     text::without_literals,
     topology::{Host, MisplacedKey, RecordError, RowCounts, Tally, Target, TopicTallies},
 };
+use parking_lot::Mutex;
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
@@ -31,6 +31,8 @@ pub(crate) struct Observer {
     /// Whether a record has stopped the query, so that its error can quote one.
     has_failed_record: AtomicBool,
     is_over_budget: AtomicBool,
+    /// The latest error that came from the check of the owner's rights.
+    owner_refusal: Mutex<Option<String>>,
     pub rows: Arc<RowCounts>,
     /// Records that were skipped because they cannot be read.
     pub unreadable: TopicTallies,
@@ -65,6 +67,7 @@ impl Observer {
             hides_values,
             has_failed_record: AtomicBool::new(false),
             is_over_budget: AtomicBool::new(false),
+            owner_refusal: Mutex::default(),
             rows,
             unreadable,
             failed,
@@ -79,7 +82,8 @@ impl Observer {
     pub(crate) fn host(self: &Arc<Self>, wait: &Arc<RegistryWait>) -> Arc<Host> {
         let clock = Arc::clone(&self.host);
         let observer = Arc::clone(self);
-        let log = move |entry| {
+        let log = move |entry: LogEntry| {
+            let is_over_budget = entry.is_over_budget();
             let LogEntry { message, cause } = if observer.hides_values {
                 without_values(&entry)
             } else {
@@ -88,7 +92,7 @@ impl Observer {
             observer.failed_expressions.add((observer.host.now)());
             observer
                 .is_over_budget
-                .fetch_or(cause == OVER_BUDGET, Ordering::Relaxed);
+                .fetch_or(is_over_budget, Ordering::Relaxed);
             observer.report(Entry {
                 problem: Problem::Processing,
                 message,
@@ -250,10 +254,20 @@ impl Observer {
         });
     }
 
+    /// Notes that this error comes from the check of the owner's rights. Call it before the error is reported.
+    pub(crate) fn note_owner_refusal(&self, error: &str) {
+        *self.owner_refusal.lock() = Some(error.to_owned());
+    }
+
+    /// Whether an error of the query is the noted one, and therefore quotes no record.
+    pub(crate) fn is_owner_refusal(&self, error: &str) -> bool {
+        self.owner_refusal.lock().as_deref() == Some(error)
+    }
+
     /// Returns what a log may show of the query's error.
     pub(crate) fn loggable<'a>(&self, error: &'a str) -> &'a str {
         let can_quote =
-            self.has_failed_record.load(Ordering::Relaxed) && !error.starts_with(STOPPED);
+            self.has_failed_record.load(Ordering::Relaxed) && !self.is_owner_refusal(error);
         if self.hides_values && can_quote {
             "[hidden]; SHOW QUERIES has the reason"
         } else {
@@ -298,14 +312,15 @@ impl Observer {
 }
 
 /// Keeps which expression has failed, without its literals.
-fn without_values(LogEntry { message, cause }: &LogEntry) -> LogEntry {
+fn without_values(entry: &LogEntry) -> LogEntry {
+    let LogEntry { message, cause } = entry;
     let what = without_literals(
         message
             .strip_suffix(cause.as_str())
             .unwrap_or(message)
             .trim_end_matches([':', ' ']),
     );
-    let cause = if cause == OVER_BUDGET {
+    let cause = if entry.is_over_budget() {
         OVER_BUDGET
     } else {
         HIDDEN

@@ -2,11 +2,25 @@
 use crate::{
     commands::log::CommandLog,
     context::{catalog::SharedEngine, environment::Environment},
-    engine::CommandId,
+    engine::{CommandId, Topics},
 };
+use serde::Serialize;
 use serde_json::{Value, json};
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
+
+/// How long a health check waits for the cluster.
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "UPPERCASE")]
+enum ServerState {
+    /// It is still replaying the command topic.
+    Starting,
+    Ready,
+    /// It cannot learn of new commands.
+    Degraded,
+}
 
 /// Answers `/info`, `/status` and `/healthcheck`.
 pub(crate) struct ServerInfo {
@@ -49,23 +63,38 @@ impl ServerInfo {
 
     /// Returns whether the server is healthy, and the response of `/healthcheck`.
     pub(crate) async fn health(&self) -> (bool, Value) {
-        let topics = timeout(Duration::from_secs(5), self.environment.cluster.topics()).await;
-        let kafka = matches!(topics, Ok(Ok(_)));
-        let is_deleted = matches!((&topics, self.commands.topic()), (Ok(Ok(all)), Some(name)) if !all.contains_key(name));
-        let state = match self.commands.is_ready() {
-            _ if is_deleted || self.commands.check_command_reader().is_err() => "DEGRADED",
-            true => "READY",
-            false => "STARTING",
-        };
-        let commands = state == "READY";
-        let healthy = kafka && commands;
-        let part = |is_healthy: bool| json!({ "isHealthy": is_healthy });
-        let details = json!({
-            "metastore": part(true), "kafka": part(kafka), "commandRunner": part(commands),
+        let topics = timeout(CLUSTER_TIMEOUT, self.environment.cluster.topics()).await;
+        let topics = topics.ok().and_then(Result::ok);
+        let state = self.state(topics.as_ref());
+
+        let reaches_kafka = topics.is_some();
+        let follows_commands = state == ServerState::Ready;
+        let is_healthy = reaches_kafka && follows_commands;
+
+        let response = json!({
+            "isHealthy": is_healthy,
+            "details": {
+                "metastore": { "isHealthy": true },
+                "kafka": { "isHealthy": reaches_kafka },
+                "commandRunner": { "isHealthy": follows_commands },
+            },
+            "serverState": state,
         });
-        (
-            healthy,
-            json!({ "isHealthy": healthy, "details": details, "serverState": state }),
-        )
+        (is_healthy, response)
+    }
+
+    /// `topics` is `None` if the cluster has not listed them.
+    fn state(&self, topics: Option<&Topics>) -> ServerState {
+        let is_topic_deleted = topics
+            .zip(self.commands.topic())
+            .is_some_and(|(topics, name)| !topics.contains_key(name));
+
+        if is_topic_deleted || self.commands.check_command_reader().is_err() {
+            ServerState::Degraded
+        } else if self.commands.is_ready() {
+            ServerState::Ready
+        } else {
+            ServerState::Starting
+        }
     }
 }

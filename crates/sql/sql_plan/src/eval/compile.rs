@@ -121,6 +121,8 @@ pub struct Scope<'a> {
     steps: Arc<AtomicUsize>,
     /// What ksqlDB writes before the error of an unsupported CAST in this clause.
     cast_error_prefix: &'static str,
+    /// The hint for an unknown column that resembles no known one.
+    unknown_column_hint: Option<&'a str>,
 }
 
 impl<'a> Scope<'a> {
@@ -133,6 +135,16 @@ impl<'a> Scope<'a> {
             parameters: Vec::new(),
             steps: Arc::default(),
             cast_error_prefix: "",
+            unknown_column_hint: None,
+        }
+    }
+
+    /// Sets the hint for an unknown column that resembles no known one.
+    #[must_use]
+    pub fn with_unknown_column_hint(self, hint: &'a str) -> Self {
+        Self {
+            unknown_column_hint: Some(hint),
+            ..self
         }
     }
 
@@ -293,7 +305,8 @@ fn column(source: Option<&str>, name: &str, at: Location, scope: &Scope<'_>) -> 
         let near = nearest(name, known);
         return Err(Error::new(format!("Unknown column {full}."))
             .at(at)
-            .suggest(near));
+            .suggest(near)
+            .hint(scope.unknown_column_hint.map(str::to_owned)));
     };
 
     let kind = Some(scope.columns[place].kind.clone());

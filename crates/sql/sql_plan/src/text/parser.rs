@@ -11,7 +11,7 @@ use super::{
     unsupported,
 };
 use base::ColdSort;
-use std::collections::HashSet;
+use std::{cell::Cell, collections::HashSet};
 
 /// How deep brackets, types and statements may be nested: each level takes room on the stack.
 const MAX_DEPTH: usize = 100;
@@ -49,6 +49,8 @@ pub(super) struct Parser<'a> {
     pub(super) relations: usize,
     /// How much text has replaced names from WITH.
     pub(super) replaced_bytes: usize,
+    /// Whether the syntax error is a name that must be written in backticks.
+    pub(super) lacks_backticks: Cell<bool>,
 }
 
 impl<'a> Parser<'a> {
@@ -114,6 +116,7 @@ impl<'a> Parser<'a> {
             named_queries: Vec::new(),
             relations: 0,
             replaced_bytes: 0,
+            lacks_backticks: Cell::new(false),
         }
     }
 
@@ -300,6 +303,7 @@ impl<'a> Parser<'a> {
             "\"{word}\" is a reserved keyword and it can't be used as an identifier. You can use it as an identifier by \
              escaping it as '{word}' "
         );
+        self.lacks_backticks.set(true);
         Err(self.syntax_error(&detail).advise(&format!(
             "Write `{}` in backticks.",
             word.to_ascii_uppercase()
@@ -469,6 +473,7 @@ impl<'a> Parser<'a> {
         if (token.text.starts_with(['-', '.']) && is_behind_source(2))
             || (token.text.starts_with('\'') && is_behind_source(1))
         {
+            self.lacks_backticks.set(true);
             return Some("Write the name in backticks, as in `my-topic`.".to_owned());
         }
 

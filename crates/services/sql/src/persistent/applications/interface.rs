@@ -1,6 +1,6 @@
 //! What the server needs of whatever runs its persistent queries.
 use super::{Applications, Instance};
-use crate::{cluster::interface::BoxFuture, plan::QueryPlan};
+use crate::{cluster::interface::BoxFuture, plan::QueryPlan, runtime::observer::Observer};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 /// A query has started to run well, or has failed.
@@ -38,6 +38,11 @@ pub trait Queries: fmt::Debug + Send + Sync + 'static {
 }
 
 impl dyn Queries {
+    /// Returns what a query has done on this server, if it runs as a Streams application.
+    pub(crate) fn observer(&self, id: &str) -> Option<Arc<Observer>> {
+        self.applications()?.observer(id)
+    }
+
     /// Returns the Streams applications that run on this server.
     pub(crate) fn instances(&self) -> Vec<Arc<Instance>> {
         self.applications()

@@ -174,6 +174,7 @@ impl RunningQuery {
                 allowed = self.rights.check_start() => allowed,
             };
             if let Err(error) = allowed {
+                self.observer.note_owner_refusal(&error);
                 self.set_phase(Phase::Down);
                 self.shared.report(&self.plan.query_id, Some(error));
                 let _ = tokio::time::timeout(web::Owners::INTERVAL, targets.changed()).await;

@@ -175,16 +175,14 @@ impl TransientQueries {
             let _permit = permit;
             let end = run.until_end(records, scope).await;
             if let Some(timing) = timing {
-                timing.finish(!matches!(end, Err(Stop::Failed(_))));
+                timing.finish(!matches!(end, Err(Stop::BadRecord(_) | Stop::Failed(_))));
             }
 
             let item = match end {
-                Err(Stop::Failed(reason))
-                    if is_inferred && reason.contains("could not process a record") =>
-                {
-                    Item::Failed(format!("{reason}.\n{}", HOW_TO_SKIP))
+                Err(Stop::BadRecord(reason)) if is_inferred => {
+                    Item::Failed(format!("{reason}.\n{HOW_TO_SKIP}"))
                 }
-                Err(Stop::Failed(reason)) => Item::Failed(reason),
+                Err(Stop::BadRecord(reason) | Stop::Failed(reason)) => Item::Failed(reason),
                 // ksqlDB says nothing more when it has sent the rows of a table.
                 _ if scope == Scope::Latest && !needs_final_item => return,
                 Ok(()) => Item::Final("Query Completed"),
