@@ -41,6 +41,7 @@ impl Batch {
     }
 }
 
+/// Reads an uncompressed batch. Keys and values share its buffer.
 fn read_directly(batch: &FetchedBatch, end: i64) -> Result<NextRecord> {
     let at = batch.at.clone();
     let base_offset = batch.batch().base_offset.0;
@@ -50,6 +51,7 @@ fn read_directly(batch: &FetchedBatch, end: i64) -> Result<NextRecord> {
             format!("cannot read the batch at offset {base_offset} of {at}: {error}"),
         )
     };
+    // A fetch returns whole batches, so this one can begin before the wanted offset.
     let first = batch
         .records()
         .next()
@@ -64,7 +66,8 @@ fn read_directly(batch: &FetchedBatch, end: i64) -> Result<NextRecord> {
                 Some(Ok(ref record)) if record.offset.0 < first => {}
                 Some(Ok(ref mut record)) if record.offset.0 < end => {
                     let share = |part: &[u8]| records.share(part);
-                    (into.offset, into.timestamp) = (record.offset.0, record.timestamp);
+                    into.offset = record.offset.0;
+                    into.timestamp = record.timestamp;
                     into.key = record.key.map(share);
                     into.value = record.value.map(share);
                     if !record.headers.is_empty() {

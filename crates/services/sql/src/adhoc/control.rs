@@ -78,19 +78,18 @@ impl Control {
         limits: &AdHocLimits,
         has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
     ) -> Arc<Self> {
-        let (is_canceled, stop_reason, turn, skipped) = Default::default();
         let runtime = Handle::current();
         let timers = Mutex::new(Timers::start(None));
         let turns = Arc::clone(&limits.turns);
         Arc::new(Self {
             runtime,
-            is_canceled,
-            stop_reason,
+            is_canceled: AtomicBool::default(),
+            stop_reason: OnceLock::default(),
             has_client_left,
             timers,
             turns,
-            turn,
-            skipped,
+            turn: Mutex::default(),
+            skipped: Mutex::default(),
         })
     }
 

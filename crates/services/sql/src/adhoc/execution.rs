@@ -16,7 +16,10 @@ use crate::{
     engine::{Engine, Session},
     functions::Functions,
     request::failure::Failure,
-    rights::{access::Access, user_limits::Activity},
+    rights::{
+        access::Access,
+        user_limits::{Activity, QueryPermit},
+    },
     runtime::row_memory::Reservation,
     text::{SourceKind, quoted},
     topology::random_seed,
@@ -34,7 +37,6 @@ use std::{
     },
     time::Duration,
 };
-use tokio::sync::OwnedSemaphorePermit;
 use view_scan::ViewScan;
 use web::Operation::{Describe, Read, Write};
 
@@ -58,7 +60,7 @@ struct Admission {
     /// By topic. All scans of a stream end at the same offsets.
     ends: BTreeMap<String, TopicEnds>,
     rights: RightsWatch,
-    _permits: [Option<OwnedSemaphorePermit>; 2],
+    _permits: QueryPermit,
 }
 
 impl Execution {
@@ -77,7 +79,6 @@ impl Execution {
             .wait(ready)?
             .map_err(|failure| error_of(&access, &failure))?;
 
-        let (resolved, admission, read_bytes, memory) = Default::default();
         Ok(Self {
             engine: adhoc.engine.current(),
             adhoc,
@@ -85,10 +86,10 @@ impl Execution {
             session,
             control,
             http_session: None,
-            resolved,
-            admission,
-            read_bytes,
-            memory,
+            resolved: Mutex::default(),
+            admission: OnceLock::default(),
+            read_bytes: AtomicU64::default(),
+            memory: Mutex::default(),
         })
     }
 
@@ -164,6 +165,7 @@ impl Execution {
         }
     }
 
+    /// Finds a stream, table or view, or else a topic. What the caller may not see does not exist.
     fn resolve(&self, name: &str) -> Result<Option<Arc<SourceTable>>> {
         let find = |engine: &Arc<Engine>| {
             let tables = self.adhoc.adhoc_tables.of(engine);
@@ -197,6 +199,7 @@ impl Execution {
         Arc::clone(&self.resolved.lock()[&table.name])
     }
 
+    /// Checks rights and limits, and fixes the offsets at which the scans of streams end.
     async fn admit(&self, tables: &[Arc<SourceTable>]) -> Result<Admission, Failure> {
         let mut ends = BTreeMap::new();
         self.access
@@ -239,14 +242,10 @@ impl Database for Execution {
         let Some(found) = self.resolve(name)? else {
             return Ok(None);
         };
-        Ok(Some(Arc::clone(
-            &self
-                .resolved
-                .lock()
-                .entry(found.table.name.clone())
-                .or_insert(found)
-                .table,
-        )))
+
+        let mut resolved = self.resolved.lock();
+        let known = resolved.entry(found.table.name.clone()).or_insert(found);
+        Ok(Some(Arc::clone(&known.table)))
     }
 
     fn is_folded(&self, name: &str) -> bool {
@@ -274,14 +273,14 @@ impl Database for Execution {
                 ..
             } = &**found;
 
-            let [may_describe, may_read, may_write] = [(); 3].map(|()| {
-                granted
-                    .by_ref()
-                    .take(topics.len())
-                    .filter(|has| !has)
-                    .count()
-                    == 0
-            });
+            // The answers come in the order of `rights`: one for each operation and topic.
+            let mut has_next_right = || {
+                let answers = granted.by_ref().take(topics.len());
+                answers.filter(|has| !has).count() == 0
+            };
+            let may_describe = has_next_right();
+            let may_read = has_next_right();
+            let may_write = has_next_right();
 
             let (noun, unlisted) = match (origin, source.kind) {
                 (Origin::View, _) => ("View", 0),

@@ -77,15 +77,15 @@ pub(crate) async fn start_adhoc(
             format!("cannot start a thread: {error}"),
         )
     })?;
-    Ok((
-        start.await.map_err(|_| {
-            Error::new(
-                codes::SYSTEM_ERROR,
-                "the query has failed; the server's log says why",
-            )
-        })??,
-        items,
-    ))
+
+    // The sender is dropped unused only if the thread has panicked.
+    let schema = start.await.map_err(|_| {
+        Error::new(
+            codes::SYSTEM_ERROR,
+            "the query has failed; the server's log says why",
+        )
+    })??;
+    Ok((schema, items))
 }
 
 struct HttpQuery {
@@ -137,6 +137,7 @@ impl HttpQuery {
 
         let user = self.access.user_name();
         let now_micros = self.adhoc.environment.now().saturating_mul(1000);
+        // Clients expect a positive number, so it has 31 random bits.
         let process_id = (random_seed() >> 33) as i32;
         let state = Arc::new(SessionState::new(
             user.as_deref().unwrap_or(DATABASE),
@@ -189,6 +190,7 @@ impl HttpQuery {
             }
 
             if bytes > LARGE_ROW_BYTES {
+                // The channel counts rows and not bytes, so a large row waits until it is empty.
                 drop(
                     self.control
                         .wait(self.sender.reserve_many(MAX_BUFFERED_ROWS))?,

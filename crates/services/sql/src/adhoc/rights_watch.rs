@@ -18,23 +18,40 @@ use web::Denial;
 const SPAWN_DELAY: Duration = Duration::from_millis(100);
 
 /// Watches the rights of a caller until it is dropped.
-pub(crate) struct RightsWatch(Option<(Arc<DelayedTask>, Arc<OnceLock<Denial>>)>);
+pub(crate) struct RightsWatch {
+    /// `None` for a caller who has every right.
+    watch: Option<Watch>,
+}
+
+struct Watch {
+    _task: Arc<DelayedTask>,
+    /// Set by the task when the caller has lost a right.
+    denial: Arc<OnceLock<Denial>>,
+}
 
 impl RightsWatch {
     pub(crate) fn start(tasks: &DelayedTasks, access: &Access) -> Self {
-        Self((!access.caller.is_unrestricted()).then(|| {
-            let denial = Arc::new(OnceLock::new());
-            let caller = access.caller.clone();
-            let found = Arc::clone(&denial);
-            let watch = Box::pin(async move { drop(found.set(caller.revoked().await)) });
-            (tasks.start(watch), denial)
-        }))
+        if access.caller.is_unrestricted() {
+            return Self { watch: None };
+        }
+
+        let denial = Arc::new(OnceLock::new());
+        let caller = access.caller.clone();
+        let found = Arc::clone(&denial);
+        let watch = Box::pin(async move { drop(found.set(caller.revoked().await)) });
+
+        Self {
+            watch: Some(Watch {
+                _task: tasks.start(watch),
+                denial,
+            }),
+        }
     }
 
     pub(crate) fn check(&self) -> Result<()> {
-        self.0
+        self.watch
             .as_ref()
-            .and_then(|(_, denial)| denial.get())
+            .and_then(|watch| watch.denial.get())
             .map_or(Ok(()), |denial| Err(denied(denial)))
     }
 }

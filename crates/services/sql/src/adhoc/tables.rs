@@ -88,6 +88,7 @@ impl SourceTable {
                 .position(|it| it.name == *name)
                 .expect("a record has all these columns");
             let kind = processing[index].kind.clone();
+            // After the declared columns come the bounds of the window, if any, and ROWTIME.
             let is_time = (declared..=visible).contains(&number);
             let column = column_of(&shown, if is_time { &SqlType::Timestamp } else { &kind });
             columns.push(Column {
@@ -142,7 +143,8 @@ impl SourceTable {
                 &source.formats.value_format
             };
             if info.format == Format::Json && Type::of(&column.kind).0 == Type::Jsonb {
-                (column.kind, field.is_json) = (SqlType::String, true);
+                column.kind = SqlType::String;
+                field.is_json = true;
             }
         }
         topic
@@ -294,12 +296,7 @@ impl AdHocTables {
         let topic =
             topic_named(name, &topics).or_else(|| topic_named(&name.to_ascii_uppercase(), &topics));
         let Some(topic) = topic else { return Ok(None) };
-        if access
-            .caller
-            .has(&[web::Operation::Read.on_topic(topic)])
-            .await?
-            != [true]
-        {
+        if !access.may_read_topic(topic).await? {
             return Ok(None);
         }
 

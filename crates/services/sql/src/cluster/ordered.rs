@@ -79,11 +79,20 @@ impl WatermarkGate {
     }
 }
 
-/// Begins to read. Nothing is missed that is written after this call. With `until_end`, nothing is read that is.
+/// How far a query reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Extent {
+    /// Up to the offsets that the partitions have when the reader is opened.
+    UntilEnd,
+    /// Also every record that is written after that.
+    Endless,
+}
+
+/// Begins to read. The end offsets are known when this returns, so an endless reader misses no later record.
 pub(crate) async fn read(
     cluster: &Arc<dyn Cluster>,
     mut inputs: Vec<Input>,
-    until_end: bool,
+    extent: Extent,
     buffer_bytes: usize,
     gate: Option<WatermarkGate>,
 ) -> Result<Reader, ClusterError> {
@@ -92,34 +101,7 @@ pub(crate) async fn read(
     };
     inputs.cold_sort_by_key(|input| !input.is_table);
 
-    let mut all = Vec::new();
-    for (index, input) in inputs.iter().enumerate() {
-        all.extend(
-            partitions_of(client, &input.topic)
-                .await?
-                .1
-                .into_iter()
-                .map(|at| (at, index)),
-        );
-    }
-
-    let ends = offsets(
-        client,
-        &all.iter().map(|(at, _)| at.clone()).collect::<Vec<_>>(),
-        OffsetSpec::Latest,
-    )
-    .await?;
-    let partitions: Vec<Partition> = all
-        .into_iter()
-        .map(|(at, input)| Partition {
-            end: ends.get(&at).copied().unwrap_or(0),
-            at,
-            input,
-            is_paused: false,
-            batches: VecDeque::new(),
-        })
-        .collect();
-
+    let partitions = partitions_with_ends(client, &inputs).await?;
     let start = |partition: &Partition| match inputs[partition.input].from {
         StartAt::Beginning => (partition.at.clone(), Start::Earliest),
         StartAt::End => (partition.at.clone(), Start::Offset(partition.end)),
@@ -139,7 +121,7 @@ pub(crate) async fn read(
         consumer,
         inputs,
         partitions,
-        until_end,
+        until_end: extent == Extent::UntilEnd,
         history: 0,
         buffer_bytes,
         gate,
@@ -151,6 +133,29 @@ pub(crate) async fn read(
         }
     });
     Ok(reader)
+}
+
+async fn partitions_with_ends(
+    client: &client::Cluster,
+    inputs: &[Input],
+) -> Result<Vec<Partition>, ClusterError> {
+    let mut found = Vec::new();
+    for (index, input) in inputs.iter().enumerate() {
+        let (_, partitions) = partitions_of(client, &input.topic).await?;
+        found.extend(partitions.into_iter().map(|at| (at, index)));
+    }
+
+    let names: Vec<_> = found.iter().map(|(at, _)| at.clone()).collect();
+    let ends = offsets(client, &names, OffsetSpec::Latest).await?;
+
+    let partitions = found.into_iter().map(|(at, input)| Partition {
+        end: ends.get(&at).copied().unwrap_or(0),
+        at,
+        input,
+        is_paused: false,
+        batches: VecDeque::new(),
+    });
+    Ok(partitions.collect())
 }
 
 /// For a cluster that has all its records in one order, as the one in memory does.
@@ -189,14 +194,16 @@ fn read_as_written(cluster: &dyn Cluster, inputs: Vec<Input>) -> Reader {
 
 struct Partition {
     at: TopicPartition,
+    /// The index of its topic among the inputs.
     input: usize,
     /// The last stable offset when the query began.
     end: i64,
     is_paused: bool,
-    /// The records behind those that wait.
+    /// The fetched records that are not yet decoded and in the merge.
     batches: VecDeque<Box<dyn Iterator<Item = Result<ConsumedRecord, client::Error>> + Send>>,
 }
 
+/// Fetches all partitions, and sends their records on in the order of time.
 struct Feed {
     consumer: Consumer,
     inputs: Vec<Input>,
@@ -224,6 +231,7 @@ impl Feed {
         let mut has_ended = false;
 
         loop {
+            // The earliest record is known only while no empty queue still expects records.
             let mut may_go_on = !self
                 .merge
                 .empty
@@ -245,6 +253,7 @@ impl Feed {
                 may_go_on = self.merge.waiting(number) > 0 || !self.expects_records(number);
             }
 
+            // The first `Read::End` says that all records from before the start were sent.
             if !has_ended
                 && self.history == 0
                 && self.partitions.iter().all(|it| !self.lacks_history(it))
@@ -258,6 +267,7 @@ impl Feed {
             if has_ended && self.pass_watermark() && sender.send(Ok(Read::End)).await.is_err() {
                 return Ok(());
             }
+
             let idle = if self.gate.is_some() {
                 WatermarkTracker::INTERVAL
             } else {

@@ -4,7 +4,7 @@
 //! reader learns how many records it has missed.
 use super::{
     interface::{Cluster, ClusterError, Read, StartAt, TopicRecord},
-    ordered::{self, Input},
+    ordered::{self, Extent, Input},
 };
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc};
@@ -47,7 +47,7 @@ impl SharedReaders {
         let mut reader = ordered::read(
             &self.cluster,
             vec![Input::stream(topic, StartAt::End)],
-            false,
+            Extent::Endless,
             usize::MAX,
             None,
         )

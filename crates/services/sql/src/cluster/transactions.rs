@@ -221,7 +221,10 @@ impl Writer<'_> {
 
         let transaction = producer.begin().await?;
         let offset = transaction.send(record).await?.wait().await?.offset;
-        (self.may_be_committed, self.offset) = (true, offset);
+
+        // A commit that reports an error may still have succeeded.
+        self.may_be_committed = true;
+        self.offset = offset;
         transaction.commit().await?;
         Ok(offset.map(|offset| CommandWrite::Written(Some(offset))))
     }

@@ -25,11 +25,12 @@ impl Assertions {
         &self,
         statement: &str,
         topics: Topics,
-        (exists, name): (bool, &str),
+        exists: bool,
+        name: &str,
         expected: &[(String, i32)],
         limit: Duration,
     ) -> Result<Response, Failure> {
-        let holds = self.await_topic(topics, (exists, name), expected);
+        let holds = self.await_topic(topics, exists, name, expected);
         match timeout(limit, holds).await {
             Ok(result) => result?,
             Err(_) => {
@@ -47,7 +48,8 @@ impl Assertions {
     async fn await_topic(
         &self,
         mut topics: Topics,
-        (exists, name): (bool, &str),
+        exists: bool,
+        name: &str,
         expected: &[(String, i32)],
     ) -> Result<(), Failure> {
         loop {

@@ -42,30 +42,28 @@ impl Deletions {
             Outcome::InsertAll(records) => records,
             _ => return Ok(None),
         };
-        let is_delete = matches!(insert.rows(), InsertedRows::Tombstones(_));
+        if !matches!(insert.rows(), InsertedRows::Tombstones(_)) {
+            return Ok(None);
+        }
+
         let source = self
             .engine
             .current()
             .catalogue()
             .source(&insert.target)
-            .filter(|_| is_delete)
             .cloned();
-
-        let Some((
-            source,
-            Insertion {
-                topic, timestamp, ..
-            },
-        )) = source.zip(records.first())
-        else {
+        let Some((source, first)) = source.zip(records.first()) else {
             return Ok(None);
         };
+        let Insertion {
+            topic, timestamp, ..
+        } = first;
 
-        let partitions = partitions_of(client, topic)
+        // With one partition and only one way to write a key, every tombstone meets its row.
+        let (_, partitions) = partitions_of(client, topic)
             .await
-            .map_err(ClusterError::from)?
-            .1
-            .len();
+            .map_err(ClusterError::from)?;
+        let partitions = partitions.len();
         if partitions == 1 && source.formats.key_format.format == Format::Kafka {
             return Ok(None);
         }
@@ -77,11 +75,7 @@ impl Deletions {
         let mut places = match self.views.places(&source, &keys).await {
             Ok(places) => places,
             Err(reason) => {
-                let may_read = access
-                    .caller
-                    .has(&[web::Operation::Read.on_topic(topic)])
-                    .await?
-                    == [true];
+                let may_read = access.may_read_topic(topic).await?;
                 let reason: &dyn std::fmt::Display = if may_read { &reason } else { &"[hidden]" };
                 return Ok(Some(Response::Warning(format!(
                     "The tombstones were written, but {} cannot be read: {reason}. A row that a producer has put into \
@@ -91,6 +85,7 @@ impl Deletions {
             }
         };
 
+        // Leave out the rows that the statement's own tombstones reach.
         let keys = BTreeSet::from_iter(keys);
         places.retain(|(at, key)| {
             !keys.contains(key) || usize::try_from(*at) != Ok(partition_for_key(key, partitions))

@@ -1,6 +1,6 @@
 //! Tries statements on a copy of the engine, so that a mistake is found before anything changes.
 use crate::{
-    engine::{Engine, Outcome, Session, StatementError, TopicInfo, Topics, is_exactly_once},
+    engine::{Engine, Outcome, Session, StatementError, TopicInfo, Topics, Write, is_exactly_once},
     plan::Sorting,
     registry::unregistered,
     rights::{read_only::check_writable, required, schemas::schema_ids},
@@ -82,19 +82,7 @@ impl DryRun {
 
     /// Tries a statement with all before it. Returns whether it changes something for all.
     pub(crate) fn run(&mut self, parsed: &ParsedStatement) -> Result<bool, StatementError> {
-        // An editor passes over what its user may not run, because an error would show the columns.
-        if let Some(granted) = &self.granted
-            && parsed.statement.as_function_text().is_none()
-        {
-            for right in required::before_preparing(&self.engine, &parsed.statement) {
-                self.is_incomplete |= self.denied.contains(&right);
-                if !granted.contains(&right) {
-                    self.assumed.insert(right);
-                }
-            }
-        }
-
-        self.is_incomplete |= self.unchecked_schema(&parsed.statement).is_some();
+        self.note_unchecked_needs(&parsed.statement);
         if self.is_incomplete && !matches!(parsed.statement, Statement::Define { .. }) {
             return Ok(false);
         }
@@ -148,6 +136,28 @@ impl DryRun {
             return Ok(false);
         };
 
+        self.apply(&parsed.text, &write)?;
+        Ok(true)
+    }
+
+    /// An editor passes over what its user may not run, because an error would show the columns.
+    fn note_unchecked_needs(&mut self, statement: &Statement) {
+        if let Some(granted) = &self.granted
+            && statement.as_function_text().is_none()
+        {
+            for right in required::before_preparing(&self.engine, statement) {
+                self.is_incomplete |= self.denied.contains(&right);
+                if !granted.contains(&right) {
+                    self.assumed.insert(right);
+                }
+            }
+        }
+
+        self.is_incomplete |= self.unchecked_schema(statement).is_some();
+    }
+
+    /// Checks a command, and applies it to the copies of the engine and of the topics.
+    fn apply(&mut self, text: &str, write: &Write) -> Result<(), StatementError> {
         // The file of a headless server is not checked, because its queries may have run before.
         if let Some(query) = write.query() {
             self.engine.check_memory(&query.physical_plan)?;
@@ -162,7 +172,7 @@ impl DryRun {
             && self.exactly_once.is_none()
             && is_exactly_once(&self.engine.settings_for(&self.session).0)
         {
-            self.exactly_once = Some(parsed.text.clone());
+            self.exactly_once = Some(text.to_owned());
         }
 
         if let Some(topic) = &write.creates {
@@ -176,7 +186,7 @@ impl DryRun {
             );
         }
 
-        self.engine.apply_next(&write);
-        Ok(true)
+        self.engine.apply_next(write);
+        Ok(())
     }
 }

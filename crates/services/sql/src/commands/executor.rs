@@ -8,7 +8,7 @@ use super::{
     external::ExternalRequests,
     inserts::Inserts,
     log::CommandLog,
-    validation::Validator,
+    validation::{ScriptEffect, Validator},
     writer::{CommandWriter, PlannedCommand},
 };
 use crate::{
@@ -42,16 +42,17 @@ impl Executor {
         pieces: &[&str],
         session: &mut Session,
     ) -> Result<Vec<StatementResponse>, ExecutionError> {
-        let mut topics = self
+        let effect = self
             .validator
             .validate(access, pieces, session.clone())
             .await?;
-        // Only those that change something wait for each other.
-        let _writing = if topics.is_none() {
-            Some(self.commands.lock_for_writing().await)
-        } else {
-            None
+
+        // Only the scripts that write commands wait for each other.
+        let (_writing, mut topics) = match effect {
+            ScriptEffect::WritesCommands => (Some(self.commands.lock_for_writing().await), None),
+            ScriptEffect::KeepsCatalog { topics } => (None, Some(topics)),
         };
+
         let mut responses = Vec::new();
 
         for piece in pieces {

@@ -5,6 +5,7 @@ use crate::{
     engine::{ExternalRequest, Response, Topics},
     request::failure::Failure,
     rights::{access::Access, credentials::credentials_for_connect, required},
+    text::Statement,
 };
 use std::{sync::Arc, time::Duration};
 
@@ -32,7 +33,7 @@ impl ExternalRequests {
             } => {
                 let limit = Duration::from_millis(timeout_ms.unsigned_abs());
                 self.assertions
-                    .assert_topic(piece, topics.clone(), (exists, &topic), &expected, limit)
+                    .assert_topic(piece, topics.clone(), exists, &topic, &expected, limit)
                     .await
             }
             ExternalRequest::AssertSchema {
@@ -47,28 +48,39 @@ impl ExternalRequests {
                     .await
             }
             ExternalRequest::Connect(statement) => {
-                let url = self.engine.setting("ksql.connect.url");
-                let mut worker = connect::Worker::new(&url.unwrap_or_default())?;
-                worker.caller_address = access.caller.address();
-                let of_port = self.environment.security().client_tls();
-                worker.secure(
-                    &self.environment.settings,
-                    of_port,
-                    credentials_for_connect(&self.environment.settings, &access.caller)?,
-                )?;
-
-                let mut response = worker
-                    .run(&statement)
-                    .await
-                    .map_err(|failure| failure.in_statement(piece))?;
-                if let Response::ConnectorDescription { status, .. } = &mut response
-                    && !required::are_checked_by_connect(&self.engine.current())
-                    && !access.is_administrator().await?
-                {
-                    connect::hide_traces(status);
-                }
-                Ok(response)
+                self.ask_connect(access, piece, &statement).await
             }
         }
+    }
+
+    async fn ask_connect(
+        &self,
+        access: &Access,
+        piece: &str,
+        statement: &Statement,
+    ) -> Result<Response, Failure> {
+        let url = self.engine.setting("ksql.connect.url");
+        let mut worker = connect::Worker::new(&url.unwrap_or_default())?;
+        worker.caller_address = access.caller.address();
+        let of_port = self.environment.security().client_tls();
+        worker.secure(
+            &self.environment.settings,
+            of_port,
+            credentials_for_connect(&self.environment.settings, &access.caller)?,
+        )?;
+
+        let mut response = worker
+            .run(statement)
+            .await
+            .map_err(|failure| failure.in_statement(piece))?;
+
+        // A trace can quote records. If Connect has not judged the caller, only administrators see it.
+        if let Response::ConnectorDescription { status, .. } = &mut response
+            && !required::are_checked_by_connect(&self.engine.current())
+            && !access.is_administrator().await?
+        {
+            connect::hide_traces(status);
+        }
+        Ok(response)
     }
 }

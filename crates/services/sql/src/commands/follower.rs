@@ -9,6 +9,7 @@ use crate::{
     tables::views::{self, Views},
 };
 use std::sync::Arc;
+use streams::InputRecord;
 
 /// Applies the commands of all servers to this one.
 pub(crate) struct CommandFollower {
@@ -41,24 +42,11 @@ impl CommandFollower {
         while let Some(read) = reader.recv().await {
             match read {
                 Ok(Read::Record(TopicRecord { record, .. })) => {
-                    let key = record.key.as_deref();
-                    let value = record.value.as_deref();
                     let is_ready = self.commands.is_ready();
-                    let before = is_ready.then(|| self.engine.current().catalogue().clone());
-                    let actions = self
-                        .engine
-                        .change(|engine| engine.apply(record.offset, key, value));
-                    if let Some(before) = before {
-                        self.views
-                            .remove_outdated(&before, self.engine.current().catalogue());
-                        actions.into_iter().for_each(|action| self.act(action));
-                        self.commands.mark_applied(record.offset + 1);
-                    } else if let Some(applications) = self.queries.applications() {
-                        for action in &actions {
-                            if let Action::Start(plan) = action {
-                                applications.note_writer(plan);
-                            }
-                        }
+                    if is_ready {
+                        self.apply_new(&record);
+                    } else {
+                        self.replay(&record);
                     }
 
                     if is_ready && self.engine.current().is_terminated() {
@@ -78,6 +66,42 @@ impl CommandFollower {
             }
         }
         Err(last_error)
+    }
+
+    /// Applies a command from before the start. It starts no query, because a later command may end it.
+    fn replay(&self, record: &InputRecord) {
+        let actions = self.apply_to_engine(record);
+        let Some(applications) = self.queries.applications() else {
+            return;
+        };
+
+        for action in &actions {
+            if let Action::Start(plan) = action {
+                applications.note_writer(plan);
+            }
+        }
+    }
+
+    /// Applies a command that has just been written, with its effects on views and queries.
+    fn apply_new(&self, record: &InputRecord) {
+        let before = self.engine.current().catalogue().clone();
+        let actions = self.apply_to_engine(record);
+
+        self.views
+            .remove_outdated(&before, self.engine.current().catalogue());
+        for action in actions {
+            self.act(action);
+        }
+
+        // Last, so that the request that waits for this command sees all its effects.
+        self.commands.mark_applied(record.offset + 1);
+    }
+
+    fn apply_to_engine(&self, record: &InputRecord) -> Vec<Action> {
+        let key = record.key.as_deref();
+        let value = record.value.as_deref();
+        self.engine
+            .change(|engine| engine.apply(record.offset, key, value))
     }
 
     /// Starts the queries that the engine has, and discards the local state of all others.
@@ -129,10 +153,7 @@ impl CommandFollower {
                 .any(|(known, query)| known == id && query.error == error);
 
             if let Some(error) = error.as_ref().filter(|_| !is_known) {
-                let observer = self
-                    .queries
-                    .applications()
-                    .and_then(|all| all.observer(&id));
+                let observer = self.queries.observer(&id);
                 let error = observer.map_or(error.as_str(), |observer| observer.loggable(error));
                 tracing::error!("query {id} does not run: {error}");
             }

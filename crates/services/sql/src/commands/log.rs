@@ -138,26 +138,7 @@ impl CommandLog {
 
         self.check_command_reader()?;
         let cluster = &self.environment.cluster;
-        let may_register = !access
-            .caller
-            .has(&required::of_schemas(&write))
-            .await?
-            .contains(&false);
-        if let Some(topic) = &write.creates {
-            cluster.create_topic(topic).await?;
-        }
-
-        if let (Some(registry), Some(plan)) = (
-            self.environment.host.registry.clone(),
-            write.command.plan.clone(),
-        ) && may_register
-        {
-            let registered = self
-                .environment
-                .with_registry(move || register(&plan, &registry))
-                .await?;
-            registered.map_err(|error| Failure::statement(piece, &error))?;
-        }
+        self.create_topic_and_schemas(access, piece, &write).await?;
 
         let record = Insertion {
             topic,
@@ -183,29 +164,55 @@ impl CommandLog {
         };
 
         if let Some(topic) = write.deletes.filter(|_| status.status == Progress::Success) {
-            cluster.delete_topic(&topic).await?;
-            if let Some(registry) = self.environment.host.registry.clone() {
-                // The statement has succeeded, so a registry that refuses only leaves a line in the log.
-                let deleted = self
-                    .environment
-                    .with_registry(move || delete_subjects(&topic, &*registry))
-                    .await;
-                if let Err(reason) = deleted
-                    .map_err(|it| it.message)
-                    .and_then(|it| it.map_err(|it| it.message))
-                {
-                    tracing::warn!("{reason}");
-                }
-            }
+            self.delete_topic_and_schemas(topic).await?;
         }
 
-        Ok(Some(StatementResponse::new(
-            piece,
-            Response::Command {
-                id: write.id,
-                status,
-                offset,
-            },
-        )))
+        let response = Response::Command {
+            id: write.id,
+            status,
+            offset,
+        };
+        Ok(Some(StatementResponse::new(piece, response)))
+    }
+
+    /// Creates what a command needs before any server applies it.
+    async fn create_topic_and_schemas(
+        &self,
+        access: &Access,
+        piece: &str,
+        write: &Write,
+    ) -> Result<(), Failure> {
+        // A schema binds all producers of its topic. So somebody who may only read the topic declares a stream without registering one.
+        let may_register = access.has_all(&required::of_schemas(write)).await?;
+
+        if let Some(topic) = &write.creates {
+            self.environment.cluster.create_topic(topic).await?;
+        }
+
+        if may_register
+            && let Some(registry) = self.environment.host.registry.clone()
+            && let Some(plan) = write.command.plan.clone()
+        {
+            let work = move || register(&plan, &registry);
+            let registered = self.environment.with_registry(work).await?;
+            registered.map_err(|error| Failure::statement(piece, &error))?;
+        }
+        Ok(())
+    }
+
+    async fn delete_topic_and_schemas(&self, topic: String) -> Result<(), Failure> {
+        self.environment.cluster.delete_topic(&topic).await?;
+        let Some(registry) = self.environment.host.registry.clone() else {
+            return Ok(());
+        };
+
+        // The statement has succeeded, so a registry that refuses only leaves a line in the log.
+        let work = move || delete_subjects(&topic, &*registry);
+        match self.environment.with_registry(work).await {
+            Ok(Ok(())) => {}
+            Ok(Err(refusal)) => tracing::warn!("{}", refusal.message),
+            Err(failure) => tracing::warn!("{}", failure.message),
+        }
+        Ok(())
     }
 }

@@ -2,7 +2,7 @@
 use crate::{
     context::environment::Environment,
     engine::Write,
-    persistent::status::{PLAN_VERSION, ServiceStatus},
+    persistent::status::{PLAN_VERSION, PLAN_VERSION_FIELD, ServiceStatus},
     plan::{OperatorKind, Plan},
     request::failure::Failure,
     rights::access::Access,
@@ -62,28 +62,36 @@ impl FeatureChecks {
                 .map(|table| table.topics())
                 .unwrap_or_default()
             {
-                let resource = [Resource::Topic(topic.into())];
-                let history = join.retention_ms.unwrap_or(i64::MAX);
-                let described = Admin::new(client)
-                    .describe_configs(&resource, &DescribeConfigsOptions::default())
-                    .await;
-                let configs = described.only().unwrap_or_default();
-                let value = |name: &str| {
-                    configs
-                        .iter()
-                        .find(|it| it.name == name)
-                        .and_then(|it| it.value.as_deref())
-                        .unwrap_or_default()
-                };
-
-                let lag = value("min.compaction.lag.ms").parse().unwrap_or(0_i64);
-                if value("cleanup.policy").contains("compact") && lag < history {
-                    risks.push(format!("Compaction can remove a replaced version from {topic} after {lag} ms, before the temporal join has read it. Set min.compaction.lag.ms={history} on that topic."));
-                }
+                let history_ms = join.retention_ms.unwrap_or(i64::MAX);
+                risks.extend(compaction_risk(client, topic, history_ms).await);
             }
         }
         risks
     }
+}
+
+/// Warns if a topic can be compacted within the history that a temporal join keeps.
+async fn compaction_risk(client: &client::Cluster, topic: &str, history_ms: i64) -> Option<String> {
+    let resource = [Resource::Topic(topic.into())];
+    let described = Admin::new(client)
+        .describe_configs(&resource, &DescribeConfigsOptions::default())
+        .await;
+    let configs = described.only().unwrap_or_default();
+    let value = |name: &str| {
+        let entry = configs.iter().find(|entry| entry.name == name);
+        entry
+            .and_then(|entry| entry.value.as_deref())
+            .unwrap_or_default()
+    };
+
+    let lag_ms = value("min.compaction.lag.ms").parse().unwrap_or(0_i64);
+    if !value("cleanup.policy").contains("compact") || lag_ms >= history_ms {
+        return None;
+    }
+
+    Some(format!(
+        "Compaction can remove a replaced version from {topic} after {lag_ms} ms, before the temporal join has read it. Set min.compaction.lag.ms={history_ms} on that topic."
+    ))
 }
 
 /// Warns that a retention, which may have been set for another query, deletes rows of a result.
@@ -123,7 +131,7 @@ fn new_feature(write: &Write) -> Option<&'static str> {
 /// Returns a server that responds, and cannot run all plans.
 fn earlier_release(statuses: &Value) -> Option<String> {
     let is_earlier = |status: &Value| {
-        status["hostAlive"] == true && status[PLAN_VERSION.0].as_u64() < Some(PLAN_VERSION.1)
+        status["hostAlive"] == true && status[PLAN_VERSION_FIELD].as_u64() < Some(PLAN_VERSION)
     };
     statuses
         .as_object()?

@@ -14,6 +14,15 @@ use crate::{
 };
 use std::{collections::VecDeque, sync::Arc};
 
+/// What a valid script will do.
+pub(crate) enum ScriptEffect {
+    WritesCommands,
+    /// It writes no command, so the topics that were listed for the dry run still hold.
+    KeepsCatalog {
+        topics: Topics,
+    },
+}
+
 /// Plans statements without running them.
 pub(crate) struct Validator {
     pub environment: Arc<Environment>,
@@ -24,13 +33,13 @@ pub(crate) struct Validator {
 }
 
 impl Validator {
-    /// Tries statements in a dry run. Returns the cluster's topics, unless a statement changes something.
+    /// Tries statements in a dry run, and checks all rights that they need.
     pub(crate) async fn validate(
         &self,
         access: &Access,
         pieces: &[&str],
         session: Session,
-    ) -> Result<Option<Topics>, ExecutionError> {
+    ) -> Result<ScriptEffect, ExecutionError> {
         let declarations = self
             .inference
             .declarations(access, pieces, &session)
@@ -43,6 +52,7 @@ impl Validator {
         });
         validation.dry_run.declarations = declarations;
 
+        // The dry run blocks, and checks of rights are async. So it pauses for each of them.
         loop {
             let unchecked;
             (unchecked, validation) = self
@@ -66,19 +76,12 @@ impl Validator {
             }
         }
 
-        let Validation {
-            dry_run:
-                DryRun {
-                    topics,
-                    exactly_once,
-                    rights,
-                    ..
-                },
-            writes,
+        let DryRun {
+            topics,
+            exactly_once,
+            rights,
             ..
-        } = *validation;
-
-        let topics = (!writes).then_some(topics);
+        } = validation.dry_run;
         access.require(rights).await?;
         if let Some(statement) = exactly_once
             && !self.guarantees.has_transactions().await?
@@ -89,7 +92,12 @@ impl Validator {
                 StatementError::Setting(Error::new(message)),
             ));
         }
-        Ok(topics)
+
+        if validation.writes {
+            Ok(ScriptEffect::WritesCommands)
+        } else {
+            Ok(ScriptEffect::KeepsCatalog { topics })
+        }
     }
 
     /// Lets the engine validate a statement.

@@ -31,7 +31,8 @@ fn growth(expression: &Expression) -> usize {
     let mut largest = 0;
     expression.children(&mut |child| {
         let growth = growth(child);
-        (sum, largest) = (sum.saturating_add(growth), largest.max(growth));
+        sum = sum.saturating_add(growth);
+        largest = largest.max(growth);
     });
 
     let repeating = |text: &str| sum.max(1).saturating_mul(text.len().max(1));

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use std::time::Duration;
 use streams::{Host, PageFuture, PageTransport};
 
-/// `POST` with the id of an application behind it. It reads any state store of the server.
+/// `POST` with the id of an application after it. It reads any state store of the server.
 const PAGES_PATH: &str = "/_sql/v1/pages";
 pub(crate) const PAGES_ROUTE: &str = "/_sql/v1/pages/{application}";
 
@@ -38,8 +38,10 @@ impl Peers {
         let url = web::Url::parse(&format!("{}://{host}", self.security.scheme()));
         let url = url.map_err(|error| format!("has no valid address: {}", error.reason()))?;
         let mut client = web::Client::new();
-        (client.connect_timeout, client.timeout) = (CONNECT_TIMEOUT, Some(timeout));
-        (client.max_response_bytes, client.tls) = (MAX_RESPONSE_BYTES, self.security.client_tls());
+        client.connect_timeout = CONNECT_TIMEOUT;
+        client.timeout = Some(timeout);
+        client.max_response_bytes = MAX_RESPONSE_BYTES;
+        client.tls = self.security.client_tls();
 
         let mut request = match body {
             Some(body) => client.request(web::Method::POST, &url, path).json(body),

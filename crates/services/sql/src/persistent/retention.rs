@@ -224,6 +224,29 @@ async fn remove_old(
     topics: &BTreeMap<String, Duration>,
     watermarks: &BTreeMap<TopicPartition, i64>,
 ) -> Result<(), Error> {
+    let kept = retention_of_partitions(admin, topics).await?;
+    let oldest = oldest_times_to_keep(admin, &kept, watermarks).await;
+
+    let first = admin
+        .list_offsets(&oldest, IsolationLevel::ReadUncommitted)
+        .await
+        .into_iter();
+    let before: BTreeMap<TopicPartition, i64> = first
+        .filter_map(|(at, first)| Some((at, first.ok()?.offset.filter(|offset| *offset > 0)?)))
+        .collect_map();
+    for (at, removed) in admin.delete_records(&before).await {
+        if let Err(error) = removed {
+            tracing::info!("old windows in {at} were not removed: {error}");
+        }
+    }
+    Ok(())
+}
+
+/// Returns how long each partition keeps its windows, for the topics that the brokers do not trim.
+async fn retention_of_partitions(
+    admin: &Admin,
+    topics: &BTreeMap<String, Duration>,
+) -> Result<BTreeMap<TopicPartition, Duration>, Error> {
     let mut unlimited = BTreeMap::new();
     for (topic, policy, retention) in policies(admin, topics).await {
         if has(&policy, "delete") && retention.value.as_deref() == Some(UNLIMITED) {
@@ -247,7 +270,15 @@ async fn remove_old(
                 .map(|partition| (at(partition.index), *longest)),
         );
     }
+    Ok(kept)
+}
 
+/// Counts each partition's retention back from its latest record, or from its watermark if that is earlier.
+async fn oldest_times_to_keep(
+    admin: &Admin,
+    kept: &BTreeMap<TopicPartition, Duration>,
+    watermarks: &BTreeMap<TopicPartition, i64>,
+) -> BTreeMap<TopicPartition, OffsetSpec> {
     let latest = kept
         .keys()
         .map(|at| (at.clone(), OffsetSpec::MaxTimestamp))
@@ -277,19 +308,7 @@ async fn remove_old(
             oldest.insert(at, OffsetSpec::Timestamp(time));
         }
     }
-    let first = admin
-        .list_offsets(&oldest, IsolationLevel::ReadUncommitted)
-        .await
-        .into_iter();
-    let before: BTreeMap<TopicPartition, i64> = first
-        .filter_map(|(at, first)| Some((at, first.ok()?.offset.filter(|offset| *offset > 0)?)))
-        .collect_map();
-    for (at, removed) in admin.delete_records(&before).await {
-        if let Err(error) = removed {
-            tracing::info!("old windows in {at} were not removed: {error}");
-        }
-    }
-    Ok(())
+    oldest
 }
 
 /// Returns the latest timestamp of the committed records at an offset and shortly before it.

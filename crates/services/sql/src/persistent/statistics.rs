@@ -51,7 +51,7 @@ impl Statistics {
             .iter_mut()
             .filter(|description| description.extended)
         {
-            self.count(description);
+            self.add_counts(description);
             for query in &description.writers {
                 match timeout(OFFSETS_TIMEOUT, Box::pin(self.offsets_of(&query.id))).await {
                     Ok(Ok(offsets)) => description.offsets.extend(offsets),
@@ -93,7 +93,8 @@ impl Statistics {
         }
     }
 
-    fn count(&self, description: &mut SourceDescription) {
+    /// Adds this server's counts of rows and errors, over the queries that read or write the source.
+    fn add_counts(&self, description: &mut SourceDescription) {
         let observers = |queries: &[QuerySummary]| -> Vec<Arc<Observer>> {
             let applications = self.queries.applications();
             queries
@@ -115,36 +116,30 @@ impl Statistics {
                 host: self.status.own_name(),
             })
         };
-        description
-            .statistics
-            .extend(sum("consumer-total-messages", &readers, &|it| {
+        let rows = [
+            sum("consumer-total-messages", &readers, &|it| {
                 it.rows.read.of(topic)
-            }));
-        description
-            .statistics
-            .extend(sum("total-messages", &writers, &|it| {
+            }),
+            sum("total-messages", &writers, &|it| {
                 Arc::clone(&it.rows.written)
-            }));
-        description
-            .errors
-            .extend(sum("consumer-failed-messages", &readers, &|it| {
+            }),
+        ];
+        description.statistics.extend(rows.into_iter().flatten());
+
+        let errors = [
+            sum("consumer-failed-messages", &readers, &|it| {
                 it.unreadable.of(topic)
-            }));
-        description
-            .errors
-            .extend(sum("processing-errors", &writers, &|it| {
-                Arc::clone(&it.failed)
-            }));
-        description
-            .errors
-            .extend(sum("failed-messages", &writers, &|it| {
+            }),
+            sum("processing-errors", &writers, &|it| Arc::clone(&it.failed)),
+            sum("failed-messages", &writers, &|it| {
                 Arc::clone(&it.unwritable)
-            }));
-        description
-            .errors
-            .extend(sum("late-messages", &writers, &|it| Arc::clone(&it.late)));
+            }),
+            sum("late-messages", &writers, &|it| Arc::clone(&it.late)),
+        ];
+        description.errors.extend(errors.into_iter().flatten());
     }
 
+    /// Returns how far a query has committed in its sources and repartition topics.
     async fn offsets_of(&self, id: &str) -> Result<Option<QueryOffsets>, client::Error> {
         let engine = self.engine.current();
         let query = engine.queries().find(|(known, _)| *known == id);

@@ -22,7 +22,8 @@ use std::{
 use streams::{Host, TaskId};
 
 /// The field of a server's status that says which plans it can run. Earlier releases lack it.
-pub(crate) const PLAN_VERSION: (&str, u64) = ("planVersion", 2);
+pub(crate) const PLAN_VERSION_FIELD: &str = "planVersion";
+pub(crate) const PLAN_VERSION: u64 = 2;
 
 /// `GET` returns this server's entry of `/clusterStatus`.
 pub(crate) const STATUS_PATH: &str = "/_sql/v1/status";
@@ -61,24 +62,7 @@ impl ServiceStatus {
         access: &Access,
         credentials: &PeerCredentials,
     ) -> Value {
-        let own = self.services.address.as_ref();
-        let others: Vec<(Host, i64)> = {
-            let mut known = self.known_peers.lock();
-            for host in self
-                .queries
-                .instances()
-                .iter()
-                .flat_map(|instance| instance.handle.hosts())
-            {
-                known.entry(host).or_default();
-            }
-            known
-                .iter()
-                .filter(|(host, _)| Some(*host) != own)
-                .map(|(host, seen)| (host.clone(), *seen))
-                .collect()
-        };
-
+        let others = self.other_servers();
         let peers = Peers::new(&self.environment, credentials);
         let statuses = others.iter().map(async |(host, seen_ms)| {
             let response = peers
@@ -104,6 +88,25 @@ impl ServiceStatus {
         json!({ "clusterStatus": all })
     }
 
+    /// Returns the servers that share a query with this one, or did so earlier, each with the time of its last response.
+    fn other_servers(&self) -> Vec<(Host, i64)> {
+        let own = self.services.address.as_ref();
+        let mut known = self.known_peers.lock();
+        for host in self
+            .queries
+            .instances()
+            .iter()
+            .flat_map(|instance| instance.handle.hosts())
+        {
+            known.entry(host).or_default();
+        }
+        known
+            .iter()
+            .filter(|(host, _)| Some(*host) != own)
+            .map(|(host, seen)| (host.clone(), *seen))
+            .collect()
+    }
+
     pub(crate) fn own_name(&self) -> String {
         self.services
             .address
@@ -114,7 +117,7 @@ impl ServiceStatus {
     pub(crate) fn own_status(&self, access: &Access) -> Value {
         let mut status = host_status(true, self.environment.now(), &self.queries.instances());
         status["queries"] = self.own_queries(access);
-        status[PLAN_VERSION.0] = PLAN_VERSION.1.into();
+        status[PLAN_VERSION_FIELD] = PLAN_VERSION.into();
         status
     }
 }

@@ -52,6 +52,7 @@ pub(crate) struct Prepared {
 /// Prepares each start of one query, and remembers what its runs have found out.
 #[derive(Default)]
 pub(crate) struct Takeover {
+    /// The names of the checks that have found a key in the wrong partition.
     misplaced: BTreeSet<String>,
     checks: Vec<Arc<PartitionCheck>>,
     keys: KeyWatch,
@@ -93,6 +94,7 @@ impl Takeover {
                 .is_ok_and(|topics| topics.iter().any(is_new))
     }
 
+    /// Remembers the sources in which a check has found a key in the wrong partition. Returns whether there are any.
     fn note_misplaced_keys(&mut self) -> bool {
         let checks = std::mem::take(&mut self.checks);
         let mut misplaced = checks
@@ -105,12 +107,15 @@ impl Takeover {
         is_wanted
     }
 
+    /// Builds the topology that fits the query's existing state and the partitioning of its sources.
     pub(crate) async fn prepare(
         &mut self,
         admin: &Admin,
         query: &QueryPlan,
         application_id: &str,
-        (host, counts, aggregate_options): (&Arc<Host>, &Arc<RowCounts>, AggregateOptions),
+        host: &Arc<Host>,
+        counts: &Arc<RowCounts>,
+        aggregate_options: AggregateOptions,
     ) -> Result<Prepared> {
         let topics = admin.list_topics().await?;
         let partitions = topics
@@ -135,27 +140,21 @@ impl Takeover {
             start.layout.group_partitions = start.build()?.1.group_partitions;
         }
 
-        (start.layout.counts, start.layout.aggregate_options) =
-            (Arc::clone(counts), aggregate_options);
+        start.layout.counts = Arc::clone(counts);
+        start.layout.aggregate_options = aggregate_options;
+
+        // Each round that finds keys in unexpected partitions gives their source a repartition topic, and builds the topology again.
         let (topology, table, repartitioned) = loop {
             if !start.layout.has_foreign_partitioning {
                 start.layout.misplaced.clone_from(&self.misplaced);
             }
-            let (
-                topology,
-                Inventory {
-                    checks,
-                    repartitioned,
-                    table,
-                    ..
-                },
-            ) = start.build()?;
-            self.checks = checks;
+            let (topology, inventory) = start.build()?;
+            self.checks = inventory.checks;
 
             let refusal = samples::check_sources(admin, &start.layout, &self.checks).await?;
             match refusal {
                 None if self.has_misplaced_row(&start).await? => _ = self.note_misplaced_keys(),
-                None => break (topology, table, repartitioned),
+                None => break (topology, inventory.table, inventory.repartitioned),
                 Some(_) if self.note_misplaced_keys() => {}
                 Some(reason) => return Err(ClusterError(reason)),
             }

@@ -357,35 +357,47 @@ async fn inserts_stream(
 
     server.access.require_insert(&target).await?;
     let (sender, acks) = mpsc::channel::<String>(MAX_PENDING_ACKS);
-    tokio::spawn(async move {
-        let mut number = 0_u64;
-        loop {
-            let result = match next_line(&mut lines).await {
-                Ok(None) => return,
-                Ok(Some(line)) if line.trim_ascii().is_empty() => continue,
-                Ok(Some(line)) => {
-                    server
-                        .insert(&target, &String::from_utf8_lossy(&line))
-                        .await
-                }
-                Err(failure) => {
-                    let _ = sender.send(ack(number, Some(&failure))).await;
-                    return;
-                }
-            };
+    tokio::spawn(insert_rows(server, target, lines, sender));
+    Ok(ack_response(acks, &headers))
+}
 
-            if sender
-                .send(ack(number, result.as_ref().err()))
-                .await
-                .is_err()
-            {
+/// Inserts the row of each line, and sends its acknowledgement. A row that fails does not end the stream.
+async fn insert_rows(
+    server: Server,
+    target: String,
+    mut lines: BodyLines,
+    sender: mpsc::Sender<String>,
+) {
+    let mut number = 0_u64;
+    loop {
+        let result = match next_line(&mut lines).await {
+            Ok(None) => return,
+            Ok(Some(line)) if line.trim_ascii().is_empty() => continue,
+            Ok(Some(line)) => {
+                server
+                    .insert(&target, &String::from_utf8_lossy(&line))
+                    .await
+            }
+            Err(failure) => {
+                let _ = sender.send(ack(number, Some(&failure))).await;
                 return;
             }
-            number += 1;
-        }
-    });
+        };
 
-    let is_array = accepts_json(&headers);
+        if sender
+            .send(ack(number, result.as_ref().err()))
+            .await
+            .is_err()
+        {
+            return;
+        }
+        number += 1;
+    }
+}
+
+/// Streams acknowledgements as one JSON array if the client accepts that, and otherwise one in each line.
+fn ack_response(acks: mpsc::Receiver<String>, headers: &HeaderMap) -> Response {
+    let is_array = accepts_json(headers);
     let acks =
         futures_util::stream::unfold((Some(acks), 0_u64), move |(acks, number)| async move {
             let mut acks = acks?;
@@ -401,7 +413,7 @@ async fn inserts_stream(
         });
 
     let kind = if is_array { JSON } else { DELIMITED };
-    Ok(([(header::CONTENT_TYPE, kind)], Body::from_stream(acks)).into_response())
+    ([(header::CONTENT_TYPE, kind)], Body::from_stream(acks)).into_response()
 }
 
 fn ack(number: u64, failure: Option<&Failure>) -> String {

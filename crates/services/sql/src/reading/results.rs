@@ -76,7 +76,8 @@ impl Results {
         limit: Option<u64>,
         sorting: Option<Sorting>,
         if_empty: Option<ResultRow>,
-        (memory, observer): (Arc<RowMemory>, Arc<Observer>),
+        memory: Arc<RowMemory>,
+        observer: Arc<Observer>,
     ) -> Self {
         Self {
             sender,

@@ -95,6 +95,21 @@ pub(super) struct Run {
 }
 
 impl Run {
+    /// Returns a run without state, caches or watermarks.
+    pub(super) fn new(steps: Steps, host: Arc<Host>, produced: Produced, results: Results) -> Self {
+        Self {
+            steps,
+            host,
+            produced,
+            results,
+            slice: TimeSlice::default(),
+            read_bytes: None,
+            commit_interval: None,
+            state: None,
+            watermarks: None,
+        }
+    }
+
     /// Keeps windows open until the writers have passed them. For a pull query that is the end of its input, so it needs no gate.
     pub(super) fn wait_for(
         &mut self,
@@ -159,6 +174,7 @@ impl Run {
                             .map(|interval| Instant::now() + interval.max(minimum))
                     });
                 }
+                // After the history, this marks the place of a watermark among the records.
                 Some(Read::End) if !is_history && self.watermarks.is_some() => {
                     if let Some(watermark) = self
                         .watermarks
@@ -168,14 +184,22 @@ impl Run {
                         self.pass(watermark).await?;
                     }
                 }
-                end => {
-                    (is_history, due) = (is_history && end.is_none(), None);
+                // The history has been read.
+                Some(Read::End) => {
+                    is_history = false;
+                    due = None;
                     self.commit().await?;
-                    if let (Some(_), Some(_), Steps::Topology(runner)) =
-                        (end, &self.watermarks, &mut self.steps)
+
+                    if self.watermarks.is_some()
+                        && let Steps::Topology(runner) = &mut self.steps
                     {
                         runner.wait_for_watermarks();
                     }
+                }
+                // The commit is due.
+                None => {
+                    due = None;
+                    self.commit().await?;
                 }
             }
         }

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     cluster::{
         interface::StartAt,
-        ordered::{self, Input},
+        ordered::{self, Extent, Input},
         shared_readers::SharedReaders,
     },
     context::{catalog::SharedEngine, environment::Environment},
@@ -140,17 +140,13 @@ impl TransientQueries {
             .engine
             .current()
             .is_enabled(session, ordered::FAILS_ON_GAP);
-        let reader = ordered::read(
-            cluster,
-            vec![Input {
-                fails_on_gap,
-                ..Input::stream(&print.topic, from)
-            }],
-            false,
-            self.engine.current().push_buffer_bytes(),
-            None,
-        )
-        .await?;
+        let input = Input {
+            fails_on_gap,
+            ..Input::stream(&print.topic, from)
+        };
+        let buffer_bytes = self.engine.current().push_buffer_bytes();
+        let reader =
+            ordered::read(cluster, vec![input], Extent::Endless, buffer_bytes, None).await?;
 
         let id = self.selects.new_id(access, "print", &print.topic);
         let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);

@@ -48,12 +48,12 @@ pub(crate) async fn watermarks_for(
         &settings,
         &topics,
     )?;
-    let delays_rows = |step: &&Step| matches!(step, Step::StreamStreamJoin(it) if it.join_type != JoinType::Inner && it.grace_millis.is_some());
+
     let is_retimed = streams
         .iter()
         .any(|source| source.timestamp_column.is_some());
     let covers_history =
-        sorts_by_time(plan) || steps.iter().any(delays_rows) || tracker.is_needed().await;
+        sorts_by_time(plan) || steps.iter().copied().any(delays_rows) || tracker.is_needed().await;
     (covers_history || awaits_all).then_some(TransientWatermarks {
         tracker,
         is_retimed,
@@ -80,4 +80,12 @@ impl TransientWatermarks {
         });
         WatermarkGate::new(receiver)
     }
+}
+
+/// Whether a step is an outer join that holds unmatched rows back until its window closes.
+fn delays_rows(step: &Step) -> bool {
+    let Step::StreamStreamJoin(join) = step else {
+        return false;
+    };
+    join.join_type != JoinType::Inner && join.grace_millis.is_some()
 }

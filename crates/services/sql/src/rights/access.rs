@@ -45,6 +45,16 @@ impl Access {
         Ok(self.caller.require(&rights).await?)
     }
 
+    /// Whether the caller has all these rights.
+    pub(crate) async fn has_all(&self, rights: &[Right]) -> Result<bool, Failure> {
+        Ok(!self.caller.has(rights).await?.contains(&false))
+    }
+
+    pub(crate) async fn may_read_topic(&self, topic: &str) -> Result<bool, Failure> {
+        Ok(self.caller.has(&[Operation::Read.on_topic(topic)]).await? == [true])
+    }
+
+    /// Checks that the caller may do what the engine has planned for a statement.
     pub(crate) async fn require_outcome(
         &self,
         statement: &Statement,
@@ -92,12 +102,12 @@ impl Access {
 
     /// Whether other servers would give the caller the pages of a query's state stores.
     pub(crate) async fn may_read_stores(&self, query_id: &str) -> Result<bool, Failure> {
-        Ok(self.caller.is_unrestricted()
-            || !self
-                .caller
-                .has(&required::of_stores(&self.engine.current(), query_id))
-                .await?
-                .contains(&false))
+        if self.caller.is_unrestricted() {
+            return Ok(true);
+        }
+
+        let rights = required::of_stores(&self.engine.current(), query_id);
+        self.has_all(&rights).await
     }
 
     /// Removes from a list what the caller may not see.
@@ -107,6 +117,8 @@ impl Access {
         }
         let items = required::of_items(&self.engine.current(), response);
         let mut granted = self.caller.has(&items.concat()).await?.into_iter();
+
+        // Counting takes all answers of an item, so that the next item starts at its own.
         let mut visible = items.iter().map(|rights| {
             granted
                 .by_ref()

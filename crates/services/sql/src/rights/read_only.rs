@@ -35,31 +35,21 @@ pub(crate) fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), E
 }
 
 pub(crate) fn check_topic(topic: &str) -> Result<(), Error> {
-    // The server's own user may write it.
-    if topic == telemetry::audit::TOPIC {
-        return Err(Error::new(format!(
-            "Cannot write to or delete read-only topic: {topic}"
-        ))
-        .advise("It holds the audit trail."));
-    }
-
-    if topic == wasm::TOPIC {
-        return Err(Error::new(format!(
-            "Cannot write to or delete read-only topic: {topic}"
-        ))
-        .advise("Use `mainstem module`."));
-    }
-
-    if !topic.starts_with(INTERNAL_PREFIX) {
+    let hint = if topic == telemetry::audit::TOPIC {
+        // The brokers would not refuse it, because the server's own user may write it.
+        "It holds the audit trail.".to_owned()
+    } else if topic == wasm::TOPIC {
+        "Use `mainstem module`.".to_owned()
+    } else if topic.starts_with(INTERNAL_PREFIX) {
+        format!(
+            "Topics that begin with {INTERNAL_PREFIX} hold the commands and the state of SQL. Use another topic."
+        )
+    } else {
         return Ok(());
-    }
-    let hint = format!(
-        "Topics that begin with {INTERNAL_PREFIX} hold the commands and the state of SQL. Use another topic."
-    );
-    Err(Error::new(format!(
-        "Cannot write to or delete read-only topic: {topic}"
-    ))
-    .advise(&hint))
+    };
+
+    let message = format!("Cannot write to or delete read-only topic: {topic}");
+    Err(Error::new(message).advise(&hint))
 }
 
 #[cfg(test)]

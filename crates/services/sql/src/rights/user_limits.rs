@@ -22,6 +22,12 @@ pub(crate) enum Activity {
     Statement,
 }
 
+/// Counts a query against the limits until it is dropped. A part is `None` if that limit does not bind the query.
+pub(crate) struct QueryPermit {
+    _of_user: Option<OwnedSemaphorePermit>,
+    _of_server: Option<OwnedSemaphorePermit>,
+}
+
 /// The semaphores of the users that are active.
 #[derive(Default)]
 struct UserSemaphores(Mutex<BTreeMap<(String, Activity), Arc<Semaphore>>>);
@@ -29,6 +35,7 @@ struct UserSemaphores(Mutex<BTreeMap<(String, Activity), Arc<Semaphore>>>);
 impl UserSemaphores {
     fn semaphore(&self, principal: String, activity: Activity, limit: usize) -> Arc<Semaphore> {
         let mut all = self.0.lock();
+        // Each permit holds its semaphore, so this forgets the users who have none.
         all.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
         Arc::clone(
             all.entry((principal, activity))
@@ -84,12 +91,12 @@ impl UserLimits {
             .await
     }
 
-    /// Admits a push query or pull query. It counts for the user and for the server until the permits are dropped.
+    /// Admits a push query or pull query. It counts for the user and for the server until the permit is dropped.
     pub(crate) async fn admit(
         &self,
         access: &Access,
         activity: Activity,
-    ) -> Result<[Option<OwnedSemaphorePermit>; 2], Failure> {
+    ) -> Result<QueryPermit, Failure> {
         let is_push = activity == Activity::PushQuery;
         let (of_server, setting, busy) = if is_push {
             (
@@ -143,7 +150,10 @@ impl UserLimits {
                 ),
             ));
         }
-        Ok([own, shared])
+        Ok(QueryPermit {
+            _of_user: own,
+            _of_server: shared,
+        })
     }
 
     /// Applies the user's limits to a new persistent query. Returns a notice if it gets fewer threads than it asks for.

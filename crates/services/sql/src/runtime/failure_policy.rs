@@ -3,6 +3,7 @@ use super::processing_log::Problem;
 use crate::{
     engine::{DEAD_LETTER_TOPIC, find_setting},
     plan::Step,
+    rights::required::sink_topic,
 };
 use std::{collections::BTreeMap, sync::Arc};
 use streams::Decision;
@@ -30,8 +31,7 @@ impl FailurePolicy {
 
         // Only a persistent query writes topics. One that reads the queue would meet its own dead letters again.
         let may_write = |topic: &&str| {
-            matches!(plan, Step::StreamSink(sink) | Step::TableSink(sink) if sink.topic_name != *topic)
-                && !plan.topics().contains(topic)
+            sink_topic(plan).is_some_and(|sink| sink != *topic) && !plan.topics().contains(topic)
         };
         Self {
             fails_on_late: is_on("mainstem.sql.fail.on.late.record") == Some(true),

@@ -59,7 +59,6 @@ impl Observer {
         log: Option<Arc<ProcessingLog>>,
         hides_values: bool,
     ) -> Arc<Self> {
-        let (rows, unreadable, failed, unwritable) = Default::default();
         Arc::new(Self {
             id: id.to_owned(),
             host: Arc::clone(host),
@@ -68,10 +67,10 @@ impl Observer {
             has_failed_record: AtomicBool::new(false),
             is_over_budget: AtomicBool::new(false),
             owner_refusal: Mutex::default(),
-            rows,
-            unreadable,
-            failed,
-            unwritable,
+            rows: Arc::default(),
+            unreadable: TopicTallies::default(),
+            failed: Arc::default(),
+            unwritable: Arc::default(),
             late: Arc::default(),
             dead_letters: Tally::default(),
             failed_expressions: Tally::default(),
@@ -130,29 +129,18 @@ impl Observer {
         let observer = Arc::clone(self);
         let wait = Arc::clone(wait);
         let decide = move |problem: Option<Problem>, failed: &FailedRecord<'_>| {
-            let Some(problem) = problem.filter(|_| wait.failure().is_none()) else {
-                return Decision::Fail;
+            let decision = match problem {
+                Some(problem) if wait.failure().is_none() => {
+                    observer.decide(problem, failed, &rules, &wait)
+                }
+                // The record is not to blame, or may not be, so it must not be skipped.
+                _ => Decision::Fail,
             };
-            let blames_schema =
-                matches!(problem, Problem::Serialization { .. }) && wait.has_rejected_schema();
-            let decision = if blames_schema {
-                Decision::Fail
-            } else {
-                rules.decide(&problem)
-            };
-            if matches!(decision, Decision::DeadLetter(_)) {
-                observer.dead_letters.add((observer.host.now)());
-            }
-            observer.report_record(problem, failed);
-            decision
-        };
 
-        let observer = Arc::clone(self);
-        let decide = move |problem: Option<Problem>, failed: &FailedRecord<'_>| {
-            let decision = decide(problem, failed);
+            let stops_query = matches!(decision, Decision::Fail);
             observer
                 .has_failed_record
-                .fetch_or(matches!(decision, Decision::Fail), Ordering::Relaxed);
+                .fetch_or(stops_query, Ordering::Relaxed);
             decision
         };
 
@@ -178,6 +166,30 @@ impl Observer {
         }
     }
 
+    /// Decides what happens to a bad record, and reports it.
+    fn decide(
+        &self,
+        problem: Problem,
+        failed: &FailedRecord<'_>,
+        rules: &FailurePolicy,
+        wait: &RegistryWait,
+    ) -> Decision {
+        // With a rejected schema, skipping would drop every result.
+        let blames_schema =
+            matches!(problem, Problem::Serialization { .. }) && wait.has_rejected_schema();
+        let decision = if blames_schema {
+            Decision::Fail
+        } else {
+            rules.decide(&problem)
+        };
+
+        if matches!(decision, Decision::DeadLetter(_)) {
+            self.dead_letters.add((self.host.now)());
+        }
+        self.report_record(problem, failed);
+        decision
+    }
+
     /// Returns when the last record error happened, or 0.
     pub(crate) fn last_error_ms(&self) -> i64 {
         let unreadable = self
@@ -190,18 +202,17 @@ impl Observer {
             .fold(0, i64::max)
     }
 
+    /// Returns how many records of all topics could not be read.
+    pub(crate) fn unreadable_count(&self) -> u64 {
+        let by_topic = self.unreadable.counts();
+        by_topic.into_iter().map(|(_, count)| count).sum()
+    }
+
     /// Returns the counts by their names in the status of a query.
     pub(crate) fn counts(&self) -> [(&'static str, u64); 5] {
         [
             ("late", self.late.count()),
-            (
-                "unreadable",
-                self.unreadable
-                    .counts()
-                    .into_iter()
-                    .map(|(_, count)| count)
-                    .sum(),
-            ),
+            ("unreadable", self.unreadable_count()),
             ("failed", self.failed.count()),
             ("unwritable", self.unwritable.count()),
             ("deadLetters", self.dead_letters.count()),

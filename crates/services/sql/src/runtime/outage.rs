@@ -47,13 +47,12 @@ impl RegistryWait {
         may_wait: impl Fn(Duration) -> bool + Send + Sync + 'static,
         report: impl Fn(Option<String>) + Send + Sync + 'static,
     ) -> Arc<Self> {
-        let (failure, last_unknown_id, has_rejected_schema) = Default::default();
         Arc::new(Self {
             may_wait: Box::new(may_wait),
             report: Box::new(report),
-            failure,
-            last_unknown_id,
-            has_rejected_schema,
+            failure: Mutex::default(),
+            last_unknown_id: Mutex::default(),
+            has_rejected_schema: AtomicBool::default(),
         })
     }
 

@@ -12,7 +12,10 @@ pub(crate) fn only_repartitions(plan: &Step) -> bool {
 
 /// Whether the results of a query take their timestamps from a column.
 pub(crate) fn retimes_results(plan: &Step) -> bool {
-    matches!(plan, Step::StreamSink(sink) | Step::TableSink(sink) if sink.timestamp_column.is_some())
+    match plan {
+        Step::StreamSink(sink) | Step::TableSink(sink) => sink.timestamp_column.is_some(),
+        _ => false,
+    }
 }
 
 fn has_clock(step: &Step) -> bool {

@@ -16,6 +16,12 @@ use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use streams::Status;
 use telemetry::{Encoder, Kind, Recent};
 
+/// Records per second of one query.
+struct RowRates {
+    read: f64,
+    written: f64,
+}
+
 /// Collects the metrics of all layers.
 pub(crate) struct MetricsPage {
     engine: Arc<SharedEngine>,
@@ -131,7 +137,7 @@ impl MetricsPage {
             (
                 "num_idle_queries",
                 "Queries that read nothing.",
-                rates.iter().filter(|it| it[0] <= 0.0).count() as f64,
+                rates.iter().filter(|it| it.read <= 0.0).count() as f64,
             ),
             (
                 "running_queries",
@@ -156,12 +162,12 @@ impl MetricsPage {
             (
                 "messages_consumed_per_sec",
                 "Records read in a second.",
-                rates.iter().map(|it| it[0]).sum(),
+                rates.iter().map(|it| it.read).sum(),
             ),
             (
                 "messages_produced_per_sec",
                 "Results written in a second.",
-                rates.iter().map(|it| it[1]).sum(),
+                rates.iter().map(|it| it.written).sum(),
             ),
         ] {
             page.family(
@@ -190,7 +196,7 @@ impl MetricsPage {
     }
 
     /// Returns the records that each query has recently read and written in a second.
-    fn row_rates(&self) -> Vec<[f64; 2]> {
+    fn row_rates(&self) -> Vec<RowRates> {
         let engine = self.engine.current();
         let applications = self.queries.applications();
         let now = Instant::now();
@@ -209,11 +215,16 @@ impl MetricsPage {
                 .into_iter()
                 .map(|(_, count)| count)
                 .sum();
-            let counts = [read, observer.rows.written.count()];
+            let written = observer.rows.written.count();
+            let counts = [read, written];
             let mut own = earlier
                 .remove(id)
                 .unwrap_or_else(|| counts.map(|count| Recent::from_count(now, count)));
-            rates.push([0, 1].map(|index| own[index].rate(now, counts[index])));
+            let [recently_read, recently_written] = &mut own;
+            rates.push(RowRates {
+                read: recently_read.rate(now, read),
+                written: recently_written.rate(now, written),
+            });
             recent.insert(id.to_owned(), own);
         }
         rates
@@ -273,12 +284,7 @@ impl MetricsPage {
         let help = "Entries of a query in the processing log, by their kind.";
         let mut family = page.family("mainstem_sql_row_errors_total", Kind::Counter, help);
         for (id, observer) in &observers {
-            let unreadable: u64 = observer
-                .unreadable
-                .counts()
-                .into_iter()
-                .map(|(_, count)| count)
-                .sum();
+            let unreadable = observer.unreadable_count();
             family.sample(&[("query_id", id), ("kind", "deserialization")], unreadable);
             family.sample(
                 &[("query_id", id), ("kind", "processing")],

@@ -241,12 +241,7 @@ impl Inference {
             };
 
             // Somebody who may not read the topic learns neither its columns nor that it exists.
-            if access
-                .caller
-                .has(&[web::Operation::Read.on_topic(topic)])
-                .await?
-                != [true]
-            {
+            if !access.may_read_topic(topic).await? {
                 continue;
             }
 

@@ -74,7 +74,7 @@ impl TableReader {
                     .unwrap_or(0),
             );
             self.views
-                .read(source, (purpose, staleness), keys)
+                .read(source, purpose, staleness, keys)
                 .await
                 .map(TableRead::View)
                 .map_err(Failure::internal)
@@ -88,6 +88,7 @@ impl TableReader {
         );
 
         loop {
+            // Either this returns, or the store is out of reach for a reason that may pass.
             let (reason, is_settled) = match self.phase_of_writer(engine, source) {
                 None => return view(Purpose::OnlyCopy).await,
                 Some(Phase::Down) => return view(Purpose::StandIn).await,
@@ -96,15 +97,17 @@ impl TableReader {
                     let Some(table) = &instance.table else {
                         return view(Purpose::OnlyCopy).await;
                     };
+
+                    // Other servers would refuse this caller their parts of the store.
                     if !access.may_read_stores(&instance.query_id).await?
                         && instance.handle.hosts().len() > 1
                     {
                         return view(Purpose::OnlyCopy).await;
                     }
 
-                    let options = (engine.max_standby_lag(session), limit);
+                    let max_lag = engine.max_standby_lag(session);
                     let peers = Peers::new(&self.environment, credentials);
-                    match StoreRead::open(&instance, table, keys, options, peers).await {
+                    match StoreRead::open(&instance, table, keys, max_lag, limit, peers).await {
                         Ok(read) => return Ok(TableRead::Store(Box::new(read))),
                         Err(error)
                             if error.is_retriable()
@@ -117,6 +120,7 @@ impl TableReader {
                 }
             };
 
+            // A new view reads the whole topic, so none is built while the query only starts or rebalances.
             let has_stand_in = self.views.has_stand_in(source);
             if has_stand_in || (is_settled && began.elapsed() >= STAND_IN_AFTER) {
                 if !has_stand_in {
@@ -179,7 +183,8 @@ impl StoreRead {
         instance: &Instance,
         table: &Arc<StoredTable>,
         keys: &KeyFilter,
-        (max_standby_lag, timeout): (u64, Duration),
+        max_standby_lag: u64,
+        timeout: Duration,
         peers: Peers,
     ) -> Result<Self, QueryError> {
         let queries = instance
@@ -242,7 +247,7 @@ impl StoreRead {
         }
     }
 
-    /// After a failure, the next call goes on behind the last key.
+    /// After a failure, the next call goes on after the last key.
     async fn fill_from(&mut self, with_standbys: Option<Store>) -> Result<(), QueryError> {
         let store = with_standbys.as_ref().unwrap_or(&self.store);
         while self.entries.len() <= BATCH
@@ -260,7 +265,10 @@ impl StoreRead {
                         .unwrap_or_else(|| store.range((Bound::Included(span.from.clone()), to)));
                     let found = scan.next().await?;
                     match &found {
-                        Some(entry) => (span.from, self.scan) = (entry.key.clone(), Some(scan)),
+                        Some(entry) => {
+                            span.from = entry.key.clone();
+                            self.scan = Some(scan);
+                        }
                         None => drop(self.spans.pop_front()),
                     }
                     found.into_iter().collect()

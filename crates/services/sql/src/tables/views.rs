@@ -44,6 +44,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 pub(crate) enum Purpose {
     /// No store has its rows.
     OnlyCopy,
+    /// A store has its rows, but cannot be read at present.
     StandIn,
 }
 
@@ -108,7 +109,8 @@ impl Views {
     pub(crate) async fn read(
         &self,
         source: &Arc<Source>,
-        (purpose, max_staleness): (Purpose, Duration),
+        purpose: Purpose,
+        max_staleness: Duration,
         keys: &KeyFilter,
     ) -> Result<ViewRead, String> {
         let (view, snapshot) = self.catch_up(source, purpose, max_staleness).await?;
@@ -213,14 +215,7 @@ impl Views {
             .views()
             .get(&(source.name.clone(), Purpose::OnlyCopy))
             .cloned();
-        view.map_or(0, |view| {
-            view.observer
-                .unreadable
-                .counts()
-                .into_iter()
-                .map(|(_, count)| count)
-                .sum()
-        })
+        view.map_or(0, |view| view.observer.unreadable_count())
     }
 
     pub(crate) fn count(&self) -> usize {

@@ -130,7 +130,8 @@ impl RecordScan {
             .execution
             .wait(pin!(self.input.next(&self.table.source.topic)))?
         else {
-            (self.input, self.batch) = (Input::Finished, Batch::empty());
+            self.input = Input::Finished;
+            self.batch = Batch::empty();
             return self.execution.reserve(&mut self.buffer, 0).map(|()| false);
         };
         self.batch = batch?;

@@ -73,16 +73,11 @@ impl ViewScan {
     }
 
     fn count_skipped(&mut self) {
-        let total: u64 = self
-            .query
-            .observer
-            .unreadable
-            .counts()
-            .iter()
-            .map(|(_, count)| count)
-            .sum();
+        let total = self.query.observer.unreadable_count();
+        let count = total - self.skipped;
+        self.skipped = total;
 
-        if let count @ 1.. = total - std::mem::replace(&mut self.skipped, total) {
+        if count > 0 {
             let reason = || {
                 format!(
                     "in the view {}, and the processing log says why",

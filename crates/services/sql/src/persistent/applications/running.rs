@@ -141,7 +141,7 @@ impl RunningQuery {
         *self.phase.lock() = phase;
     }
 
-    /// Runs the query for as long as somebody wants it. `earlier` has its state before.
+    /// Runs the query for as long as somebody wants it. `earlier` is the task of the query that it replaces, which must release the state first.
     pub(super) async fn keep_running(
         self: Arc<Self>,
         earlier: Option<JoinHandle<()>>,
@@ -153,12 +153,14 @@ impl RunningQuery {
         let mut backoff = INITIAL_BACKOFF;
         let mut takeover = Takeover::default();
         let admin = Admin::new(&self.shared.cluster);
+        // When the query last started again because its partitioning had changed.
         let mut changed = None;
 
         loop {
             let target = *targets.borrow_and_update();
             match target {
                 TargetState::Forget => return self.shared.forget(&self.plan.query_id).await,
+                // The sender is gone: the server stops, or another plan replaces this one.
                 _ if targets.has_changed().is_err() => return,
                 TargetState::Pause => {
                     self.set_phase(Phase::Down);
@@ -338,11 +340,9 @@ impl RunningQuery {
                 &admin,
                 &self.plan,
                 &id,
-                (
-                    &self.observer.host(wait),
-                    &self.observer.rows,
-                    aggregate_options(&self.settings),
-                ),
+                &self.observer.host(wait),
+                &self.observer.rows,
+                aggregate_options(&self.settings),
             )
             .await;
         let Prepared {
@@ -364,52 +364,16 @@ impl RunningQuery {
             shared.writers.remove(&id);
         }
 
-        let config = streams::Config::new(&application_id, shared.cluster.config().clone());
-        let mut config = config.map_err(|error| error.to_string())?;
-        let rules = FailurePolicy::new(&self.settings, plan);
-        if let Some(topic) = &rules.dead_letter_topic {
-            self.create_dead_letter_topic(topic)
-                .await
-                .map_err(|error| {
-                    format!("the dead letter queue `{topic}` cannot be created: {error}")
-                })?;
-        }
-        config.errors = self.observer.policy(wait, rules);
-        if let Some(services) = shared.services.get() {
-            config.host.clone_from(&services.address);
-            if plan.has_state() {
-                config.state = services.storage.namespace(&namespace(&query_id))?;
-            }
-        }
-        let mut settings = configured(config, &self.settings)?;
-        settings.wait_for_writers(&shared.writers);
-        if only_repartitions(plan) {
-            settings.order_results();
-        }
-        if has_large_results(plan) {
-            settings.expect_large_results();
-        }
-        if retimes_results(plan) {
-            settings.results_have_own_timestamps();
-        }
-        let mode = if self.settings.contains_key(AWAITS_ALL_SOURCES) {
-            "always"
-        } else {
-            "auto"
-        };
-        for (name, default) in [(FUTURE_LIMIT, "topics"), (WATERMARK_MODE, mode)] {
-            if find_setting(&self.settings, name).is_none() {
-                settings
-                    .apply([(name, default)])
-                    .map_err(|refusals| refusals.to_string())?;
-            }
-        }
-        settings.share_threads(&shared.pool().map_err(|error| explain(&error))?);
-        for topic in if is_rebuilt {
+        let config = self.streams_config(&application_id, wait).await?;
+        let mut settings = self.streams_settings(config)?;
+
+        // New state needs all records. Otherwise only tables are read from their beginning.
+        let complete_topics = if is_rebuilt {
             plan.topics()
         } else {
             plan.table_topics()
-        } {
+        };
+        for topic in complete_topics {
             settings.read_from_start(topic);
         }
         if !is_rebuilt {
@@ -434,6 +398,68 @@ impl RunningQuery {
                 notices,
             },
         ))
+    }
+
+    /// Returns where the application keeps its state and what it does with bad records. Creates its dead letter queue.
+    async fn streams_config(
+        &self,
+        application_id: &str,
+        wait: &Arc<RegistryWait>,
+    ) -> Result<streams::Config, String> {
+        let shared = &self.shared;
+        let plan = &self.plan.physical_plan;
+        let config = streams::Config::new(application_id, shared.cluster.config().clone());
+        let mut config = config.map_err(|error| error.to_string())?;
+        let rules = FailurePolicy::new(&self.settings, plan);
+        if let Some(topic) = &rules.dead_letter_topic {
+            self.create_dead_letter_topic(topic)
+                .await
+                .map_err(|error| {
+                    format!("the dead letter queue `{topic}` cannot be created: {error}")
+                })?;
+        }
+        config.errors = self.observer.policy(wait, rules);
+        if let Some(services) = shared.services.get() {
+            config.host.clone_from(&services.address);
+            if plan.has_state() {
+                config.state = services
+                    .storage
+                    .namespace(&namespace(&self.plan.query_id))?;
+            }
+        }
+        Ok(config)
+    }
+
+    /// Applies the query's settings, and tells Streams what the plan means for the order and size of results.
+    fn streams_settings(&self, config: streams::Config) -> Result<streams::Settings, String> {
+        let shared = &self.shared;
+        let plan = &self.plan.physical_plan;
+        let mut settings = configured(config, &self.settings)?;
+
+        settings.wait_for_writers(&shared.writers);
+        if only_repartitions(plan) {
+            settings.order_results();
+        }
+        if has_large_results(plan) {
+            settings.expect_large_results();
+        }
+        if retimes_results(plan) {
+            settings.results_have_own_timestamps();
+        }
+        let mode = if self.settings.contains_key(AWAITS_ALL_SOURCES) {
+            "always"
+        } else {
+            "auto"
+        };
+        for (name, default) in [(FUTURE_LIMIT, "topics"), (WATERMARK_MODE, mode)] {
+            if find_setting(&self.settings, name).is_none() {
+                settings
+                    .apply([(name, default)])
+                    .map_err(|refusals| refusals.to_string())?;
+            }
+        }
+        settings.share_threads(&shared.pool().map_err(|error| explain(&error))?);
+        Ok(settings)
     }
 }
 

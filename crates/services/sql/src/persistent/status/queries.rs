@@ -15,7 +15,7 @@ impl ServiceStatus {
         let applications = self.queries.applications();
         for (id, query) in self.engine.current().queries() {
             let mut entry = json!({ "state": query.state.name() });
-            if let Some(observer) = applications.and_then(|all| all.observer(id)) {
+            if let Some(observer) = self.queries.observer(id) {
                 for (kind, count) in observer.counts() {
                     entry["recordErrors"][kind] = count.into();
                 }
@@ -25,14 +25,15 @@ impl ServiceStatus {
             if let Some(Phase::Started(instance)) = applications.and_then(|all| all.phase(id)) {
                 entry["isUnavailable"] =
                     (instance.handle.health() == streams::Health::Unavailable).into();
-                entry["lastRecordErrorMs"] = json!(
-                    applications
-                        .and_then(|all| all.observer(id))
-                        .map(|it| it.last_error_ms())
-                );
+                entry["lastRecordErrorMs"] =
+                    json!(self.queries.observer(id).map(|it| it.last_error_ms()));
                 entry["skippedByTasks"] = json!(instance.handle.skipped_records());
                 let tasks = instance.handle.watermarks().into_iter();
-                entry["watermarks"] = tasks.map(|it| json!({ "task": it.task.to_string(), "watermark": it.time, "heldBy": it.held_by })).collect();
+                let watermarks = tasks.map(|it| {
+                    let task = it.task.to_string();
+                    json!({ "task": task, "watermark": it.time, "heldBy": it.held_by })
+                });
+                entry["watermarks"] = watermarks.collect();
             }
 
             // An error can quote a record, and a right to monitor the server does not cover that.
@@ -74,6 +75,7 @@ impl ServiceStatus {
     }
 }
 
+/// Adds up what the servers report about a query. If it has failed on one, that changes `state` and fills in `error`.
 fn merge(
     hosts: &Value,
     id: &str,

@@ -44,14 +44,13 @@ impl ServerBackend {
         control: Arc<Control>,
         registration: Registration,
     ) -> Self {
-        let (credentials, session, notices) = Default::default();
         Self {
             server,
             transport,
             control,
-            credentials,
-            session,
-            notices,
+            credentials: None,
+            session: Arc::default(),
+            notices: Vec::default(),
             registration,
             principal: None,
             entry: None,

@@ -8,7 +8,7 @@ use crate::{
     },
     catalogue::Schema,
     cluster::interface::BoxFuture,
-    engine::{Response, Session, StatementError},
+    engine::{Response, Selection, Session, StatementError},
     request::{
         failure::{ExecutionError, Failure, FailureKind},
         reply::{Item, Reply, StatementResponse, Warnings},
@@ -43,8 +43,11 @@ impl EngineCall<'_> {
 
         let columns = match &statement.parsed.statement {
             Statement::Query(query) => {
-                let (schema, is_table) = self.plan(&text, query)?;
-                Some(subscription_columns(&schema, is_table))
+                let selection = self.plan(&text, query)?;
+                Some(subscription_columns(
+                    &selection.schema,
+                    selection.plan.is_table,
+                ))
             }
             other => results::columns(other),
         };
@@ -185,8 +188,8 @@ impl EngineCall<'_> {
             .map_err(|failure| error_of(&self.server.access, &failure))
     }
 
-    /// Returns the columns of a push query, and whether its result is a table.
-    fn plan(&self, text: &str, query: &Query) -> Result<(Schema, bool)> {
+    /// Plans a push query without starting it.
+    fn plan(&self, text: &str, query: &Query) -> Result<Selection> {
         let server = &self.server;
         let session = &**self.session;
         let engine = self.wait(Box::pin(async {
@@ -216,16 +219,15 @@ impl EngineCall<'_> {
         } else {
             SqlState::UNDEFINED_TABLE
         };
-        let selection = engine
+        engine
             .select_without_key(query, session)
-            .map_err(|refusal| located(code, &refusal.error, text))?;
-        Ok((selection.schema, selection.plan.is_table))
+            .map_err(|refusal| located(code, &refusal.error, text))
     }
 
     fn subscribe(&mut self, classified: &ClassifiedStatement<'_>) -> Result<Rows> {
         let statement = &classified.parsed.statement;
         let is_table = match statement {
-            Statement::Query(query) => self.plan(classified.text, query)?.1,
+            Statement::Query(query) => self.plan(classified.text, query)?.plan.is_table,
             _ => false,
         };
 

@@ -79,16 +79,13 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
 
 /// Plans the pull queries that the engine refuses as ad-hoc queries, and ends the list at its first mistake.
 async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> Vec<CheckResult> {
-    for (
-        index,
-        CheckResult {
+    for (index, result) in checked.iter_mut().enumerate() {
+        let CheckResult {
             text,
             problem,
             adhoc,
             ..
-        },
-    ) in checked.iter_mut().enumerate()
-    {
+        } = result;
         let (Some(adhoc), Some(refusal)) = (adhoc, &problem) else {
             continue;
         };

@@ -1,10 +1,10 @@
 //! Sets a push query or a pull query up: its topology, its state, and where its records come from.
 use super::{SelectOptions, TransientQueries};
 use crate::{
-    catalogue::Format,
+    catalogue::{Format, Schema, Source},
     cluster::{
-        interface::{StartAt, explain},
-        ordered::{self, Input, WatermarkGate},
+        interface::{BoxFuture, StartAt, explain},
+        ordered::{self, Extent, Input, WatermarkGate},
     },
     engine::{
         Engine, KeyFilter, Refusal, Scope, Selection, Session, aggregate_options, find_setting,
@@ -18,7 +18,7 @@ use crate::{
         run::{Produced, Records, Run, Steps},
         selects::MAX_BUFFERED_ROWS,
         watermarks::watermarks_for,
-        workers::{self, TimeSlice},
+        workers,
     },
     request::{
         failure::{Failure, FailureKind},
@@ -27,16 +27,18 @@ use crate::{
     rights::{access::Access, required, user_limits::Activity},
     runtime::{
         failure_policy::FailurePolicy,
+        observer::Observer,
         outage::RegistryWait,
+        row_memory::RowMemory,
         runner::{Inputs, Runner},
         watermarks::sorts_by_time,
     },
     tables::inference::{HOW_TO_SKIP, unknown_sources},
     text::{Error, Query, SourceKind},
-    topology::{Host, Layout, Projection, START_TOPIC, SourceReader, keyed_transient},
+    topology::{Host, Layout, Projection, ResultRow, START_TOPIC, SourceReader, keyed_transient},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use streams::{ErrorPolicy, InputRecord, TaskOptions, TopicPartition};
+use streams::{InputRecord, TaskOptions, TopicPartition, Topology};
 use tokio::sync::mpsc;
 
 /// How often a push query sends what its caches hold, unless `commit.interval.ms` is set.
@@ -46,7 +48,85 @@ const PULL_REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Settings = BTreeMap<String, String>;
 
+/// A SELECT that is planned, and that its caller may run.
+struct PlannedQuery<'a> {
+    /// With the streams that were inferred for this query, if any.
+    engine: &'a Engine,
+    session: &'a Session,
+    /// The settings of the server, with those of the session over them.
+    settings: Settings,
+    /// The query without its ORDER BY, which `sorting` applies.
+    query: &'a Query,
+    sorting: Option<&'a Sorting>,
+    limit: Option<u64>,
+    selection: Selection,
+    has_inferred_columns: bool,
+}
+
+impl PlannedQuery<'_> {
+    fn is_push(&self) -> bool {
+        self.selection.scope == Scope::Changes
+    }
+
+    fn steps(&self) -> &Step {
+        &self.selection.plan.physical_plan
+    }
+
+    fn sources(&self) -> impl Iterator<Item = &Arc<Source>> {
+        let names = self.selection.plan.sources.iter();
+        names.filter_map(|name| self.engine.catalogue().source(name))
+    }
+
+    /// Returns the columns that the client gets. Those that only ORDER BY needs are left out.
+    fn visible_schema(&self) -> Schema {
+        let hidden = self.sorting.map_or(0, Sorting::hidden_columns);
+        let mut schema = self.selection.schema.clone();
+        schema.0.truncate(schema.0.len().saturating_sub(hidden));
+        schema
+    }
+
+    /// Whether the client gets only the last row of each key, once the input has ended.
+    fn keeps_latest_rows(&self) -> bool {
+        let is_table = self.selection.plan.is_table;
+        match self.selection.scope {
+            Scope::Changes => false,
+            Scope::UntilEnd => is_table,
+            Scope::Latest => is_table && self.steps().has_state(),
+        }
+    }
+
+    /// Whether updates of a key are merged in caches before they become rows.
+    fn uses_caches(&self) -> bool {
+        // The rows of a shared reader have been through the caches of their persistent query.
+        let is_off = find_setting(&self.settings, "statestore.cache.max.bytes") == Some("0")
+            || self.selection.is_shared;
+        self.selection.plan.is_table && (self.keeps_latest_rows() || !is_off)
+    }
+}
+
+/// Decides what a client is told at the end of its query.
+struct Ending {
+    has_inferred_columns: bool,
+    reports_success: bool,
+}
+
+impl Ending {
+    fn last_item(&self, end: Result<(), Stop>) -> Option<Item> {
+        match end {
+            Err(Stop::BadRecord(reason)) if self.has_inferred_columns => {
+                Some(Item::Failed(format!("{reason}.\n{HOW_TO_SKIP}")))
+            }
+            Err(Stop::BadRecord(reason) | Stop::Failed(reason)) => Some(Item::Failed(reason)),
+            Err(Stop::Disconnected) => None,
+            _ if !self.reports_success => None,
+            Ok(()) => Some(Item::Final("Query Completed")),
+            Err(Stop::LimitReached) => Some(Item::Final("Limit Reached")),
+        }
+    }
+}
+
 impl TransientQueries {
+    /// Plans a SELECT, checks the caller's rights, and starts it.
     pub(super) async fn start_query(
         &self,
         access: &Access,
@@ -55,21 +135,24 @@ impl TransientQueries {
         session: &Session,
         options: &SelectOptions,
     ) -> Result<Rows, Failure> {
-        let engine = self.engine.current();
+        // A name that is no stream or table may be a topic.
+        let current = self.engine.current();
         let mut inferred = None;
-        if !unknown_sources(query, &engine).is_empty() {
+        if !unknown_sources(query, &current).is_empty() {
             inferred = Box::pin(self.inference.with_topics(access, piece, query, session)).await?;
         }
-        let (engine, session) = inferred
-            .as_ref()
-            .map_or((engine, session), |(engine, session)| {
-                (Arc::clone(engine), session)
-            });
+        let (engine, session) = match &inferred {
+            Some((engine, session)) => (engine, session),
+            None => (&current, session),
+        };
+
+        // The planner's errors name columns, so rights are checked before it runs, too.
         if !access.caller.is_unrestricted() {
             access
-                .require(required::before_selecting(&engine, query))
+                .require(required::before_selecting(engine, query))
                 .await?;
         }
+
         let sorting = Sorting::of(query).map_err(|error| Failure::statement(piece, &error))?;
         let limit = limit_of(query).map_err(|error| Failure::statement(piece, &error))?;
         let query = sorting.as_ref().map_or(query, Sorting::query);
@@ -77,160 +160,128 @@ impl TransientQueries {
             .select(query, session)
             .map_err(|refusal| refused(piece, &refusal))?;
         access.require(required::of_selection(&selection)).await?;
-        let is_push = selection.scope == Scope::Changes;
-        let (kind, activity) = match (is_push, selection.is_shared) {
-            (true, true) => ("SCALABLE_PUSH_QUERY", Activity::PushQuery),
-            (true, false) => ("transient", Activity::PushQuery),
-            (false, _) => (PULL_QUERY, Activity::PullQuery),
+
+        let planned = PlannedQuery {
+            engine,
+            session,
+            settings: engine.settings_for(session).0,
+            query,
+            sorting: sorting.as_ref(),
+            limit,
+            selection,
+            has_inferred_columns: inferred.is_some(),
+        };
+        self.launch(access, &planned, options).await
+    }
+
+    /// Admits a query, opens its input, and lets it run.
+    async fn launch(
+        &self,
+        access: &Access,
+        planned: &PlannedQuery<'_>,
+        options: &SelectOptions,
+    ) -> Result<Rows, Failure> {
+        let scope = planned.selection.scope;
+        let (id_prefix, activity) = match scope {
+            Scope::Changes if planned.selection.is_shared => {
+                ("SCALABLE_PUSH_QUERY", Activity::PushQuery)
+            }
+            Scope::Changes => ("transient", Activity::PushQuery),
+            Scope::Latest | Scope::UntilEnd => (PULL_QUERY, Activity::PullQuery),
         };
         let permit = self.user_limits.admit(access, activity).await?;
-        let timing = (!is_push).then(|| self.pull_metrics.time_pull_query());
-        let id = self.selects.new_id(access, kind, &query.first_source());
-        let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
-        let mut schema = selection.schema.clone();
-        schema.0.truncate(
-            schema
-                .0
-                .len()
-                .saturating_sub(sorting.as_ref().map_or(0, Sorting::hidden_columns)),
-        );
+        let timing = (!planned.is_push()).then(|| self.pull_metrics.time_pull_query());
 
-        let observer = self.services.observer(
-            &id,
-            &self.environment.host,
-            selection.plan.physical_plan.topics(),
-        );
-        let wait = self.registry_wait(&id, is_push, &sender);
-        let host = observer.host(&wait);
-        let settings = engine.settings_for(session).0;
-        let errors = observer.policy(
-            &wait,
-            FailurePolicy::new(&settings, &selection.plan.physical_plan),
-        );
-        let if_empty = if is_push {
-            None
-        } else {
-            row_of_no_input(
-                query,
-                &selection.schema,
-                self.engine.current().functions(),
-                self.environment.now(),
-            )
-            .transpose()
-            .map_err(Failure::bad_request)?
-        };
-        let results = Results::new(
-            sender.clone(),
-            limit,
-            sorting.clone(),
-            if_empty,
-            (Arc::clone(&self.services.row_memory), Arc::clone(&observer)),
-        );
-        let mut run = self
-            .open_run(
-                &engine,
-                &selection,
-                (&id, &host, errors),
-                &settings,
-                results,
-            )
-            .await?;
+        let id = self
+            .selects
+            .new_id(access, id_prefix, &planned.query.first_source());
+        let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
+        let observer =
+            self.services
+                .observer(&id, &self.environment.host, planned.steps().topics());
+        let mut run = self.open_run(planned, &id, &observer, &sender).await?;
+
         // Opened before the response begins, so that the client misses nothing that is written from then on.
-        let records = match engine
-            .catalogue()
-            .source(&query.from.name)
-            .filter(|_| selection.scope == Scope::Latest)
-        {
-            Some(table) => {
-                let keys = KeyFilter::new(query.filter.as_ref(), table);
-                let read = self
-                    .tables
-                    .read_table(access, &engine, table, &keys, session, &options.credentials)
-                    .await?;
-                Records::Table(TopicPartition::new(table.topic.as_str(), 0), read)
-            }
-            None => {
-                let watermarks = Box::pin(watermarks_for(
-                    &self.environment,
-                    &*self.queries,
-                    &selection.plan.physical_plan,
-                    &settings,
-                ))
-                .await;
-                let gate =
-                    watermarks.and_then(|watermarks| run.wait_for(watermarks, selection.scope));
-                self.open_topics(&engine, &selection, &host, &settings, gate)
-                    .await?
-            }
+        let records = self
+            .open_records(access, planned, options, &mut run)
+            .await?;
+
+        // A caller that polls the query itself also limits its input.
+        let read_bytes = options.inline.is_some().then(Arc::default);
+        run.read_bytes.clone_from(&read_bytes);
+
+        let ending = Ending {
+            has_inferred_columns: planned.has_inferred_columns,
+            // ksqlDB says nothing more when it has sent the rows of a table.
+            reports_success: scope != Scope::Latest || options.needs_final_item,
         };
-        let scope = selection.scope;
-        let last = sender.clone();
-        let is_inferred = inferred.is_some();
-        let needs_final_item = options.needs_final_item;
-        let inline = options
-            .inline
-            .as_ref()
-            .map(|slot| (slot, Arc::clone(run.read_bytes.insert(Arc::default()))));
+        let last_sender = sender.clone();
         let running = Box::pin(async move {
             let _permit = permit;
             let end = run.until_end(records, scope).await;
+
             if let Some(timing) = timing {
                 timing.finish(!matches!(end, Err(Stop::BadRecord(_) | Stop::Failed(_))));
             }
-
-            let item = match end {
-                Err(Stop::BadRecord(reason)) if is_inferred => {
-                    Item::Failed(format!("{reason}.\n{HOW_TO_SKIP}"))
-                }
-                Err(Stop::BadRecord(reason) | Stop::Failed(reason)) => Item::Failed(reason),
-                // ksqlDB says nothing more when it has sent the rows of a table.
-                _ if scope == Scope::Latest && !needs_final_item => return,
-                Ok(()) => Item::Final("Query Completed"),
-                Err(Stop::LimitReached) => Item::Final("Limit Reached"),
-                Err(Stop::Disconnected) => return,
-            };
-            let _ = last.send(item).await;
+            if let Some(item) = ending.last_item(end) {
+                let _ = last_sender.send(item).await;
+            }
         });
-        if let Some((slot, read_bytes)) = inline {
-            *slot.0.lock() = Some(InlineQuery {
-                future: Some(running),
-                read_bytes,
-                observer,
-            });
-        } else if scope == Scope::Latest {
-            // A lookup by key does not wait behind slow queries.
-            let runtime = if selection.key.is_some() {
-                tokio::runtime::Handle::current()
-            } else {
-                workers::runtime()
-            };
-            self.selects
-                .finish_or_spawn(&runtime, id.clone(), &access.caller, sender, running);
-        } else {
-            self.selects.spawn(
-                &workers::runtime(),
-                id.clone(),
-                &access.caller,
-                sender,
-                running,
-            );
+
+        match options.inline.as_ref().zip(read_bytes) {
+            Some((slot, read_bytes)) => {
+                *slot.0.lock() = Some(InlineQuery {
+                    future: Some(running),
+                    read_bytes,
+                    observer,
+                });
+            }
+            None => self.spawn(access, &planned.selection, id.clone(), sender, running),
         }
+
         Ok(Rows {
             id,
-            schema: Some(schema),
+            schema: Some(planned.visible_schema()),
             items,
         })
+    }
+
+    fn spawn(
+        &self,
+        access: &Access,
+        selection: &Selection,
+        id: String,
+        sender: mpsc::Sender<Item>,
+        running: BoxFuture<'static, ()>,
+    ) {
+        let reads_table = selection.scope == Scope::Latest;
+
+        // A lookup by key does not wait behind slow queries.
+        let runtime = if reads_table && selection.key.is_some() {
+            tokio::runtime::Handle::current()
+        } else {
+            workers::runtime()
+        };
+
+        if reads_table {
+            self.selects
+                .finish_or_spawn(&runtime, id, &access.caller, sender, running);
+        } else {
+            self.selects
+                .spawn(&runtime, id, &access.caller, sender, running);
+        }
     }
 
     /// A push query waits for the schema registry for as long as its client does.
     fn registry_wait(
         &self,
         id: &str,
-        is_push: bool,
+        scope: Scope,
         sender: &mpsc::Sender<Item>,
     ) -> Arc<RegistryWait> {
+        let is_push = scope == Scope::Changes;
         let sender = sender.downgrade();
-        let selects = self.selects.clone();
+        let selects = Arc::clone(&self.selects);
         let id = Arc::<str>::from(id);
         let query = Arc::clone(&id);
         let may_wait = move |waited: Duration| {
@@ -250,82 +301,74 @@ impl TransientQueries {
         })
     }
 
+    /// Builds what turns records into rows: a projection if that is enough, and otherwise a topology.
     async fn open_run(
         &self,
-        engine: &Engine,
-        selection: &Selection,
-        (id, host, errors): (&str, &Arc<Host>, ErrorPolicy),
-        settings: &Settings,
-        results: Results,
+        planned: &PlannedQuery<'_>,
+        id: &str,
+        observer: &Arc<Observer>,
+        sender: &mpsc::Sender<Item>,
     ) -> Result<Run, Failure> {
-        let plan = &selection.plan;
-        let invalid = |error: Error| Failure::bad_request(error.message);
-        let host = Arc::clone(host);
-        let produced = Produced::default();
-        if selection.scope == Scope::Latest
-            && let Some(projection) =
-                Projection::new(&plan.physical_plan, &host).map_err(invalid)?
+        let scope = planned.selection.scope;
+        let wait = self.registry_wait(id, scope, sender);
+        let host = observer.host(&wait);
+        let results = Results::new(
+            sender.clone(),
+            planned.limit,
+            planned.sorting.cloned(),
+            self.row_if_empty(planned)?,
+            Arc::clone(&self.services.row_memory),
+            Arc::clone(observer),
+        );
+
+        if scope == Scope::Latest
+            && let Some(projection) = Projection::new(planned.steps(), &host).map_err(invalid)?
         {
             let steps = Steps::Projection(Box::new(projection));
-            return Ok(Run {
-                steps,
-                watermarks: None,
-                host,
-                produced,
-                results,
-                slice: TimeSlice::default(),
-                read_bytes: None,
-                commit_interval: None,
-                state: None,
-            });
+            return Ok(Run::new(steps, host, Produced::default(), results));
         }
 
-        let mut options = TaskOptions {
-            errors,
+        let policy = FailurePolicy::new(&planned.settings, planned.steps());
+        let options = TaskOptions {
+            errors: observer.policy(&wait, policy),
             ..TaskOptions::new(id)
         };
-        let has_state = plan.physical_plan.has_state();
-        let keeps_latest = plan.is_table
-            && match selection.scope {
-                Scope::Changes => false,
-                Scope::UntilEnd => true,
-                Scope::Latest => has_state,
-            };
-        let take = {
-            let produced = Arc::clone(&produced);
-            let memory = Arc::clone(&results.memory);
-            move |key: &dyn std::fmt::Debug, row| {
-                let key = keeps_latest.then(|| format!("{key:?}"));
-                produced.lock().push(key, row, &memory);
-            }
-        };
+        self.open_topology(planned, options, host, results).await
+    }
 
-        let layout = Layout {
-            is_pull_query: selection.scope != Scope::Changes,
-            aggregate_options: aggregate_options(settings),
-            ..Layout::transient()
-        };
-        let topology = keyed_transient(
-            plan,
-            Functions::built_in(),
-            Arc::clone(&host),
-            layout,
-            Arc::new(take),
-        )
-        .map_err(invalid)?;
+    /// Returns the row that a pull query with aggregates has even without input, such as a count of 0.
+    fn row_if_empty(&self, planned: &PlannedQuery<'_>) -> Result<Option<ResultRow>, Failure> {
+        if planned.is_push() {
+            return Ok(None);
+        }
+
+        let row = row_of_no_input(
+            planned.query,
+            &planned.selection.schema,
+            self.engine.current().functions(),
+            self.environment.now(),
+        );
+        row.transpose().map_err(Failure::bad_request)
+    }
+
+    async fn open_topology(
+        &self,
+        planned: &PlannedQuery<'_>,
+        mut options: TaskOptions,
+        host: Arc<Host>,
+        results: Results,
+    ) -> Result<Run, Failure> {
+        let produced = Produced::default();
+        let topology = build_topology(planned, &host, &produced, &results.memory)?;
 
         let mut inputs = Inputs {
             partitions: 1,
             have_plain_keys: true,
         };
         let mut state = None;
-        if has_state {
+        if planned.steps().has_state() {
             let topics = self.environment.cluster.topics().await?;
-            for source in plan
-                .sources
-                .iter()
-                .filter_map(|name| engine.catalogue().source(name))
-            {
+            for source in planned.sources() {
                 let partitions = topics
                     .get(&source.topic)
                     .and_then(|topic| usize::try_from(topic.partitions).ok());
@@ -334,26 +377,16 @@ impl TransientQueries {
                     source.formats.key_format.format == Format::Kafka && source.window.is_none();
             }
 
-            let (namespace, guard) = self
-                .services
-                .storage
-                .temporary()
-                .map_err(Failure::internal)?;
-            (options.state, state) = (namespace, Some(guard));
-
-            // The rows of a shared reader have been through the caches of their persistent query.
-            let is_off = find_setting(settings, "statestore.cache.max.bytes") == Some("0")
-                || selection.is_shared;
-            options.caches = plan.is_table && (keeps_latest || !is_off);
+            let storage = &self.services.storage;
+            let (namespace, guard) = storage.temporary().map_err(Failure::internal)?;
+            options.state = namespace;
+            options.caches = planned.uses_caches();
+            state = Some(guard);
         }
 
-        let interval = find_setting(settings, "commit.interval.ms").and_then(|it| it.parse().ok());
-        let commit_interval = options
-            .caches
-            .then(|| interval.map_or(COMMIT_INTERVAL, Duration::from_millis));
-        let mut runner = Runner::partitioned(&topology, &options, inputs)
-            .map_err(|error| Failure::internal(explain(&error)))?;
-        if selection.scope != Scope::Changes && sorts_by_time(&plan.physical_plan) {
+        let failed = |error: streams::Error| Failure::internal(explain(&error));
+        let mut runner = Runner::partitioned(&topology, &options, inputs).map_err(failed)?;
+        if !planned.is_push() && sorts_by_time(planned.steps()) {
             runner.wait_for_end();
         }
 
@@ -363,28 +396,65 @@ impl TransientQueries {
         };
         runner
             .process(START_TOPIC, start, self.environment.now())
-            .map_err(|error| Failure::internal(explain(&error)))?;
+            .map_err(failed)?;
+
+        let commit_interval = find_setting(&planned.settings, "commit.interval.ms")
+            .and_then(|ms| ms.parse().ok())
+            .map_or(COMMIT_INTERVAL, Duration::from_millis);
         Ok(Run {
-            steps: Steps::Topology(runner),
-            watermarks: None,
-            host,
-            produced,
-            results,
-            slice: TimeSlice::default(),
-            read_bytes: None,
-            commit_interval,
+            commit_interval: options.caches.then_some(commit_interval),
             state,
+            ..Run::new(Steps::Topology(runner), host, produced, results)
         })
+    }
+
+    /// Opens the input: the present rows of a table for a pull query on one, and otherwise topics.
+    async fn open_records(
+        &self,
+        access: &Access,
+        planned: &PlannedQuery<'_>,
+        options: &SelectOptions,
+        run: &mut Run,
+    ) -> Result<Records, Failure> {
+        let PlannedQuery {
+            engine,
+            session,
+            query,
+            ..
+        } = *planned;
+        let scope = planned.selection.scope;
+
+        if scope == Scope::Latest
+            && let Some(table) = engine.catalogue().source(&query.from.name)
+        {
+            let keys = KeyFilter::new(query.filter.as_ref(), table);
+            let read = self
+                .tables
+                .read_table(access, engine, table, &keys, session, &options.credentials)
+                .await?;
+            let partition = TopicPartition::new(table.topic.as_str(), 0);
+            return Ok(Records::Table(partition, read));
+        }
+
+        let look_up = watermarks_for(
+            &self.environment,
+            &*self.queries,
+            planned.steps(),
+            &planned.settings,
+        );
+        let watermarks = Box::pin(look_up).await;
+        let gate = watermarks.and_then(|watermarks| run.wait_for(watermarks, scope));
+        self.open_topics(planned, &run.host, gate).await
     }
 
     async fn open_topics(
         &self,
-        engine: &Engine,
-        selection: &Selection,
+        planned: &PlannedQuery<'_>,
         host: &Host,
-        settings: &Settings,
         gate: Option<WatermarkGate>,
     ) -> Result<Records, Failure> {
+        let selection = &planned.selection;
+        let settings = &planned.settings;
         let plan = &selection.plan;
         let topics = plan.physical_plan.topics();
         if let (true, [topic]) = (selection.is_shared, &topics[..]) {
@@ -398,11 +468,7 @@ impl TransientQueries {
             .is_some_and(|it| it.eq_ignore_ascii_case("true"));
         let mut inputs: Vec<Input> = Vec::new();
 
-        for source in plan
-            .sources
-            .iter()
-            .filter_map(|name| engine.catalogue().source(name))
-        {
+        for source in planned.sources() {
             let is_table = source.kind == SourceKind::Table;
             let from_beginning = selection.from_beginning || (is_table && !hides_rows);
             let times = source
@@ -410,7 +476,7 @@ impl TransientQueries {
                 .as_ref()
                 .map(|_| SourceReader::new(source, host))
                 .transpose();
-            let times = times.map_err(|error| Failure::bad_request(error.message))?;
+            let times = times.map_err(invalid)?;
             let from = if from_beginning {
                 StartAt::Beginning
             } else {
@@ -428,23 +494,49 @@ impl TransientQueries {
             }
         }
 
-        let until_end = selection.scope != Scope::Changes;
-        let buffer_bytes = if until_end {
-            usize::MAX
+        let (extent, buffer_bytes) = if planned.is_push() {
+            (Extent::Endless, planned.engine.push_buffer_bytes())
         } else {
-            engine.push_buffer_bytes()
+            (Extent::UntilEnd, usize::MAX)
         };
-        Ok(Records::Own(
-            ordered::read(
-                &self.environment.cluster,
-                inputs,
-                until_end,
-                buffer_bytes,
-                gate,
-            )
-            .await?,
-        ))
+        let cluster = &self.environment.cluster;
+        let reader = ordered::read(cluster, inputs, extent, buffer_bytes, gate).await?;
+        Ok(Records::Own(reader))
     }
+}
+
+/// Builds a topology that leaves its rows in `produced`.
+fn build_topology(
+    planned: &PlannedQuery<'_>,
+    host: &Arc<Host>,
+    produced: &Produced,
+    memory: &Arc<RowMemory>,
+) -> Result<Topology, Failure> {
+    let keeps_latest = planned.keeps_latest_rows();
+    let produced = Arc::clone(produced);
+    let memory = Arc::clone(memory);
+    let take_row = move |key: &dyn std::fmt::Debug, row| {
+        let key = keeps_latest.then(|| format!("{key:?}"));
+        produced.lock().push(key, row, &memory);
+    };
+
+    let layout = Layout {
+        is_pull_query: !planned.is_push(),
+        aggregate_options: aggregate_options(&planned.settings),
+        ..Layout::transient()
+    };
+    keyed_transient(
+        &planned.selection.plan,
+        Functions::built_in(),
+        Arc::clone(host),
+        layout,
+        Arc::new(take_row),
+    )
+    .map_err(invalid)
+}
+
+fn invalid(error: Error) -> Failure {
+    Failure::bad_request(error.message)
 }
 
 /// Whether a step only filters and projects the rows of its source.

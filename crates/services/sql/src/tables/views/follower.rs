@@ -1,7 +1,7 @@
 //! Keeps a view up to date with its topic.
 //!
-//! Rows and the offsets behind them are one write, so a server goes on after a restart where it was. The view is built anew
-//! if that says nothing: the topic is another one, has been truncated, or may have lost deletions meanwhile.
+//! Rows and the offsets after them are one write, so a server goes on after a restart where it was. The view is built anew
+//! if these offsets cannot be trusted: the topic is another one, has been truncated, or may have lost deletions meanwhile.
 use super::layout;
 use crate::{
     catalogue::Source,
@@ -25,6 +25,7 @@ use client::{
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
+    iter::zip,
     sync::Arc,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
@@ -74,6 +75,7 @@ impl Snapshot {
     }
 }
 
+/// How far a view has read. It is stored with the rows.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Checkpoint {
     topic_id: String,
@@ -88,6 +90,31 @@ struct Checkpoint {
     notes_hidden: bool,
 }
 
+impl Checkpoint {
+    /// Whether a view can continue from here, in a topic with this id and these end offsets.
+    fn fits(&self, topic_id: &str, ends: &[i64]) -> bool {
+        self.topic_id == topic_id
+            && (self.notes_hidden || !self.has_strays)
+            && self.positions.len() <= ends.len()
+            && !self.is_ahead_of(ends)
+    }
+
+    fn is_ahead_of(&self, ends: &[i64]) -> bool {
+        zip(&self.positions, ends).any(|(position, end)| position > end)
+    }
+
+    fn lags(&self, ends: &[i64]) -> bool {
+        zip(&self.positions, ends).any(|(position, end)| position < end)
+    }
+}
+
+/// The last time that rows were deleted which the topic no longer has.
+struct LastSweep {
+    at: Instant,
+    /// The log start offsets at that time.
+    starts: Arc<[i64]>,
+}
+
 enum Input {
     Kafka(client::Cluster, Consumer),
     /// Any other cluster is read from its beginning after each start.
@@ -98,8 +125,9 @@ pub(super) struct Follower {
     input: Input,
     rows: Rows,
     partitions: Vec<TopicPartition>,
+    /// When the id and the partitions of the topic were last looked up.
     checked: Instant,
-    swept: (Instant, Arc<[i64]>),
+    swept: LastSweep,
 }
 
 /// Why a view has not caught up.
@@ -150,6 +178,7 @@ impl Follower {
         }
     }
 
+    /// Continues from the stored checkpoint if it still fits the topic, and otherwise starts empty.
     async fn open(table: &Table) -> Result<Self, Stop> {
         let namespace = || {
             table
@@ -179,7 +208,10 @@ impl Follower {
                 rows,
                 partitions: Vec::new(),
                 checked,
-                swept: (checked, [].into()),
+                swept: LastSweep {
+                    at: checked,
+                    starts: [].into(),
+                },
             });
         };
 
@@ -191,17 +223,9 @@ impl Follower {
         let checkpoint = stored
             .as_ref()
             .and_then(|stored| serde_json::from_slice::<Checkpoint>(stored).ok());
-        let mut checkpoint = checkpoint.filter(|it| {
-            it.topic_id == topic_id
-                && (it.notes_hidden || !it.has_strays)
-                && it.positions.len() <= ends.len()
-                && it
-                    .positions
-                    .iter()
-                    .zip(&ends)
-                    .all(|(position, end)| position <= end)
-        });
+        let mut checkpoint = checkpoint.filter(|it| it.fits(&topic_id, &ends));
 
+        // Compaction may have removed tombstones that the view has never read.
         if let Some(known) = checkpoint.as_ref().filter(|known| known.positions != ends)
             && now_ms().abs_diff(known.complete_ms) >= deletions_kept_ms(client, topic).await
         {
@@ -252,7 +276,10 @@ impl Follower {
             rows,
             partitions,
             checked,
-            swept: (checked, [].into()),
+            swept: LastSweep {
+                at: checked,
+                starts: [].into(),
+            },
         })
     }
 
@@ -262,7 +289,7 @@ impl Follower {
             rows,
             partitions,
             checked,
-            swept,
+            ..
         } = self;
 
         let (client, consumer) = match input {
@@ -292,13 +319,7 @@ impl Follower {
         let mut ends = list(client, partitions, OffsetSpec::Latest).await?;
         let mut has_read = false;
         let mut asked = Instant::now();
-        while rows
-            .checkpoint
-            .positions
-            .iter()
-            .zip(&ends)
-            .any(|(position, end)| position < end)
-        {
+        while rows.checkpoint.lags(&ends) {
             has_read = true;
             let Some(batch) = consumer.poll(POLL_TIMEOUT).await? else {
                 for (at, position) in partitions.iter().zip(&mut rows.checkpoint.positions) {
@@ -324,13 +345,7 @@ impl Follower {
         if !has_read && rows.checkpoint.positions != ends {
             // The view has read more than the log has, or the last stable offset was listed a moment too early.
             let present = list(client, partitions, OffsetSpec::Latest).await?;
-            if rows
-                .checkpoint
-                .positions
-                .iter()
-                .zip(&present)
-                .any(|(position, end)| position > end)
-            {
+            if rows.checkpoint.is_ahead_of(&present) {
                 return Err(Stop::Outdated);
             }
         }
@@ -340,15 +355,28 @@ impl Follower {
             rows.save()?;
         }
 
-        // All partitions are read now. If no key is in two of them, tombstones hide nothing.
+        self.sweep_if_due()
+    }
+
+    /// Deletes the rows that retention has removed from the topic, and tombstones that are no longer needed. All partitions must have been read to their ends.
+    fn sweep_if_due(&mut self) -> Result<(), Stop> {
+        let rows = &mut self.rows;
+
+        // If no key is in two partitions, tombstones hide nothing.
         let drops_tombstones = rows.has_tombstones && !rows.checkpoint.has_strays;
-        if swept.0.elapsed() >= SWEEP_INTERVAL && (drops_tombstones || swept.1 != rows.view.starts)
-        {
-            *swept = (Instant::now(), Arc::clone(&rows.view.starts));
-            if drops_tombstones || swept.1.iter().any(|start| *start > 0) {
-                blocking(|| sweep(&rows.view, drops_tombstones))?;
-                rows.has_tombstones = false;
-            }
+        let is_due = self.swept.at.elapsed() >= SWEEP_INTERVAL
+            && (drops_tombstones || self.swept.starts != rows.view.starts);
+        if !is_due {
+            return Ok(());
+        }
+
+        self.swept = LastSweep {
+            at: Instant::now(),
+            starts: Arc::clone(&rows.view.starts),
+        };
+        if drops_tombstones || rows.view.starts.iter().any(|start| *start > 0) {
+            blocking(|| sweep(&rows.view, drops_tombstones))?;
+            rows.has_tombstones = false;
         }
         Ok(())
     }
