@@ -1,6 +1,9 @@
 //! Ad-hoc queries in PostgreSQL's dialect, which the crate `query` runs.
 //!
-//! A query runs on a thread of its own, and blocks while it waits for records. Its `control` ends it, and limits how many queries compute at a time. `execution` checks rights and `limits`, and scans what `pushdown` has chosen. `tables` has names and types. `http_query` runs the queries of the prompt and the console.
+//! A query runs on a thread of its own, and blocks while it waits for records. Its `control` ends
+//! it, and limits how many queries compute at a time. `execution` checks rights and `limits`, and
+//! scans what `pushdown` has chosen. `tables` has names and types. `http_query` runs the queries of
+//! the prompt and the console.
 
 mod batch;
 pub(crate) mod control;

@@ -1,4 +1,5 @@
-//! Sends plain HTTP requests to a SQL server. It is a thin layer over the client of the crate `mainstem-web`.
+//! Sends plain HTTP requests to a SQL server. It is a thin layer over the client of the crate
+//! `mainstem-web`.
 use std::io;
 use web::{Client, Method, StreamingResponse, Url};
 
@@ -22,7 +23,8 @@ pub fn host_of(url: &str, default_port: u16) -> Result<String, &'static str> {
     Ok(url.authority())
 }
 
-/// Sends a request to `HOST:PORT`, and returns when the headers of the response have arrived. A body is JSON.
+/// Sends a request to `HOST:PORT`, and returns when the headers of the response have arrived. A
+/// body is JSON.
 pub async fn send(
     host: &str,
     method: &str,

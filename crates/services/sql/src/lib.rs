@@ -3,13 +3,15 @@
 //! A statement goes through these modules in order:
 //!
 //! 1. [`text`] reads it.
-//! 2. [`plan`] looks names and types up in the [`catalogue`] and makes a plan, which is ksqlDB's as JSON.
+//! 2. [`plan`] looks names and types up in the [`catalogue`] and makes a plan, which is ksqlDB's as
+//!    JSON.
 //! 3. [`topology`] turns the plan into one that `streams` runs.
 //!
-//! [`engine`] holds the state that the commands so far have built, [`server`] puts a cluster around it, and [`rest`] speaks HTTP.
-//! [`tester`] runs statements without a cluster.
-//! [`eval`] compiles expressions for [`plan`] and [`topology`], [`functions`] has the table of all functions, and [`mod@format`]
-//! reads and writes keys and values. [`registry`] takes columns from a schema registry, and registers those of statements.
+//! [`engine`] holds the state that the commands so far have built, [`server`] puts a cluster around
+//! it, and [`rest`] speaks HTTP. [`tester`] runs statements without a cluster. [`eval`] compiles
+//! expressions for [`plan`] and [`topology`], [`functions`] has the table of all functions, and
+//! [`mod@format`] reads and writes keys and values. [`registry`] takes columns from a schema
+//! registry, and registers those of statements.
 //!
 //! The modules form layers. Each uses only those before it, which `cargo xtask tidy` checks.
 //!
@@ -31,14 +33,17 @@
 //! | `server` | Builds and starts all of the above, behind the public `Server`. |
 //! | `ports` | The REST API with its websocket and its page, and PostgreSQL's protocol. |
 //!
-//! Each concern is a type whose fields are the parts that it needs; `server::components` connects them. A method that acts for a caller takes an `Access`.
+//! Each concern is a type whose fields are the parts that it needs; `server::components` connects
+//! them. A method that acts for a caller takes an `Access`.
 //!
 //! Invariants:
 //!
 //! - Connection settings come only from the server's file.
-//! - A stored command is replayed with the settings that were obeyed when it was written, its processing guarantee included.
+//! - A stored command is replayed with the settings that were obeyed when it was written, its
+//!   processing guarantee included.
 //! - A command is written in a transaction. If another came first, its statement is planned again.
-//! - The caller's rights are checked before anything is computed, read or changed. A query runs only while its owner has them.
+//! - The caller's rights are checked before anything is computed, read or changed. A query runs
+//!   only while its owner has them.
 //! - Only what is wrong with a record's own bytes skips it.
 
 #![forbid(unsafe_code)]

@@ -1,7 +1,8 @@
 //! What a statement takes from a schema registry, and what it adds there.
 //!
-//! A statement may leave out the columns of a topic whose schema is registered: [`with_columns`] adds them. Columns that a
-//! statement does declare are registered by [`register`], as ksqlDB does it, before the first record comes.
+//! A statement may leave out the columns of a topic whose schema is registered: [`with_columns`]
+//! adds them. Columns that a statement does declare are registered by [`register`], as ksqlDB does
+//! it, before the first record comes.
 use crate::{
     catalogue::{Feature, Format, FormatInfo, Formats, READER_SCHEMA_ID, Schema, SourceProperties},
     format::{Codec, Topic, format_of, schema_codec},
@@ -20,7 +21,8 @@ use std::sync::Arc;
 
 type Result<T> = std::result::Result<T, Error>;
 
-/// Adds the columns of a CREATE STREAM or CREATE TABLE that the registry knows and the statement does not name.
+/// Adds the columns of a CREATE STREAM or CREATE TABLE that the registry knows and the statement
+/// does not name.
 ///
 /// Statements that need none come back as they are.
 pub fn with_columns(
@@ -94,7 +96,8 @@ fn changed_columns(event: &[Column], key: &[Column]) -> Result<Vec<Column>> {
     ) = after
     else {
         return Err(Error::new(
-            "ENVELOPE needs a schema with the field `after` in the Schema Registry, or a list of columns.",
+            "ENVELOPE needs a schema with the field `after` in the Schema Registry, or a list \
+             of columns.",
         ));
     };
 
@@ -163,8 +166,9 @@ fn columns(
             ("Value", "VALUE")
         };
         return Err(Error::new(format!(
-            "{part} schema is not in the expected format. You may want to set {property}_FORMAT to '{}'.\ntopic: \
-             {name}\nexpected format: {}\nactual format from Schema Registry: {}",
+            "{part} schema is not in the expected format. You may want to set {property}_FORMAT \
+             to '{}'.\ntopic: {name}\nexpected format: {}\nactual format from Schema Registry: \
+             {}",
             found.format, language, found.format,
         )));
     }
@@ -205,8 +209,8 @@ fn columns(
 
     let Some(fields) = schema.fields() else {
         return Err(Error::new(
-            "Schema returned from schema registry is anonymous type. To use this schema with ksqlDB, set \
-             'WRAP_SINGLE_VALUE=false' in the WITH clause properties.",
+            "Schema returned from schema registry is anonymous type. To use this schema with \
+             ksqlDB, set 'WRAP_SINGLE_VALUE=false' in the WITH clause properties.",
         ));
     };
 
@@ -221,14 +225,15 @@ fn columns(
 
     if found.is_empty() {
         return Err(Error::new(format!(
-            "Schema for message {part}s on topic '{name}' cannot be used: Schema does not include any columns with types \
-             that ksqlDB supports."
+            "Schema for message {part}s on topic '{name}' cannot be used: Schema does not \
+             include any columns with types that ksqlDB supports."
         )));
     }
     Ok(found)
 }
 
-/// Names the parts whose columns a statement has taken from the first of several messages. ksqlDB refuses that.
+/// Names the parts whose columns a statement has taken from the first of several messages. ksqlDB
+/// refuses that.
 pub(crate) fn message_notices(
     declared: &[Column],
     formats: &Formats,
@@ -290,7 +295,8 @@ pub(crate) fn note_reader_schemas(plan: &mut Plan, registry: &dyn Registry) -> R
                     .insert(READER_SCHEMA_ID.to_owned(), latest.id.to_string()),
             ),
             Err(schema::Error::NotFound(_)) => {}
-            // Unlike an outage, a missing right does not pass, and the records can be read without the subject.
+            // Unlike an outage, a missing right does not pass, and the records can be read without
+            // the subject.
             Err(
                 error @ schema::Error::Refused {
                     code: 401 | 403 | 40100..40400,
@@ -347,8 +353,8 @@ pub(crate) fn check_schema_ids(plan: &Plan, registry: &Arc<dyn Registry>) -> Res
             let part = part.to_uppercase();
             let format = info.format;
             return Err(Error::new(format!(
-                "{part}_FORMAT should support schema inference when {part}_SCHEMA_ID is provided. Current format is \
-                 {format}."
+                "{part}_FORMAT should support schema inference when {part}_SCHEMA_ID is \
+                 provided. Current format is {format}."
             )));
         }
 
@@ -380,7 +386,8 @@ pub(crate) fn check_schema_ids(plan: &Plan, registry: &Arc<dyn Registry>) -> Res
                 })
                 .collect();
             return Err(Error::new(format!(
-                "The following {part} columns are changed, missing or reordered: [{}]. Schema from schema registry is [{}]",
+                "The following {part} columns are changed, missing or reordered: [{}]. Schema \
+                 from schema registry is [{}]",
                 Schema(changed),
                 Schema(registered)
             )));
@@ -505,7 +512,8 @@ pub(crate) fn unregistered(plan: &Plan, registry: &Arc<dyn Registry>) -> Result<
     Ok(found)
 }
 
-/// Deletes the subjects of a topic that is deleted, so that a new topic of this name can have other schemas.
+/// Deletes the subjects of a topic that is deleted, so that a new topic of this name can have other
+/// schemas.
 pub(crate) fn delete_subjects(topic: &str, registry: &dyn Registry) -> Result<()> {
     for part in ["key", "value"] {
         match registry.delete_subject(&format!("{topic}-{part}")) {

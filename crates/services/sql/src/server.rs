@@ -2,7 +2,8 @@
 //!
 //! [`Server`] only passes calls on to the layers below it, which the [crate's page](crate) lists.
 //!
-//! The cluster and the queries are behind the traits [`Cluster`] and [`Queries`]: [`KafkaCluster`] and [`Applications`] in production, and [`MemoryCluster`] in tests, which is both.
+//! The cluster and the queries are behind the traits [`Cluster`] and [`Queries`]: [`KafkaCluster`]
+//! and [`Applications`] in production, and [`MemoryCluster`] in tests, which is both.
 
 mod components;
 mod info;
@@ -62,7 +63,8 @@ pub struct Parts {
     pub settings: BTreeMap<String, String>,
 }
 
-/// A handle on a running server. Copies are the same server. Those of the REST API have the rights of their caller.
+/// A handle on a running server. Copies are the same server. Those of the REST API have the rights
+/// of their caller.
 #[derive(Clone)]
 pub struct Server {
     pub(crate) components: Arc<Components>,
@@ -90,13 +92,15 @@ impl Server {
 
     /// Starts a server that runs the statements of a text and takes no others.
     ///
-    /// Nothing is written into a command topic: all servers with the same text run the same queries.
+    /// Nothing is written into a command topic: all servers with the same text run the same
+    /// queries.
     pub async fn headless(parts: Parts, statements: &str) -> Result<Self, Failure> {
         Self::start_with(parts, Some(statements), |notice| log_notice(&notice)).await
     }
 
-    /// Like [`Server::start`], or with statements like [`Server::headless`], but hands the server's settings that have no
-    /// effect to `on_notice` instead of logging them. A refused setting fails with [`FailureKind::BadRequest`].
+    /// Like [`Server::start`], or with statements like [`Server::headless`], but hands the server's
+    /// settings that have no effect to `on_notice` instead of logging them. A refused setting fails
+    /// with [`FailureKind::BadRequest`].
     pub async fn start_with(
         parts: Parts,
         statements: Option<&str>,

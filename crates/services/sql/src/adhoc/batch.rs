@@ -1,4 +1,5 @@
-//! The records that a scan has in memory. Each is written in place, since moving it through iterators costs more than its JSON.
+//! The records that a scan has in memory. Each is written in place, since moving it through
+//! iterators costs more than its JSON.
 use crate::cluster::{interface::ClusterError, kafka::received};
 use client::consumer::FetchedBatch;
 use postgres_wire::codes;

@@ -1,4 +1,5 @@
-//! Lets the thread of a statement wait for futures, take turns with others, and notice that it must end.
+//! Lets the thread of a statement wait for futures, take turns with others, and notice that it must
+//! end.
 use super::limits::AdHocLimits;
 use crate::{
     request::failure::{Failure, FailureKind},
@@ -39,7 +40,8 @@ pub(crate) struct Control {
     timers: Mutex<Timers>,
     turns: Arc<Semaphore>,
     turn: Mutex<Option<(OwnedSemaphorePermit, Instant)>>,
-    /// The number of unreadable records that the client has not been told of, and why the first one is.
+    /// The number of unreadable records that the client has not been told of, and why the first one
+    /// is.
     skipped: Mutex<Option<(u64, String)>>,
 }
 
@@ -198,7 +200,8 @@ impl Control {
         Ok(())
     }
 
-    /// Lets others compute. The thread must call it before it blocks in another way than by [`wait`](Self::wait).
+    /// Lets others compute. The thread must call it before it blocks in another way than by
+    /// [`wait`](Self::wait).
     pub(crate) fn end_turn(&self) {
         self.turn.lock().take();
     }

@@ -151,7 +151,8 @@ impl Execution {
             "the query reads more than {} bytes, which is the limit of {MAX_READ}",
             shared.limits.max_read_bytes
         );
-        let hint = "Select fewer records by key, rowtime, rowpartition or rowoffset, or raise the setting.";
+        let hint = "Select fewer records by key, rowtime, rowpartition or rowoffset, or raise \
+            the setting.";
         Err(Error::new(codes::CONFIGURATION_LIMIT_EXCEEDED, message).with_hint(hint))
     }
 

@@ -48,7 +48,8 @@ impl Counters {
             self.connections.load(Relaxed),
         );
 
-        let help = "Errors on the PostgreSQL port. 42P01 is an unknown relation, and 42883 an unknown function.";
+        let help = "Errors on the PostgreSQL port. 42P01 is an unknown relation, and 42883 an \
+            unknown function.";
         let mut family = page.family("mainstem_sql_postgres_errors_total", Kind::Counter, help);
         for (code, count) in &*self.errors.lock() {
             family.sample(&[("sqlstate", *code)], *count);

@@ -1,4 +1,5 @@
-//! Pure: turns the conditions of a query into the keys, partitions and offsets to read. It may choose too much, never too little.
+//! Pure: turns the conditions of a query into the keys, partitions and offsets to read. It may
+//! choose too much, never too little.
 use super::tables::SourceTable;
 use crate::{
     engine::{KeyCondition, KeyFilter},

@@ -1,7 +1,8 @@
 //! Checks again and again that the caller of a statement still has the rights that were required.
 //!
-//! Spawning and aborting a task wakes other threads, which is too much for a lookup by key. So one task looks at all new
-//! watches after a delay, and gives a task to those that still exist. Their timers run from the start all the same.
+//! Spawning and aborting a task wakes other threads, which is too much for a lookup by key. So one
+//! task looks at all new watches after a delay, and gives a task to those that still exist. Their
+//! timers run from the start all the same.
 use super::control::denied;
 use crate::{cluster::interface::BoxFuture, rights::access::Access};
 use parking_lot::Mutex;

@@ -1,4 +1,5 @@
-//! The sessions of the PostgreSQL port and the ad-hoc queries over HTTP, so that a user can list and end them.
+//! The sessions of the PostgreSQL port and the ad-hoc queries over HTTP, so that a user can list
+//! and end them.
 //!
 //! Those of another user need Alter on the cluster, as closing another user's push query does.
 use super::control::Control;

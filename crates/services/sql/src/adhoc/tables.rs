@@ -30,7 +30,8 @@ pub(super) struct SourceTable {
     pub origin: Origin,
     /// Those whose rights it has.
     pub topics: Vec<String>,
-    /// The columns of the latest scan, and an unused scanner for them. Building one costs more than a lookup by key.
+    /// The columns of the latest scan, and an unused scanner for them. Building one costs more than
+    /// a lookup by key.
     pub scanner: Mutex<Option<(Vec<usize>, RowScanner)>>,
 }
 
@@ -125,7 +126,8 @@ impl SourceTable {
         }
     }
 
-    /// Nested JSON stays as it was written. As a struct, it would lose the case of its names, and what the sample lacks.
+    /// Nested JSON stays as it was written. As a struct, it would lose the case of its names, and
+    /// what the sample lacks.
     fn of_topic(name: &str, oid: u32, source: &Arc<Source>) -> Self {
         let mut topic = Self {
             origin: Origin::Topic,

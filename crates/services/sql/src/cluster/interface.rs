@@ -76,7 +76,8 @@ pub enum CommandWrite {
 
 /// The operations of a Kafka cluster that the server needs.
 pub trait Cluster: fmt::Debug + Send + Sync + 'static {
-    /// Returns the client of a real cluster. With it, queries read partitions in the order of time, and continue from offsets.
+    /// Returns the client of a real cluster. With it, queries read partitions in the order of time,
+    /// and continue from offsets.
     fn client(&self) -> Option<&client::Cluster> {
         None
     }
@@ -92,7 +93,8 @@ pub trait Cluster: fmt::Debug + Send + Sync + 'static {
         Box::pin(async { Ok(true) })
     }
 
-    /// Whether producers can use this transactional id. Only then do queries use transactions without being asked to.
+    /// Whether producers can use this transactional id. Only then do queries use transactions
+    /// without being asked to.
     fn allows_transactions<'a>(
         &'a self,
         transactional_id: &'a str,
@@ -101,8 +103,8 @@ pub trait Cluster: fmt::Debug + Send + Sync + 'static {
         Box::pin(async { Ok(false) })
     }
 
-    /// Writes a command that was planned with all commands before `next_offset`. With transactions, it is written only if no other
-    /// one has come since.
+    /// Writes a command that was planned with all commands before `next_offset`. With transactions,
+    /// it is written only if no other one has come since.
     fn write_command<'a>(
         &'a self,
         transactional_id: &'a str,
@@ -119,8 +121,8 @@ pub trait Cluster: fmt::Debug + Send + Sync + 'static {
     /// Deletes a topic.
     fn delete_topic<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), ClusterError>>;
 
-    /// Writes a record, and returns its offset when it is safe. `None` if the broker had to be asked twice, and only knows that
-    /// it has the record.
+    /// Writes a record, and returns its offset when it is safe. `None` if the broker had to be
+    /// asked twice, and only knows that it has the record.
     fn write(&self, record: Insertion) -> BoxFuture<'_, Result<Option<i64>, ClusterError>>;
 
     /// Reads topics until the reader is dropped.

@@ -57,7 +57,8 @@ fn for_admin(topic: &NewTopic) -> client::admin::NewTopic {
     }
 }
 
-/// Waits until there are enough brokers to create a topic. Its creation reports all errors, also after the deadline.
+/// Waits until there are enough brokers to create a topic. Its creation reports all errors, also
+/// after the deadline.
 pub(crate) async fn await_brokers(cluster: &dyn Cluster, topic: &NewTopic, deadline: Instant) {
     let Some(admin) = cluster.client().map(Admin::new) else {
         return;
@@ -99,7 +100,8 @@ async fn warn_about_missing_replicas(admin: &Admin, topic: &NewTopic) {
             topic = name,
             replicas,
             configured,
-            "the topic exists with fewer replicas than configured; `mainstem cluster replicate {name} -r {configured}` adds them"
+            "the topic exists with fewer replicas than configured; `mainstem cluster replicate \
+             {name} -r {configured}` adds them"
         );
     }
 }
@@ -323,7 +325,8 @@ impl KafkaCluster {
     }
 }
 
-/// Returns a consumer of committed records. When retention has passed its position, it goes on at the log start offset.
+/// Returns a consumer of committed records. When retention has passed its position, it goes on at
+/// the log start offset.
 pub(crate) fn committed_reader(cluster: &client::Cluster) -> Consumer {
     buffered_reader(cluster, usize::MAX)
 }

@@ -1,7 +1,8 @@
-//! Reads the inputs of a push query or pull query in the order of their times, over all topics and partitions.
+//! Reads the inputs of a push query or pull query in the order of their times, over all topics and
+//! partitions.
 //!
-//! A record waits while another partition has records on the broker that may come before it. So a query over a history
-//! sees what it would have seen at the time.
+//! A record waits while another partition has records on the broker that may come before it. So a
+//! query over a history sees what it would have seen at the time.
 use super::{
     interface::{Cluster, ClusterError, READ_AHEAD, Read, Reader, StartAt, TopicRecord},
     kafka::{offsets, partitions_of, reader_with, received},
@@ -22,11 +23,13 @@ use std::{
 use streams::{Watermark, WatermarkTracker};
 use tokio::sync::mpsc;
 
-/// A partition is not fetched while it has this many records waiting. Further ones stay in their batch, where they are smaller.
+/// A partition is not fetched while it has this many records waiting. Further ones stay in their
+/// batch, where they are smaller.
 const MAX_WAITING: usize = 500;
 /// About what a decoded record takes beside its batch.
 const RECORD_OVERHEAD: usize = size_of::<TopicRecord>();
-/// Markers of transactions move a position without a record. While something waits for that, it is looked at so often.
+/// Markers of transactions move a position without a record. While something waits for that, it is
+/// looked at so often.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(10);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -56,7 +59,8 @@ impl Input {
     }
 }
 
-/// Hands a watermark on when the records before it are sent. A further [`Read::End`] marks its place among them.
+/// Hands a watermark on when the records before it are sent. A further [`Read::End`] marks its
+/// place among them.
 pub(crate) struct WatermarkGate {
     coming: mpsc::Receiver<Arc<Watermark>>,
     next: Option<Arc<Watermark>>,
@@ -88,7 +92,8 @@ pub(crate) enum Extent {
     Endless,
 }
 
-/// Begins to read. The end offsets are known when this returns, so an endless reader misses no later record.
+/// Begins to read. The end offsets are known when this returns, so an endless reader misses no
+/// later record.
 pub(crate) async fn read(
     cluster: &Arc<dyn Cluster>,
     mut inputs: Vec<Input>,
@@ -371,7 +376,8 @@ impl Feed {
     }
 }
 
-/// Merges queues by the times of their heads. At equal times, the one with the lower number comes first.
+/// Merges queues by the times of their heads. At equal times, the one with the lower number comes
+/// first.
 struct Merge<T> {
     queues: Vec<VecDeque<(i64, T)>>,
     heads: BinaryHeap<Reverse<(i64, usize)>>,

@@ -1,7 +1,7 @@
 //! One reader of a topic for all push queries that follow it.
 //!
-//! The reader never waits for anybody. Each follower has a position in a ring of the latest records; who is overtaken by the
-//! reader learns how many records it has missed.
+//! The reader never waits for anybody. Each follower has a position in a ring of the latest
+//! records; who is overtaken by the reader learns how many records it has missed.
 use super::{
     interface::{Cluster, ClusterError, Read, StartAt, TopicRecord},
     ordered::{self, Extent, Input},

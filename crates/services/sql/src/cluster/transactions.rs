@@ -1,7 +1,8 @@
 //! Finds out whether a Kafka cluster has transactions, and writes commands in them.
 //!
-//! All servers of a service write commands with the same transactional id, as those of ksqlDB do. So a server that has initialized its
-//! producer and then finds no new command knows that its own will be the next one. Otherwise its commit fails.
+//! All servers of a service write commands with the same transactional id, as those of ksqlDB do.
+//! So a server that has initialized its producer and then finds no new command knows that its own
+//! will be the next one. Otherwise its commit fails.
 use super::interface::{ClusterError, CommandWrite};
 use crate::engine::Insertion;
 use client::{
@@ -17,7 +18,8 @@ use std::{
 };
 use tokio::time::sleep;
 
-/// How long the coordinator may be unavailable, and how long servers may compete for the command topic.
+/// How long the coordinator may be unavailable, and how long servers may compete for the command
+/// topic.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
@@ -38,7 +40,8 @@ pub(crate) async fn are_allowed(
             return Err(error.into());
         }
 
-        // Mainstem's broker lowers the replication factor if it must, and has had the time for that.
+        // Mainstem's broker lowers the replication factor if it must, and has had the time for
+        // that.
         let is_unavailable = error.code() == Some(ErrorCode::COORDINATOR_NOT_AVAILABLE);
         if is_unavailable
             && backoff == MAX_BACKOFF
@@ -57,7 +60,8 @@ async fn find_coordinator(cluster: &Cluster, transactional_id: &str) -> Result<b
     const LAST_WITH_ONE_KEY: i16 = 3;
     let connection = cluster.any().await?;
 
-    // A broker that takes no markers can be in no transaction. Earlier versions of Mainstem's are such brokers.
+    // A broker that takes no markers can be in no transaction. Earlier versions of Mainstem's are
+    // such brokers.
     if !connection.has(ApiKey::WriteTxnMarkers) {
         return Ok(false);
     }
@@ -71,7 +75,8 @@ async fn find_coordinator(cluster: &Cluster, transactional_id: &str) -> Result<b
 
     match ErrorCode(connection.request_in(&request, version).await?.error_code) {
         ErrorCode::NONE => Ok(true),
-        // During a rolling upgrade, new brokers respond so for as long as an earlier one is registered.
+        // During a rolling upgrade, new brokers respond so for as long as an earlier one is
+        // registered.
         ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Ok(false),
         code => Err(Error::Refused {
             subject: "the transaction coordinator".to_owned(),
@@ -81,7 +86,8 @@ async fn find_coordinator(cluster: &Cluster, transactional_id: &str) -> Result<b
     }
 }
 
-/// Whether the cluster has too few brokers to create the topic of transactions, as a single Kafka broker with default settings has.
+/// Whether the cluster has too few brokers to create the topic of transactions, as a single Kafka
+/// broker with default settings has.
 async fn is_too_small(admin: &Admin) -> Result<bool, Error> {
     if admin
         .list_topics()

@@ -63,7 +63,8 @@ impl Assertions {
                         };
                         if found != *wanted {
                             let message = format!(
-                                "Mismatched configuration for topic {name}: For config {what}, expected {wanted} got {found}"
+                                "Mismatched configuration for topic {name}: For config {what}, \
+                                 expected {wanted} got {found}"
                             );
                             return Err(Failure::new(FailureKind::AssertionFailed, message));
                         }
@@ -126,7 +127,8 @@ impl Assertions {
     }
 }
 
-/// Whether a registry has a schema with this id, a subject with this name, or that schema in that subject.
+/// Whether a registry has a schema with this id, a subject with this name, or that schema in that
+/// subject.
 fn has_schema(
     registry: &dyn Registry,
     subject: Option<&str>,

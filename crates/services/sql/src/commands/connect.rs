@@ -39,8 +39,9 @@ impl Worker {
 
     /// Sends these credentials, and uses the certificates of the settings `ksql.connect.ssl.*`.
     ///
-    /// Without these, it uses those of the server's own port, if that has a trust store for HTTP alone. `ssl.truststore.location`
-    /// does not count: it is also that of the brokers, and ksqlDB does not use it for Connect.
+    /// Without these, it uses those of the server's own port, if that has a trust store for HTTP
+    /// alone. `ssl.truststore.location` does not count: it is also that of the brokers, and ksqlDB
+    /// does not use it for Connect.
     pub(crate) fn secure(
         &mut self,
         settings: &BTreeMap<String, String>,

@@ -1,7 +1,7 @@
 //! DELETE: writes tombstones where other producers have put the rows.
 //!
-//! Compaction removes a row only for a tombstone with the same key bytes in the same partition. Any other row would come
-//! back once the tombstone has expired.
+//! Compaction removes a row only for a tombstone with the same key bytes in the same partition. Any
+//! other row would come back once the tombstone has expired.
 use crate::{
     catalogue::Format,
     cluster::{interface::ClusterError, kafka::partitions_of},
@@ -24,7 +24,8 @@ pub(crate) struct Deletions {
 }
 
 impl Deletions {
-    /// Deletes the rows that the tombstones of a statement would not reach. Returns a warning if they cannot be found.
+    /// Deletes the rows that the tombstones of a statement would not reach. Returns a warning if
+    /// they cannot be found.
     pub(crate) async fn delete_stray_rows(
         &self,
         access: &Access,
@@ -78,8 +79,9 @@ impl Deletions {
                 let may_read = access.may_read_topic(topic).await?;
                 let reason: &dyn std::fmt::Display = if may_read { &reason } else { &"[hidden]" };
                 return Ok(Some(Response::Warning(format!(
-                    "The tombstones were written, but {} cannot be read: {reason}. A row that a producer has put into \
-                     another partition stays in the topic. Repeat the statement later.",
+                    "The tombstones were written, but {} cannot be read: {reason}. A row that a \
+                     producer has put into another partition stays in the topic. Repeat the \
+                     statement later.",
                     quoted(&source.name)
                 ))));
             }
@@ -91,7 +93,8 @@ impl Deletions {
             !keys.contains(key) || usize::try_from(*at) != Ok(partition_for_key(key, partitions))
         });
 
-        // Times decide between partitions, and a row that is inserted in the same millisecond must win.
+        // Times decide between partitions, and a row that is inserted in the same millisecond must
+        // win.
         write_tombstones(client, topic, &places, (timestamp - 1).max(0))
             .await
             .map_err(ClusterError::from)?;

@@ -22,15 +22,18 @@ pub(crate) struct DryRun {
     pub(crate) rights: Vec<web::Right>,
     /// The caller, if they have logged in.
     principal: Option<String>,
-    /// The rights that the caller is known to have, for statements that need one to be prepared. `None` stands for all.
+    /// The rights that the caller is known to have, for statements that need one to be prepared.
+    /// `None` stands for all.
     pub(crate) granted: Option<BTreeSet<web::Right>>,
     /// The ids of the schemas that the caller is known to be allowed to see.
     pub(crate) visible_schemas: Vec<i32>,
-    /// The rights that statements were tried without. An editor may show their errors only if the caller has them.
+    /// The rights that statements were tried without. An editor may show their errors only if the
+    /// caller has them.
     pub(crate) assumed: BTreeSet<web::Right>,
     /// The rights that the caller is known to lack.
     pub(crate) denied: BTreeSet<web::Right>,
-    /// Whether a statement was passed over for a schema or a right, so that those after it cannot be judged.
+    /// Whether a statement was passed over for a schema or a right, so that those after it cannot
+    /// be judged.
     is_incomplete: bool,
     /// The first statement whose query wants to count each record once.
     pub(crate) exactly_once: Option<String>,
@@ -164,7 +167,8 @@ impl DryRun {
         }
 
         if let (Some(registry), Some(plan)) = (self.engine.registry(), &write.command.plan) {
-            // While the statement is written, others wait. So a registry that is away must show before.
+            // While the statement is written, others wait. So a registry that is away must show
+            // before.
             unregistered(plan, registry)?;
         }
 

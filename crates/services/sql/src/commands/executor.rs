@@ -1,8 +1,9 @@
 //! Runs the statements of a request, other than SELECT and PRINT.
 //!
-//! They are validated on a copy of the engine first, so a request with a mistake changes nothing. What must change is written
-//! into the command topic, and the response waits until this server has read it there, as all others do. If another server's
-//! command came first, the statement is planned again.
+//! They are validated on a copy of the engine first, so a request with a mistake changes nothing.
+//! What must change is written into the command topic, and the response waits until this server has
+//! read it there, as all others do. If another server's command came first, the statement is
+//! planned again.
 use super::{
     deletion::Deletions,
     external::ExternalRequests,
@@ -76,7 +77,8 @@ impl Executor {
         Ok(responses)
     }
 
-    /// Plans and runs one statement. `known` caches the cluster's topics between the statements that cannot have changed them.
+    /// Plans and runs one statement. `known` caches the cluster's topics between the statements
+    /// that cannot have changed them.
     async fn run_statement(
         &self,
         access: &Access,

@@ -74,7 +74,8 @@ impl ExternalRequests {
             .await
             .map_err(|failure| failure.in_statement(piece))?;
 
-        // A trace can quote records. If Connect has not judged the caller, only administrators see it.
+        // A trace can quote records. If Connect has not judged the caller, only administrators see
+        // it.
         if let Response::ConnectorDescription { status, .. } = &mut response
             && !required::are_checked_by_connect(&self.engine.current())
             && !access.is_administrator().await?

@@ -68,7 +68,8 @@ impl CommandFollower {
         Err(last_error)
     }
 
-    /// Applies a command from before the start. It starts no query, because a later command may end it.
+    /// Applies a command from before the start. It starts no query, because a later command may end
+    /// it.
     fn replay(&self, record: &InputRecord) {
         let actions = self.apply_to_engine(record);
         let Some(applications) = self.queries.applications() else {

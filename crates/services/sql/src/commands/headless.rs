@@ -56,7 +56,8 @@ impl HeadlessScript {
         ignore_window_signs(&mut parsed.statement);
         if !is_allowed(&parsed.statement) {
             return Err(failed(&Error::new(
-                "A server with a file of statements runs only CREATE, INSERT INTO ... SELECT, SET, UNSET and DEFINE.",
+                "A server with a file of statements runs only CREATE, INSERT INTO ... SELECT, \
+                 SET, UNSET and DEFINE.",
             )));
         }
 
@@ -88,7 +89,8 @@ impl HeadlessScript {
             cluster.create_topic(topic).await?;
         }
 
-        // The guarantee comes first: another server would take the marker for a sign that the query has run before.
+        // The guarantee comes first: another server would take the marker for a sign that the query
+        // has run before.
         self.guarantees
             .choose_headless_guarantee(&mut write, session, &topics, deadline)
             .await?;

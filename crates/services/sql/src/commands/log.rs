@@ -60,7 +60,8 @@ impl CommandLog {
         self.applied_offset.borrow().is_some()
     }
 
-    /// Waits until the server knows all commands that there were when it started. Fails if the service was ended.
+    /// Waits until the server knows all commands that there were when it started. Fails if the
+    /// service was ended.
     pub(crate) async fn ready(&self) -> Result<(), Failure> {
         if !self.is_ready() {
             self.check_command_reader()?;
@@ -86,7 +87,8 @@ impl CommandLog {
             )),
             _ => {
                 let message = format!(
-                    "Timed out while waiting for a previous command to execute. command sequence number: {}",
+                    "Timed out while waiting for a previous command to execute. command \
+                     sequence number: {}",
                     offset - 1
                 );
                 Err(Failure::new(FailureKind::CommandsBehind, message))
@@ -106,7 +108,8 @@ impl CommandLog {
         self.topic.as_deref()
     }
 
-    /// Notes that all commands before this offset are applied, and wakes the requests that wait for them.
+    /// Notes that all commands before this offset are applied, and wakes the requests that wait for
+    /// them.
     pub(crate) fn mark_applied(&self, next_offset: i64) {
         self.applied_offset.send_replace(Some(next_offset));
     }
@@ -121,7 +124,8 @@ impl CommandLog {
         self.writing.lock().await
     }
 
-    /// Writes a command that was planned with all before `next_offset`, and waits until it is applied here.
+    /// Writes a command that was planned with all before `next_offset`, and waits until it is
+    /// applied here.
     ///
     /// Returns `None` if other commands came first, once these are applied.
     pub(crate) async fn write(
@@ -182,7 +186,8 @@ impl CommandLog {
         piece: &str,
         write: &Write,
     ) -> Result<(), Failure> {
-        // A schema binds all producers of its topic. So somebody who may only read the topic declares a stream without registering one.
+        // A schema binds all producers of its topic. So somebody who may only read the topic
+        // declares a stream without registering one.
         let may_register = access.has_all(&required::of_schemas(write)).await?;
 
         if let Some(topic) = &write.creates {

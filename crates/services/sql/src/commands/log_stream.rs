@@ -11,11 +11,12 @@ use crate::{
 use std::sync::Arc;
 
 const COLUMNS: &str = "logger VARCHAR, level VARCHAR, time BIGINT, message STRUCT<type INT, \
-    deserializationError STRUCT<target VARCHAR, errorMessage VARCHAR, recordB64 VARCHAR, cause ARRAY<VARCHAR>, `topic` VARCHAR>, \
-    recordProcessingError STRUCT<errorMessage VARCHAR, record VARCHAR, cause ARRAY<VARCHAR>>, \
-    productionError STRUCT<errorMessage VARCHAR>, \
-    serializationError STRUCT<target VARCHAR, errorMessage VARCHAR, record VARCHAR, cause ARRAY<VARCHAR>, `topic` VARCHAR>, \
-    kafkaStreamsThreadError STRUCT<errorMessage VARCHAR, threadName VARCHAR, cause ARRAY<VARCHAR>>>";
+    deserializationError STRUCT<target VARCHAR, errorMessage VARCHAR, recordB64 VARCHAR, cause \
+    ARRAY<VARCHAR>, `topic` VARCHAR>, recordProcessingError STRUCT<errorMessage VARCHAR, record \
+    VARCHAR, cause ARRAY<VARCHAR>>, productionError STRUCT<errorMessage VARCHAR>, \
+    serializationError STRUCT<target VARCHAR, errorMessage VARCHAR, record VARCHAR, cause \
+    ARRAY<VARCHAR>, `topic` VARCHAR>, kafkaStreamsThreadError STRUCT<errorMessage VARCHAR, \
+    threadName VARCHAR, cause ARRAY<VARCHAR>>>";
 
 /// Makes the processing log readable in SQL.
 pub(crate) struct LogStream {
@@ -27,7 +28,8 @@ pub(crate) struct LogStream {
 }
 
 impl LogStream {
-    /// Creates what the settings ask for. The stream is created only in a new service, so that one that was dropped stays so.
+    /// Creates what the settings ask for. The stream is created only in a new service, so that one
+    /// that was dropped stays so.
     pub(crate) async fn set_up_processing_log(&self) {
         let log = &self.services.log;
         let mut outcome = Ok(());
@@ -74,7 +76,8 @@ impl LogStream {
         let name = quoted(&log.stream);
         let topic = log.topic.name.replace('\'', "''");
         let statement = format!(
-            "CREATE STREAM IF NOT EXISTS {name} ({COLUMNS}) WITH (KAFKA_TOPIC='{topic}', KEY_FORMAT='KAFKA', VALUE_FORMAT='JSON');"
+            "CREATE STREAM IF NOT EXISTS {name} ({COLUMNS}) WITH (KAFKA_TOPIC='{topic}', \
+             KEY_FORMAT='KAFKA', VALUE_FORMAT='JSON');"
         );
 
         // The stream belongs to the service, whoever is the first to read it.

@@ -1,4 +1,5 @@
-//! What the cluster must offer before a statement may use a feature that ksqlDB and earlier releases lack.
+//! What the cluster must offer before a statement may use a feature that ksqlDB and earlier
+//! releases lack.
 use crate::{
     context::environment::Environment,
     engine::Write,
@@ -22,7 +23,8 @@ pub(crate) struct FeatureChecks {
 }
 
 impl FeatureChecks {
-    /// Refuses a command that another server cannot apply. Servers know each other once they share a query.
+    /// Refuses a command that another server cannot apply. Servers know each other once they share
+    /// a query.
     pub(crate) async fn check_releases(
         &self,
         access: &Access,
@@ -36,7 +38,8 @@ impl FeatureChecks {
             return Ok(());
         };
         let error = Error::new(format!(
-            "The server {host} runs an earlier release, which lacks a feature of this statement: {feature}.\nUpgrade all servers first."
+            "The server {host} runs an earlier release, which lacks a feature of this \
+             statement: {feature}.\nUpgrade all servers first."
         ));
         Err(Failure::statement(piece, &error))
     }
@@ -90,7 +93,8 @@ async fn compaction_risk(client: &client::Cluster, topic: &str, history_ms: i64)
     }
 
     Some(format!(
-        "Compaction can remove a replaced version from {topic} after {lag_ms} ms, before the temporal join has read it. Set min.compaction.lag.ms={history_ms} on that topic."
+        "Compaction can remove a replaced version from {topic} after {lag_ms} ms, before the \
+         temporal join has read it. Set min.compaction.lag.ms={history_ms} on that topic."
     ))
 }
 
@@ -104,13 +108,16 @@ pub(crate) fn retention_risk(write: &Write) -> Option<String> {
         .filter_map(|step| step.operator());
     let retention = operators.find_map(|(it, _)| it.retention_ms.filter(|_| it.is_table))?;
     Some(format!(
-        "ROW_NUMBER deletes the results of a partition that gets no row for {retention} ms. To keep them, create the query with mainstem.sql.state.retention.ms=-1."
+        "ROW_NUMBER deletes the results of a partition that gets no row for {retention} ms. To \
+         keep them, create the query with mainstem.sql.state.retention.ms=-1."
     ))
 }
 
 /// Warns of what events with Debezium's default settings do not say.
 pub(crate) fn envelope_risk(write: &Write) -> Option<String> {
-    const RISK: &str = "Change events that do not fit the columns are skipped and logged. Give a table in PostgreSQL REPLICA IDENTITY FULL. In JSON without schemas and in PROTOBUF, declare the units of times and the scales of decimals with ENCODINGS.";
+    const RISK: &str = "Change events that do not fit the columns are skipped and logged. Give \
+        a table in PostgreSQL REPLICA IDENTITY FULL. In JSON without schemas and in PROTOBUF, \
+        declare the units of times and the scales of decimals with ENCODINGS.";
     write
         .created()?
         .formats

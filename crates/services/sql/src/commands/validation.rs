@@ -86,7 +86,8 @@ impl Validator {
         if let Some(statement) = exactly_once
             && !self.guarantees.has_transactions().await?
         {
-            let message = "processing.guarantee cannot be exactly_once_v2 here: this Kafka cluster has no transactions, or does not permit them to this server.";
+            let message = "processing.guarantee cannot be exactly_once_v2 here: this Kafka \
+                cluster has no transactions, or does not permit them to this server.";
             return Err(ExecutionError::rejected(
                 &statement,
                 StatementError::Setting(Error::new(message)),

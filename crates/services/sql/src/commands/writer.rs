@@ -39,7 +39,8 @@ pub(crate) struct CommandWriter {
 }
 
 impl CommandWriter {
-    /// Writes a command and waits until it is applied. Returns `None` if another server's command came first, so that the statement must be planned again.
+    /// Writes a command and waits until it is applied. Returns `None` if another server's command
+    /// came first, so that the statement must be planned again.
     pub(super) async fn submit(
         &self,
         access: &Access,
@@ -67,7 +68,8 @@ impl CommandWriter {
         }
         warnings.extend(self.schema_notices(statement, &write).await?);
 
-        // These choices are stored, so that every server runs the query alike, also after a restart.
+        // These choices are stored, so that every server runs the query alike, also after a
+        // restart.
         Box::pin(self.owners.set_owner(access, statement, &mut write)).await?;
         self.guarantees
             .choose_guarantee(&mut write, session)

@@ -50,7 +50,8 @@ impl Environment {
         (self.host.now)()
     }
 
-    /// Does what may ask the schema registry. That blocks, so it has a thread of its own, and a limit.
+    /// Does what may ask the schema registry. That blocks, so it has a thread of its own, and a
+    /// limit.
     pub(crate) async fn with_registry<R: Send + 'static>(
         &self,
         work: impl FnOnce() -> R + Send + 'static,
@@ -66,13 +67,15 @@ impl Environment {
                     format!("The schema registry has not answered within {seconds} seconds.");
                 Err(Failure::internal(
                     message
-                        + " Check the setting ksql.schema.registry.url. A slow function in WebAssembly can also be the cause.",
+                        + " Check the setting ksql.schema.registry.url. A slow function in \
+                            WebAssembly can also be the cause.",
                 ))
             }
         }
     }
 
-    /// Reads the files of the REST API's security. From now on, requests to other servers use it, too.
+    /// Reads the files of the REST API's security. From now on, requests to other servers use it,
+    /// too.
     pub(crate) fn open_security(&self) -> Result<Security, Refusals> {
         let opened = open_security(&self.settings)?;
         Ok(self.security.get_or_init(|| opened).clone())
@@ -83,7 +86,8 @@ impl Environment {
     }
 }
 
-/// Returns the TLS and the login of the REST API, from the settings of a server's file. It reads the files that they name.
+/// Returns the TLS and the login of the REST API, from the settings of a server's file. It reads
+/// the files that they name.
 pub fn open_security(settings: &BTreeMap<String, String>) -> Result<Security, Refusals> {
     let client::Config {
         bootstrap,

@@ -1,6 +1,7 @@
 //! Takes a request from a port, and hands it to whatever runs that kind of statement.
 //!
-//! The statements of a script are parsed one at a time by `commands`, because each can define variables for the next.
+//! The statements of a script are parsed one at a time by `commands`, because each can define
+//! variables for the next.
 use super::explanation::explanation;
 use crate::{
     adhoc::{
@@ -36,7 +37,8 @@ pub(crate) struct Entrance {
 }
 
 impl Entrance {
-    /// Runs statements other than SELECT and PRINT in order. All are validated before the first one runs.
+    /// Runs statements other than SELECT and PRINT in order. All are validated before the first one
+    /// runs.
     pub(crate) async fn run_script(
         &self,
         access: &Access,

@@ -37,7 +37,8 @@ pub(super) fn explanation(
     }
 }
 
-/// Whether a message would tell the reader nothing new: the refusal has its text, or the name that it is about.
+/// Whether a message would tell the reader nothing new: the refusal has its text, or the name that
+/// it is about.
 fn repeats(message: &str, refusal: &str) -> bool {
     let quoted_name = message.split('"').nth(1);
     let name = quoted_name.or_else(|| message.strip_prefix("function ")?.split('(').next());

@@ -1,7 +1,8 @@
 //! Runs persistent queries on a cluster: each is one application of Streams.
 //!
-//! All servers of a service start the same queries under the same names, so they divide the partitions of each among them.
-//! When one dies, the others take over. What a query has read and counted is in the cluster, and outlives every server.
+//! All servers of a service start the same queries under the same names, so they divide the
+//! partitions of each among them. When one dies, the others take over. What a query has read and
+//! counted is in the cluster, and outlives every server.
 //!
 //! Each has a namespace in the server's state, from which it goes on after a restart.
 mod interface;
@@ -37,12 +38,14 @@ use tokio::{
     time::timeout,
 };
 
-/// How long a server that stops waits for its queries. Their commits have a shorter limit of their own.
+/// How long a server that stops waits for its queries. Their commits have a shorter limit of their
+/// own.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
-/// How often results are committed, unless a setting says otherwise. People wait for them at a prompt.
+/// How often results are committed, unless a setting says otherwise. People wait for them at a
+/// prompt.
 const DEFAULT_COMMIT_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a server may be silent until the others take over, unless a setting says otherwise. After `kill -9`, a server that
-/// starts again waits for so long, too.
+/// How long a server may be silent until the others take over, unless a setting says otherwise.
+/// After `kill -9`, a server that starts again waits for so long, too.
 const DEFAULT_SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Settings = BTreeMap<String, String>;
@@ -89,7 +92,8 @@ impl fmt::Debug for Applications {
 }
 
 impl Applications {
-    /// Runs queries for the service with this id (`ksql.service.id`). Must be called on a runtime of tokio.
+    /// Runs queries for the service with this id (`ksql.service.id`). Must be called on a runtime
+    /// of tokio.
     pub fn new(cluster: client::Cluster, service: &str, host: Arc<Host>) -> Self {
         let (changed, changes) = mpsc::unbounded_channel();
         let prefix = prefix(service);
@@ -167,7 +171,8 @@ impl Applications {
         self.running().values().filter_map(instance).collect()
     }
 
-    /// Lets all queries commit and leave their groups, so that other servers take over at once. Their state stays.
+    /// Lets all queries commit and leave their groups, so that other servers take over at once.
+    /// Their state stays.
     pub(crate) async fn close(&self) {
         let tasks: Vec<_> = std::mem::take(&mut *self.running())
             .into_values()
@@ -203,7 +208,8 @@ impl Queries for Applications {
         running.retain(|_, entry| entry.target.is_some() || !entry.task.is_finished());
         shared.query_ids.lock().insert(plan.query_id.clone());
 
-        // An earlier query with this id ends first. Its state stays for this one, unless it was stopped.
+        // An earlier query with this id ends first. Its state stays for this one, unless it was
+        // stopped.
         let earlier = running.remove(&plan.query_id).map(|entry| entry.task);
         if let Some(topic) = sink_topic(&plan.physical_plan) {
             shared
@@ -328,7 +334,8 @@ impl Shared {
     }
 }
 
-/// Whether an internal topic, without the prefix of its service, is that of a query. `A-B-changelog` may be that of `A-B`.
+/// Whether an internal topic, without the prefix of its service, is that of a query.
+/// `A-B-changelog` may be that of `A-B`.
 fn belongs_to(topic: &str, id: &str, others: &BTreeSet<String>) -> bool {
     let begins_with = |id: &str| {
         topic

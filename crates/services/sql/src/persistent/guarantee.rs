@@ -1,8 +1,9 @@
 //! Chooses the processing guarantee of new queries.
 //!
-//! A query is exactly-once by default, if the cluster has transactions. That includes one without state, because a later query would
-//! count its duplicates. The choice is stored, so all servers run the query
-//! alike, and it stays when servers or brokers are upgraded. `processing.guarantee` in the session or on the server always wins.
+//! A query is exactly-once by default, if the cluster has transactions. That includes one without
+//! state, because a later query would count its duplicates. The choice is stored, so all servers
+//! run the query alike, and it stays when servers or brokers are upgraded. `processing.guarantee`
+//! in the session or on the server always wins.
 use super::applications;
 use crate::{
     cluster::{interface::ClusterError, kafka::await_brokers},
@@ -49,7 +50,8 @@ impl Guarantees {
         Ok(())
     }
 
-    /// Does the same in headless mode, which has no command topic. An empty topic among the query's own stores the choice.
+    /// Does the same in headless mode, which has no command topic. An empty topic among the query's
+    /// own stores the choice.
     pub(crate) async fn choose_headless_guarantee(
         &self,
         write: &mut Write,
@@ -81,7 +83,8 @@ impl Guarantees {
             let has_run = topics.keys().any(|topic| topic.starts_with(&prefix))
                 || self.has_offsets(&id).await?;
 
-            // Another server may have created the marker and committed since the topics were listed.
+            // Another server may have created the marker and committed since the topics were
+            // listed.
             if has_run
                 && !self
                     .environment

@@ -1,7 +1,7 @@
 //! A cluster in memory: for tests, and for trying SQL without Kafka.
 //!
-//! It also runs persistent queries. A record is in all topics that queries make of it before the call returns that wrote
-//! it, so nobody has to wait for results.
+//! It also runs persistent queries. A record is in all topics that queries make of it before the
+//! call returns that wrote it, so nobody has to wait for results.
 use super::applications::{Queries, QueryChange};
 use crate::{
     cluster::interface::{

@@ -17,7 +17,8 @@ pub(crate) struct QueryOwners {
 }
 
 impl QueryOwners {
-    /// Stores the owner in a command: the caller for a new query or function, and the named one for ALTER QUERY.
+    /// Stores the owner in a command: the caller for a new query or function, and the named one for
+    /// ALTER QUERY.
     pub(crate) async fn set_owner(
         &self,
         access: &Access,
@@ -54,7 +55,8 @@ impl QueryOwners {
             .await
             .map_err(Denial::from)?;
 
-        // Only a login shows the groups of a token, and that somebody is a super user of Apache Kafka.
+        // Only a login shows the groups of a token, and that somebody is a super user of Apache
+        // Kafka.
         let owner = access
             .caller
             .owner()

@@ -1,4 +1,5 @@
-//! Requests between the servers of a service: for pages of state stores, and for what each server runs.
+//! Requests between the servers of a service: for pages of state stores, and for what each server
+//! runs.
 use crate::{context::environment::Environment, rights::credentials::PeerCredentials};
 use bytes::Bytes;
 use std::time::Duration;

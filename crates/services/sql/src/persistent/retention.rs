@@ -1,11 +1,13 @@
 //! Removes old windows from the topics of queries.
 //!
-//! Brokers compare the times of records with their own clock. A table of old events would lose its windows as soon as it has
-//! them, and its query the state that it goes on with after a restart. So the topics of windows have no limit of their own
-//! (`retention.ms=-1`). Instead, a record goes when it is old beside the latest one of its partition, as in a store.
-//! The markers of transactions have the time of the broker's clock, so they do not count as the latest.
+//! Brokers compare the times of records with their own clock. A table of old events would lose its
+//! windows as soon as it has them, and its query the state that it goes on with after a restart. So
+//! the topics of windows have no limit of their own (`retention.ms=-1`). Instead, a record goes
+//! when it is old beside the latest one of its partition, as in a store. The markers of
+//! transactions have the time of the broker's clock, so they do not count as the latest.
 //!
-//! A sink is trimmed only if the query has created it, and its owner may create it or delete its records.
+//! A sink is trimmed only if the query has created it, and its owner may create it or delete its
+//! records.
 use crate::{
     cluster::kafka::committed_reader,
     engine::SinkOrigin,
@@ -61,7 +63,8 @@ impl WindowTopics {
         }
     }
 
-    /// Leaves out a sink that is not the query's own, and lifts limits. Returns a notice if the sink is not trimmed.
+    /// Leaves out a sink that is not the query's own, and lifts limits. Returns a notice if the
+    /// sink is not trimmed.
     pub(crate) async fn prepare(&mut self, admin: &Admin, origin: SinkOrigin) -> Option<String> {
         let mut lifted = self.topics.clone();
         let mut notice = None;
@@ -108,7 +111,8 @@ impl WindowTopics {
     }
 }
 
-/// Whether a query has created its sink. If that was not stored, the cleanup policy that queries choose is the evidence.
+/// Whether a query has created its sink. If that was not stored, the cleanup policy that queries
+/// choose is the evidence.
 async fn is_own(admin: &Admin, sink: &str, origin: SinkOrigin) -> bool {
     if origin != SinkOrigin::Unknown {
         return origin == SinkOrigin::Created;
@@ -123,7 +127,8 @@ fn is_for_windows(policy: &ConfigEntry) -> bool {
     policy.source == ConfigSource::Topic && has(policy, "compact") && has(policy, "delete")
 }
 
-/// The topics of a query that have windows, and how much older than the latest record others may be.
+/// The topics of a query that have windows, and how much older than the latest record others may
+/// be.
 fn windows_of(plan: &Step, topology: &Topology, application: &str) -> BTreeMap<String, Duration> {
     let parts = topology.subtopologies(application);
     let changelogs = parts.iter().flat_map(|part| &part.changelogs);
@@ -150,8 +155,8 @@ fn has_windows(table: &Step) -> bool {
     }
 }
 
-/// Lets topics keep all windows that were created with a limit of their own, as earlier versions of this server did it. What a
-/// statement says about its table stays.
+/// Lets topics keep all windows that were created with a limit of their own, as earlier versions of
+/// this server did it. What a statement says about its table stays.
 async fn lift_limits(admin: &Admin, topics: &BTreeMap<String, Duration>, application: &str) {
     let mut changes = Vec::new();
     for (topic, policy, retention) in policies(admin, topics).await {
@@ -172,7 +177,8 @@ async fn lift_limits(admin: &Admin, topics: &BTreeMap<String, Duration>, applica
     }
 }
 
-/// What topics say about old records: `cleanup.policy` and `retention.ms`. Topics that are not there are left out.
+/// What topics say about old records: `cleanup.policy` and `retention.ms`. Topics that are not
+/// there are left out.
 async fn policies(
     admin: &Admin,
     topics: &BTreeMap<String, Duration>,
@@ -201,7 +207,8 @@ fn has(policy: &ConfigEntry, word: &str) -> bool {
         .is_some_and(|value| value.contains(word))
 }
 
-/// Removes the old windows of queries. A window that waits for a watermark is not old, however far others are ahead.
+/// Removes the old windows of queries. A window that waits for a watermark is not old, however far
+/// others are ahead.
 pub(crate) async fn remove_closed(admin: &Admin, queries: Vec<WindowTopics>) -> Result<(), Error> {
     let mut topics = BTreeMap::new();
     let mut watermarks = BTreeMap::new();
@@ -273,7 +280,8 @@ async fn retention_of_partitions(
     Ok(kept)
 }
 
-/// Counts each partition's retention back from its latest record, or from its watermark if that is earlier.
+/// Counts each partition's retention back from its latest record, or from its watermark if that is
+/// earlier.
 async fn oldest_times_to_keep(
     admin: &Admin,
     kept: &BTreeMap<TopicPartition, Duration>,

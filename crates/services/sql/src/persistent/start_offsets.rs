@@ -1,7 +1,8 @@
-//! Fixes where a query with `auto.offset.reset=latest` starts: at the ends that its streams have when it is created.
+//! Fixes where a query with `auto.offset.reset=latest` starts: at the ends that its streams have
+//! when it is created.
 //!
-//! The offsets are in its command. So the query has every record that is written after its statement has returned, however
-//! long the servers take to start it.
+//! The offsets are in its command. So the query has every record that is written after its
+//! statement has returned, however long the servers take to start it.
 use crate::{
     cluster::{
         interface::ClusterError,

@@ -1,4 +1,5 @@
-//! Adds to DESCRIBE ... EXTENDED what only a running server knows: counts of rows and errors, and how far queries are.
+//! Adds to DESCRIBE ... EXTENDED what only a running server knows: counts of rows and errors, and
+//! how far queries are.
 use super::{
     applications::{Phase, Queries, prefix},
     status::ServiceStatus,
@@ -93,7 +94,8 @@ impl Statistics {
         }
     }
 
-    /// Adds this server's counts of rows and errors, over the queries that read or write the source.
+    /// Adds this server's counts of rows and errors, over the queries that read or write the
+    /// source.
     fn add_counts(&self, description: &mut SourceDescription) {
         let observers = |queries: &[QuerySummary]| -> Vec<Arc<Observer>> {
             let applications = self.queries.applications();

@@ -56,7 +56,8 @@ impl ServiceStatus {
         }
     }
 
-    /// Returns the response of `/clusterStatus`. It has the servers that have shared a query with this one.
+    /// Returns the response of `/clusterStatus`. It has the servers that have shared a query with
+    /// this one.
     pub(crate) async fn cluster_status(
         &self,
         access: &Access,
@@ -88,7 +89,8 @@ impl ServiceStatus {
         json!({ "clusterStatus": all })
     }
 
-    /// Returns the servers that share a query with this one, or did so earlier, each with the time of its last response.
+    /// Returns the servers that share a query with this one, or did so earlier, each with the time
+    /// of its last response.
     fn other_servers(&self) -> Vec<(Host, i64)> {
         let own = self.services.address.as_ref();
         let mut known = self.known_peers.lock();

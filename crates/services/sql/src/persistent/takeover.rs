@@ -1,9 +1,11 @@
 //! Decides, from what is in the cluster, how a query continues.
 //!
-//! Nothing about this is stored: every server finds the same answer in the query's internal topics, at each start.
+//! Nothing about this is stored: every server finds the same answer in the query's internal topics,
+//! at each start.
 //!
 //! - Topics with the names or rows of an earlier release keep them. All others are ksqlDB's.
-//! - State that cannot be continued is built anew, under an application id that ends with `-rebuilt`. The old state stays.
+//! - State that cannot be continued is built anew, under an application id that ends with
+//!   `-rebuilt`. The old state stays.
 //! - A source whose keys are in other partitions than the query expects gets a repartition topic.
 //! - State keeps its number of partitions when a source gets more.
 mod samples;
@@ -43,7 +45,8 @@ pub(crate) struct Prepared {
     pub topology: Topology,
     pub table: Option<StoredTable>,
     pub application_id: String,
-    /// Whether partitions without a committed offset are read from their beginning, whatever the settings say.
+    /// Whether partitions without a committed offset are read from their beginning, whatever the
+    /// settings say.
     pub is_rebuilt: bool,
     /// What the operator should know about the query's state.
     pub notices: Vec<String>,
@@ -77,7 +80,8 @@ impl Takeover {
         }
     }
 
-    /// Returns whether the last run has not fitted the partitions of its sources. The next start deals with that.
+    /// Returns whether the last run has not fitted the partitions of its sources. The next start
+    /// deals with that.
     pub(crate) async fn wants_restart(&mut self, admin: &Admin) -> bool {
         let unused = std::mem::take(&mut self.unused_topics);
         let partitions = std::mem::take(&mut self.partitions);
@@ -94,7 +98,8 @@ impl Takeover {
                 .is_ok_and(|topics| topics.iter().any(is_new))
     }
 
-    /// Remembers the sources in which a check has found a key in the wrong partition. Returns whether there are any.
+    /// Remembers the sources in which a check has found a key in the wrong partition. Returns
+    /// whether there are any.
     fn note_misplaced_keys(&mut self) -> bool {
         let checks = std::mem::take(&mut self.checks);
         let mut misplaced = checks
@@ -107,7 +112,8 @@ impl Takeover {
         is_wanted
     }
 
-    /// Builds the topology that fits the query's existing state and the partitioning of its sources.
+    /// Builds the topology that fits the query's existing state and the partitioning of its
+    /// sources.
     pub(crate) async fn prepare(
         &mut self,
         admin: &Admin,
@@ -143,7 +149,8 @@ impl Takeover {
         start.layout.counts = Arc::clone(counts);
         start.layout.aggregate_options = aggregate_options;
 
-        // Each round that finds keys in unexpected partitions gives their source a repartition topic, and builds the topology again.
+        // Each round that finds keys in unexpected partitions gives their source a repartition
+        // topic, and builds the topology again.
         let (topology, table, repartitioned) = loop {
             if !start.layout.has_foreign_partitioning {
                 start.layout.misplaced.clone_from(&self.misplaced);
@@ -182,7 +189,8 @@ impl Takeover {
         });
         let notice = |topic| {
             format!(
-                "topic `{topic}` is repartitioned, because it has another partitioner or partition count than the query needs"
+                "topic `{topic}` is repartitioned, because it has another partitioner or \
+                 partition count than the query needs"
             )
         };
         notices.extend(repartitioned.iter().map(notice));
@@ -322,7 +330,8 @@ impl Start<'_> {
         }
     }
 
-    /// Our joins by foreign key have ksqlDB's topics, and a changelog for their results that ksqlDB lacks.
+    /// Our joins by foreign key have ksqlDB's topics, and a changelog for their results that ksqlDB
+    /// lacks.
     async fn has_foreign_join_of_ksqldb(&self, id: &str) -> Result<bool> {
         if !self.has_topic(&format!("{id}-KTABLE-FK-JOIN-")) || self.offsets(id).await?.is_empty() {
             return Ok(false);
@@ -360,7 +369,8 @@ impl Start<'_> {
             .any(|topic| self.layout.partitions.contains_key(&**topic)))
     }
 
-    /// Before 6.1, ksqlDB used the topic of a table as its changelog. Returns the reason if such a store cannot be filled alone.
+    /// Before 6.1, ksqlDB used the topic of a table as its changelog. Returns the reason if such a
+    /// store cannot be filled alone.
     async fn refill_missing_changelogs(&mut self) -> Result<Option<String>> {
         let mut missing = self.build()?.1.changelogs;
         missing.retain(|store| !self.layout.partitions.contains_key(&store.topic));
@@ -420,13 +430,17 @@ impl Start<'_> {
 
         self.commit(&group, &offsets).await?;
         let notice = |table| {
-            format!("table `{table}` is read again from its beginning, because it had no changelog")
+            format!(
+                "table `{table}` is read again from its beginning, because it had no \
+                changelog"
+            )
         };
         self.notices.extend(tables.iter().map(notice));
         Ok(None)
     }
 
-    /// A stream must not get its rows twice, so a rebuilt query that writes one continues its streams where they were.
+    /// A stream must not get its rows twice, so a rebuilt query that writes one continues its
+    /// streams where they were.
     async fn keep_stream_offsets(&self, old: &str, new: &str) -> Result<()> {
         if !matches!(self.query.physical_plan, Step::StreamSink(_))
             || !self.offsets(new).await?.is_empty()

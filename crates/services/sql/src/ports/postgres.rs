@@ -1,7 +1,7 @@
 //! The port for PostgreSQL's protocol, which the crate `postgres_wire` speaks.
 //!
-//! Each connection has a thread, so a lookup by key needs no hand-over, and a slow query holds up no other port. TLS and the
-//! login are those of the REST API.
+//! Each connection has a thread, so a lookup by key needs no hand-over, and a slow query holds up
+//! no other port. TLS and the login are those of the REST API.
 mod clients;
 mod connection;
 mod results;
@@ -30,8 +30,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 impl Server {
     /// Serves PostgreSQL's protocol until `stop` is ready, and then ends all its connections.
     ///
-    /// It fails only at the start: if the files of TLS or of the login cannot be used, or passwords would cross a network in
-    /// plain text.
+    /// It fails only at the start: if the files of TLS or of the login cannot be used, or passwords
+    /// would cross a network in plain text.
     pub fn serve_postgres(
         self,
         listener: TcpListener,

@@ -4,7 +4,8 @@
 //! - `/query-stream` and `/inserts-stream` also work over HTTP/1.1.
 //! - A client that follows a busy query too slowly gets an error that says so, and holds up nobody.
 //!
-//! The crate `web` serves the port. It checks logins, limits connections and bodies, and refuses requests from pages of other sites.
+//! The crate `web` serves the port. It checks logins, limits connections and bodies, and refuses
+//! requests from pages of other sites.
 mod modules;
 mod page;
 mod rows;
@@ -60,7 +61,8 @@ impl IntoResponse for Failure {
 
 pub(crate) type RestResult<T> = Result<T, Failure>;
 
-/// Serves the interface until `stop` is ready. Then the persistent queries commit, and leave their work to other servers.
+/// Serves the interface until `stop` is ready. Then the persistent queries commit, and leave their
+/// work to other servers.
 pub async fn serve(
     server: Server,
     listener: TcpListener,
@@ -196,8 +198,9 @@ fn check_type(headers: &HeaderMap) -> RestResult<()> {
         .trim()
         .to_ascii_lowercase();
 
-    // Browsers from before 2020 do not say where a form comes from. JSON fits only into forms of these types. What curl sends
-    // unless told otherwise is the third type of forms, in which a browser writes a brace as %7B.
+    // Browsers from before 2020 do not say where a form comes from. JSON fits only into forms of
+    // these types. What curl sends unless told otherwise is the third type of forms, in which a
+    // browser writes a brace as %7B.
     if matches!(kind.as_str(), "text/plain" | "multipart/form-data") {
         let text = format!("Send the header `Content-Type: {JSON}`, and not {kind}");
         return Err(Failure::bad_request(text));
@@ -205,7 +208,8 @@ fn check_type(headers: &HeaderMap) -> RestResult<()> {
     Ok(())
 }
 
-/// The body of `/ksql`, `/query` and `/query-stream`. The newer endpoints have other names for the same.
+/// The body of `/ksql`, `/query` and `/query-stream`. The newer endpoints have other names for the
+/// same.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Statements {
@@ -329,7 +333,8 @@ struct Target {
     target: String,
 }
 
-/// Takes a line that names the target, and then a row in each line. Each gets an object in the response, in their order.
+/// Takes a line that names the target, and then a row in each line. Each gets an object in the
+/// response, in their order.
 async fn inserts_stream(
     server: Server,
     headers: HeaderMap,
@@ -361,7 +366,8 @@ async fn inserts_stream(
     Ok(ack_response(acks, &headers))
 }
 
-/// Inserts the row of each line, and sends its acknowledgement. A row that fails does not end the stream.
+/// Inserts the row of each line, and sends its acknowledgement. A row that fails does not end the
+/// stream.
 async fn insert_rows(
     server: Server,
     target: String,
@@ -395,7 +401,8 @@ async fn insert_rows(
     }
 }
 
-/// Streams acknowledgements as one JSON array if the client accepts that, and otherwise one in each line.
+/// Streams acknowledgements as one JSON array if the client accepts that, and otherwise one in each
+/// line.
 fn ack_response(acks: mpsc::Receiver<String>, headers: &HeaderMap) -> Response {
     let is_array = accepts_json(headers);
     let acks =
@@ -420,7 +427,10 @@ fn ack(number: u64, failure: Option<&Failure>) -> String {
     match failure {
         None => json!({ "status": "ok", "seq": number }),
         Some(failure) => json!({
-            "status": "error", "seq": number, "error_code": failure.kind.code(), "message": failure.message,
+            "status": "error",
+            "seq": number,
+            "error_code": failure.kind.code(),
+            "message": failure.message,
         }),
     }
     .to_string()

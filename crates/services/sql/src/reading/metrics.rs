@@ -75,6 +75,7 @@ pub(crate) fn histogram(pulls: &PullQueries) -> String {
     let sum = pulls.time.as_secs_f64();
     let count = pulls.buckets[BUCKETS.len() - 1];
     format!(
-        "# HELP {name} How long pull queries have taken.\n# TYPE {name} histogram\n{buckets}{name}_sum {sum}\n{name}_count {count}\n"
+        "# HELP {name} How long pull queries have taken.\n# TYPE {name} \
+         histogram\n{buckets}{name}_sum {sum}\n{name}_count {count}\n"
     )
 }

@@ -190,7 +190,8 @@ impl PrintedFormats {
     }
 }
 
-/// Splits off the last eight bytes, if they are a time between 1973 and 2109 and something stands before them.
+/// Splits off the last eight bytes, if they are a time between 1973 and 2109 and something stands
+/// before them.
 fn split_time(bytes: &[u8]) -> Option<(&[u8], i64)> {
     let (rest, time) = bytes.split_last_chunk()?;
     let time = i64::from_be_bytes(*time);

@@ -1,4 +1,5 @@
-//! What becomes of the rows of a query on their way to the client: the last one of each key, ORDER BY and LIMIT.
+//! What becomes of the rows of a query on their way to the client: the last one of each key, ORDER
+//! BY and LIMIT.
 use crate::{
     cluster::interface::{ClusterError, explain},
     eval::{OVER_BUDGET, memory_of},
@@ -148,8 +149,9 @@ impl Results {
             return self.reserve(0);
         }
         Err(Stop::Failed(format!(
-            "The query must keep more than {MAX_HELD_ROWS} rows until its end. Select fewer with WHERE, add a LIMIT of at most \
-             {} to ORDER BY, or create a table with the result.",
+            "The query must keep more than {MAX_HELD_ROWS} rows until its end. Select fewer \
+             with WHERE, add a LIMIT of at most {} to ORDER BY, or create a table with the \
+             result.",
             MAX_HELD_ROWS / 2
         )))
     }

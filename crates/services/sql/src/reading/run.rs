@@ -1,4 +1,5 @@
-//! Feeds the records of a push query or pull query through its topology, for as long as its client wants rows.
+//! Feeds the records of a push query or pull query through its topology, for as long as its client
+//! wants rows.
 use super::{
     results::{Results, Stop, memory_of_row},
     watermarks::TransientWatermarks,
@@ -110,7 +111,8 @@ impl Run {
         }
     }
 
-    /// Keeps windows open until the writers have passed them. For a pull query that is the end of its input, so it needs no gate.
+    /// Keeps windows open until the writers have passed them. For a pull query that is the end of
+    /// its input, so it needs no gate.
     pub(super) fn wait_for(
         &mut self,
         watermarks: TransientWatermarks,
@@ -212,8 +214,9 @@ impl Run {
                 Ok(received) => self.take_received(received?).await?,
                 Err(RecvError::Lagged(missed)) => {
                     return Err(Stop::Failed(format!(
-                        "The client reads too slowly: {missed} records came and went. Select fewer rows, or set \
-                         'auto.offset.reset' to 'earliest' for a query that waits."
+                        "The client reads too slowly: {missed} records came and went. Select \
+                         fewer rows, or set 'auto.offset.reset' to 'earliest' for a query that \
+                         waits."
                     )));
                 }
                 Err(RecvError::Closed) => return Err(reader_ended()),

@@ -93,7 +93,8 @@ impl Selects {
         );
     }
 
-    /// The same for a query that may be complete at once. Then it needs no task, and its response is one piece.
+    /// The same for a query that may be complete at once. Then it needs no task, and its response
+    /// is one piece.
     pub(crate) fn finish_or_spawn(
         &self,
         runtime: &Handle,
@@ -148,7 +149,8 @@ impl Selects {
         format!("{kind}_{of}_{:x}_{number}", self.environment.now())
     }
 
-    /// Checks that the caller may close a SELECT or PRINT: their own, or any with Alter on the cluster.
+    /// Checks that the caller may close a SELECT or PRINT: their own, or any with Alter on the
+    /// cluster.
     pub(crate) async fn require_close(
         &self,
         access: &Access,

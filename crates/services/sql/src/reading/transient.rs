@@ -36,7 +36,8 @@ use tokio::sync::mpsc;
 pub(crate) struct SelectOptions {
     /// For the other servers that have parts of a table.
     pub credentials: PeerCredentials,
-    /// Whether the rows of a table end with a final item too, so that their end differs from that of a closed query.
+    /// Whether the rows of a table end with a final item too, so that their end differs from that
+    /// of a closed query.
     pub needs_final_item: bool,
     /// Set if the caller polls its pull query itself.
     pub inline: Option<InlineSlot>,
@@ -80,7 +81,8 @@ impl TransientQueries {
         }
     }
 
-    /// Starts a SELECT or PRINT so that missing rows are an error, unless the session says otherwise.
+    /// Starts a SELECT or PRINT so that missing rows are an error, unless the session says
+    /// otherwise.
     pub(crate) async fn start_without_gaps(
         &self,
         access: &Access,
@@ -124,7 +126,8 @@ impl TransientQueries {
             let near = text::nearest(&print.topic, topics.keys().map(String::as_str));
             let near = near.map_or_else(String::new, |near| format!("\nDid you mean {near}?"));
             let message = format!(
-                "Could not find topic '{}'. Check its upper and lower case, and that the server's user may describe it.{near}",
+                "Could not find topic '{}'. Check its upper and lower case, and that the \
+                 server's user may describe it.{near}",
                 print.topic
             );
             return Err(Failure::bad_request(message).in_statement(piece));

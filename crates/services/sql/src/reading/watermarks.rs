@@ -1,4 +1,5 @@
-//! Brings the watermarks of persistent queries to a push query or pull query that reads their results.
+//! Brings the watermarks of persistent queries to a push query or pull query that reads their
+//! results.
 use crate::{
     cluster::ordered::WatermarkGate,
     context::environment::Environment,
@@ -16,7 +17,8 @@ use tokio::sync::mpsc;
 pub(crate) struct TransientWatermarks {
     tracker: WatermarkTracker,
     is_retimed: bool,
-    /// Whether the history needs them, too. Else only later records do, of which one topic can be ahead.
+    /// Whether the history needs them, too. Else only later records do, of which one topic can be
+    /// ahead.
     pub(crate) covers_history: bool,
 }
 

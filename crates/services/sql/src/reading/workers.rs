@@ -1,4 +1,5 @@
-//! The threads on which push queries and scans compute, so that slow ones do not hold up the HTTP port.
+//! The threads on which push queries and scans compute, so that slow ones do not hold up the HTTP
+//! port.
 use std::{
     sync::LazyLock,
     time::{Duration, Instant},

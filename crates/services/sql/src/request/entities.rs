@@ -373,18 +373,32 @@ fn properties(all: &[PropertyValue]) -> Value {
     let property = |PropertyValue { name, value, .. }: &PropertyValue| {
         let is_own = name.starts_with("ksql.") && !name.starts_with("ksql.streams.");
         let scope = if is_own { "KSQL" } else { "EMBEDDED CLIENT" };
-        json!({ "name": name, "scope": scope, "value": value, "editable": true, "level": "CLUSTER" })
+        json!({
+            "name": name,
+            "scope": scope,
+            "value": value,
+            "editable": true,
+            "level": "CLUSTER",
+        })
     };
     let overridden: Vec<&String> = all
         .iter()
         .filter(|it| it.is_overridden)
         .map(|it| &it.name)
         .collect();
-    json!({ "properties": array(all, property), "overwrittenProperties": overridden, "defaultProperties": [] })
+    json!({
+        "properties": array(all, property),
+        "overwrittenProperties": overridden,
+        "defaultProperties": [],
+    })
 }
 
 fn function_name(function: &Function) -> Value {
-    json!({ "name": function.name.to_uppercase(), "type": function.kind(), "category": function.category })
+    json!({
+        "name": function.name.to_uppercase(),
+        "type": function.kind(),
+        "category": function.category,
+    })
 }
 
 fn function_description(function: &Function) -> Value {

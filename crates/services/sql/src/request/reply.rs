@@ -33,7 +33,8 @@ impl From<Vec<StatementResponse>> for Reply<Vec<StatementResponse>> {
     }
 }
 
-/// The warnings that a port has not sent yet. Clones share one queue, so a running query can add to it. It must do so before it sends its last item.
+/// The warnings that a port has not sent yet. Clones share one queue, so a running query can add to
+/// it. It must do so before it sends its last item.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Warnings(Arc<Mutex<VecDeque<String>>>);
 
@@ -90,7 +91,8 @@ pub struct StatementResponse {
     pub statement: String,
     /// Its result.
     pub response: Response,
-    /// The WITH properties of the statement, and the session settings of its new query, that have no effect.
+    /// The WITH properties of the statement, and the session settings of its new query, that have
+    /// no effect.
     pub warnings: Vec<Notice>,
     /// Settings outside the server that the statement relies on.
     pub(crate) risks: Vec<String>,

@@ -86,7 +86,8 @@ pub(crate) fn parse_statement(
     parsed.ok_or_else(|| failed(Error::new("there is no statement")))
 }
 
-/// Whether a statement that the engine refuses is tried as an ad-hoc query. A missing semicolon does not change the dialect.
+/// Whether a statement that the engine refuses is tried as an ad-hoc query. A missing semicolon
+/// does not change the dialect.
 pub fn is_adhoc_query(statement: &str) -> bool {
     is_query(statement) && text::split(statement).unfinished.is_none()
 }

@@ -1,7 +1,7 @@
 //! Checks the rights of the caller of a request. `required` says which ones are needed.
 //!
-//! Statements run with the server's own Kafka user. So each is checked after it is planned, when its topics are known, and before
-//! anything is read or changed.
+//! Statements run with the server's own Kafka user. So each is checked after it is planned, when
+//! its topics are known, and before anything is read or changed.
 use super::required;
 use crate::{
     context::catalog::SharedEngine,
@@ -94,7 +94,8 @@ impl Access {
         .await
     }
 
-    /// Checks a request of another server for a page of a state store. The caller's credentials come with it.
+    /// Checks a request of another server for a page of a state store. The caller's credentials
+    /// come with it.
     pub(crate) async fn require_stores(&self, query_id: &str) -> Result<(), Failure> {
         self.require(required::of_stores(&self.engine.current(), query_id))
             .await

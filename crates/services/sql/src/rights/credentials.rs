@@ -17,7 +17,8 @@ impl PeerCredentials {
     }
 }
 
-/// Returns the credentials for requests to Connect: those of the server's file, or else the caller's.
+/// Returns the credentials for requests to Connect: those of the server's file, or else the
+/// caller's.
 pub(crate) fn credentials_for_connect(
     settings: &BTreeMap<String, String>,
     caller: &web::Caller,

@@ -30,7 +30,8 @@ impl OwnerRights {
             .map_err(|reason| format!("{STOPPED}: {reason}. {advice}"))
     }
 
-    /// Checks rights that the statement has required. They count as present if this server cannot read ACLs.
+    /// Checks rights that the statement has required. They count as present if this server cannot
+    /// read ACLs.
     pub(crate) async fn check_again(&self, rights: &[Right]) -> Result<(), String> {
         match self.judge(rights).await {
             Judgement::Allowed | Judgement::Unknown(_) => Ok(()),

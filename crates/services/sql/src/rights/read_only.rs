@@ -1,6 +1,7 @@
 //! Keeps statements from writing or deleting the topics of SQL itself, and the audit trail.
 //!
-//! A row in the command topic would be a command that nobody has validated, and a row in a changelog would be wrong state.
+//! A row in the command topic would be a command that nobody has validated, and a row in a
+//! changelog would be wrong state.
 use crate::{
     engine::{Engine, Outcome},
     text::Error,
@@ -42,7 +43,8 @@ pub(crate) fn check_topic(topic: &str) -> Result<(), Error> {
         "Use `mainstem module`.".to_owned()
     } else if topic.starts_with(INTERNAL_PREFIX) {
         format!(
-            "Topics that begin with {INTERNAL_PREFIX} hold the commands and the state of SQL. Use another topic."
+            "Topics that begin with {INTERNAL_PREFIX} hold the commands and the state of SQL. \
+             Use another topic."
         )
     } else {
         return Ok(());

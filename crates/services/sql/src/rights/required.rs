@@ -1,7 +1,8 @@
-//! Pure: the rights that a statement needs, and those that decide which items of a list a caller sees.
+//! Pure: the rights that a statement needs, and those that decide which items of a list a caller
+//! sees.
 //!
-//! A stream or table has the rights of its topic, and a connector those of the group `connect-NAME`. What belongs to no topic needs
-//! a right on the cluster.
+//! A stream or table has the rights of its topic, and a connector those of the group
+//! `connect-NAME`. What belongs to no topic needs a right on the cluster.
 use crate::{
     catalogue::SourceProperties,
     engine::{
@@ -17,8 +18,8 @@ use web::{
     Right,
 };
 
-/// Returns what a statement needs before the engine prepares it. That computes values and asks the schema registry, and its errors
-/// name columns.
+/// Returns what a statement needs before the engine prepares it. That computes values and asks the
+/// schema registry, and its errors name columns.
 pub(crate) fn before_preparing(engine: &Engine, statement: &Statement) -> Vec<Right> {
     let changed = |name: &str| Vec::from_iter(on_source(engine, Operation::Write, name));
     match statement {
@@ -100,7 +101,8 @@ pub(crate) fn of_selected(engine: &Engine, selection: &QuerySelection) -> Vec<Ri
     rights
 }
 
-/// Returns what `mainstem.sql.protect.queries` adds: Alter on the topic, unless the caller owns the query.
+/// Returns what `mainstem.sql.protect.queries` adds: Alter on the topic, unless the caller owns the
+/// query.
 pub(crate) fn of_protection(
     engine: &Engine,
     statement: &Statement,
@@ -175,7 +177,8 @@ pub(crate) fn of_selection(selection: &Selection) -> Vec<Right> {
         .collect()
 }
 
-/// The stores of a query have rows and columns that never reach its sink, so they need the rights of its sources.
+/// The stores of a query have rows and columns that never reach its sink, so they need the rights
+/// of its sources.
 pub(crate) fn of_stores(engine: &Engine, query_id: &str) -> Vec<Right> {
     match engine.queries().find(|(id, _)| *id == query_id) {
         Some((_, query)) => query
@@ -189,7 +192,8 @@ pub(crate) fn of_stores(engine: &Engine, query_id: &str) -> Vec<Right> {
     }
 }
 
-/// Returns what a caller needs so that a command registers schemas. They bind all producers of the topic.
+/// Returns what a caller needs so that a command registers schemas. They bind all producers of the
+/// topic.
 pub(crate) fn of_schemas(write: &Write) -> Vec<Right> {
     Vec::from_iter(
         write
@@ -235,7 +239,8 @@ pub(crate) fn of_status(engine: &Engine, command_id: &str) -> Right {
     )
 }
 
-/// Returns for each item of a list what a caller needs to see it. The statements in a description are items, too.
+/// Returns for each item of a list what a caller needs to see it. The statements in a description
+/// are items, too.
 pub(crate) fn of_items(engine: &Engine, response: &Response) -> Vec<Vec<Right>> {
     let topic = |name: &String| vec![Describe.on_topic(name)];
     match response {
@@ -272,7 +277,8 @@ pub(crate) fn of_items(engine: &Engine, response: &Response) -> Vec<Vec<Right>> 
     }
 }
 
-/// Keeps the items of a list for which `stays` returns true. It is asked in the order of [`of_items`].
+/// Keeps the items of a list for which `stays` returns true. It is asked in the order of
+/// [`of_items`].
 pub(crate) fn retain_items(response: &mut Response, mut stays: impl FnMut() -> bool) {
     match response {
         Response::Sources(_, sources) => sources.retain(|_| stays()),
@@ -290,7 +296,8 @@ pub(crate) fn retain_items(response: &mut Response, mut stays: impl FnMut() -> b
     }
 }
 
-/// Returns what a caller needs to see each reader, each writer, and the statement of a stream or table.
+/// Returns what a caller needs to see each reader, each writer, and the statement of a stream or
+/// table.
 fn of_statements(engine: &Engine, described: &SourceDescription) -> Vec<Vec<Right>> {
     let queries = described.readers.iter().chain(&described.writers);
     let mut items: Vec<_> = queries.map(|query| of_summary(engine, query)).collect();
@@ -393,7 +400,8 @@ fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Righ
         );
         rights.extend(changed(&query.sink));
 
-        // The internal topics of `A` can be taken for those of `A-B`, which deletes them at its end.
+        // The internal topics of `A` can be taken for those of `A-B`, which deletes them at its
+        // end.
         let extends = |id: &str| {
             query
                 .query_id

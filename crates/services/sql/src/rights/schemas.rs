@@ -1,6 +1,7 @@
 //! Checks that a caller may see the schemas that a statement names by their ids.
 //!
-//! The server reads them with its own login. As in the registry, the caller needs Describe on the topic of one of a schema's subjects.
+//! The server reads them with its own login. As in the registry, the caller needs Describe on the
+//! topic of one of a schema's subjects.
 use super::access::Access;
 use crate::{
     catalogue::SourceProperties, context::environment::Environment, request::failure::Failure,
@@ -66,7 +67,8 @@ pub(crate) async fn require_schema(
 
     // It names no subject, because the caller may see none.
     Err(Failure::bad_request(format!(
-        "The schema with the id {id} needs Describe on a topic that has it, or {}. Register it for a topic of yours.",
+        "The schema with the id {id} needs Describe on a topic that has it, or {}. Register it \
+         for a topic of yours.",
         rights[0]
     )))
 }

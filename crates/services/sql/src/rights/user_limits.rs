@@ -1,4 +1,5 @@
-//! Keeps one user from taking what all share. The settings do not bind administrators, nor a server without a login.
+//! Keeps one user from taking what all share. The settings do not bind administrators, nor a server
+//! without a login.
 use super::access::Access;
 use crate::{
     context::{blocking::blocking, catalog::SharedEngine, environment::Environment},
@@ -22,7 +23,8 @@ pub(crate) enum Activity {
     Statement,
 }
 
-/// Counts a query against the limits until it is dropped. A part is `None` if that limit does not bind the query.
+/// Counts a query against the limits until it is dropped. A part is `None` if that limit does not
+/// bind the query.
 pub(crate) struct QueryPermit {
     _of_user: Option<OwnedSemaphorePermit>,
     _of_server: Option<OwnedSemaphorePermit>,
@@ -66,7 +68,8 @@ impl UserLimits {
         }
     }
 
-    /// Prepares statements when it is the user's turn. The turn lasts until the work ends, also if the client goes.
+    /// Prepares statements when it is the user's turn. The turn lasts until the work ends, also if
+    /// the client goes.
     pub(crate) async fn compute<R: Send + 'static>(
         &self,
         access: &Access,
@@ -91,7 +94,8 @@ impl UserLimits {
             .await
     }
 
-    /// Admits a push query or pull query. It counts for the user and for the server until the permit is dropped.
+    /// Admits a push query or pull query. It counts for the user and for the server until the
+    /// permit is dropped.
     pub(crate) async fn admit(
         &self,
         access: &Access,
@@ -123,14 +127,16 @@ impl UserLimits {
                 return Err(Failure::new(
                     busy,
                     format!(
-                        "You run {limit} such queries, which is the limit of {setting}. End one of them."
+                        "You run {limit} such queries, which is the limit of {setting}. End one \
+                         of them."
                     ),
                 ));
             }
         }
 
         let shared = Arc::clone(of_server).try_acquire_owned().ok();
-        // A limit that the operator has chosen is exact. The default one leaves room for one query of each user.
+        // A limit that the operator has chosen is exact. The default one leaves room for one query
+        // of each user.
         let has_reserve = || {
             is_push
                 && is_first
@@ -146,7 +152,8 @@ impl UserLimits {
             return Err(Failure::new(
                 busy,
                 format!(
-                    "Too many queries run at the same time. Try again later. The limit is {setting}."
+                    "Too many queries run at the same time. Try again later. The limit is \
+                     {setting}."
                 ),
             ));
         }
@@ -156,7 +163,8 @@ impl UserLimits {
         })
     }
 
-    /// Applies the user's limits to a new persistent query. Returns a notice if it gets fewer threads than it asks for.
+    /// Applies the user's limits to a new persistent query. Returns a notice if it gets fewer
+    /// threads than it asks for.
     pub(crate) async fn limit_query(
         &self,
         access: &Access,
@@ -175,7 +183,8 @@ impl UserLimits {
             .count();
         if count >= self.user_limit(setting) {
             return Err(Failure::bad_request(format!(
-                "You own {count} persistent queries, and {setting} allows no more. TERMINATE one of them."
+                "You own {count} persistent queries, and {setting} allows no more. TERMINATE \
+                 one of them."
             )));
         }
 

@@ -1,4 +1,5 @@
-//! Pure: what a query's settings say about the records that give no result: stop, dead letter queue, or skip.
+//! Pure: what a query's settings say about the records that give no result: stop, dead letter
+//! queue, or skip.
 use super::processing_log::Problem;
 use crate::{
     engine::{DEAD_LETTER_TOPIC, find_setting},
@@ -29,7 +30,8 @@ impl FailurePolicy {
         let writing = setting("production.exception.handler")
             .or_else(|| setting("default.production.exception.handler"));
 
-        // Only a persistent query writes topics. One that reads the queue would meet its own dead letters again.
+        // Only a persistent query writes topics. One that reads the queue would meet its own dead
+        // letters again.
         let may_write = |topic: &&str| {
             sink_topic(plan).is_some_and(|sink| sink != *topic) && !plan.topics().contains(topic)
         };

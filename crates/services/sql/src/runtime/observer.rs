@@ -1,6 +1,8 @@
-//! Decides about the records that fail in a query, and tells people: in the processing log, and by counts.
+//! Decides about the records that fail in a query, and tells people: in the processing log, and by
+//! counts.
 //!
-//! The [`FailurePolicy`] decides only about what is wrong with a record itself. Everything else stops the query.
+//! The [`FailurePolicy`] decides only about what is wrong with a record itself. Everything else
+//! stops the query.
 use super::{
     failure_policy::FailurePolicy,
     outage::RegistryWait,
@@ -265,7 +267,8 @@ impl Observer {
         });
     }
 
-    /// Notes that this error comes from the check of the owner's rights. Call it before the error is reported.
+    /// Notes that this error comes from the check of the owner's rights. Call it before the error
+    /// is reported.
     pub(crate) fn note_owner_refusal(&self, error: &str) {
         *self.owner_refusal.lock() = Some(error.to_owned());
     }
@@ -342,7 +345,8 @@ fn without_values(entry: &LogEntry) -> LogEntry {
     }
 }
 
-/// Returns what is wrong with a record. `None` if its bytes are not to blame, as when an internal topic is damaged.
+/// Returns what is wrong with a record. `None` if its bytes are not to blame, as when an internal
+/// topic is damaged.
 fn problem(failed: &FailedRecord<'_>, sources: &[String]) -> Option<Problem> {
     if failed.error.is::<MisplacedKey>()
         || failed

@@ -1,8 +1,9 @@
-//! Makes a query wait while the schema registry fails, so that no good record is taken for a bad one.
+//! Makes a query wait while the schema registry fails, so that no good record is taken for a bad
+//! one.
 //!
-//! Codecs turn every error into one of the record at hand. So the waiting is done below them, in the registry that they
-//! call. When the query may wait no longer, the failure is remembered: the error policy then stops the query, and
-//! skips nothing.
+//! Codecs turn every error into one of the record at hand. So the waiting is done below them, in
+//! the registry that they call. When the query may wait no longer, the failure is remembered: the
+//! error policy then stops the query, and skips nothing.
 use crate::{
     context::blocking::blocking, rights::read_only::INTERNAL_PREFIX, topology::is_reading_state,
 };
@@ -28,7 +29,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(2);
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// A node of the registry that is behind does not know a new id for so long.
 const REPLICATION_TIME: Duration = Duration::from_millis(1500);
-/// Bytes in another format also look like unknown ids. After one that stayed unknown, the others are not waited for so long.
+/// Bytes in another format also look like unknown ids. After one that stayed unknown, the others
+/// are not waited for so long.
 const UNKNOWN_ID_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How one run of a query waits for the registry.
@@ -144,13 +146,15 @@ fn is_not_found(error: &Error) -> bool {
     matches!(error, Error::NotFound(_))
 }
 
-/// Whether a schema is incompatible or invalid, or its subject is read-only. Error codes begin with the HTTP status.
+/// Whether a schema is incompatible or invalid, or its subject is read-only. Error codes begin with
+/// the HTTP status.
 fn is_rejected(error: &Error) -> bool {
     matches!(error, Error::Refused { code: 409 | 422 | 40_900..=40_999 | 42_200..=42_299, .. })
 }
 
 impl WaitingRegistry {
-    /// Fetches a schema that a record names. A node of the registry that is behind gets time to learn of it.
+    /// Fetches a schema that a record names. A node of the registry that is behind gets time to
+    /// learn of it.
     fn fetch(
         &self,
         fetch: &dyn Fn() -> Result<Arc<Definition>, Error>,
@@ -210,7 +214,8 @@ impl Registry for WaitingRegistry {
     }
 
     fn register(&self, subject: &str, definition: &Definition) -> Result<i32, Error> {
-        // Internal rows are then written as JSON, and results with the subject's latest schema if that has their columns.
+        // Internal rows are then written as JSON, and results with the subject's latest schema if
+        // that has their columns.
         let id = self
             .wait
             .call(&|| self.inner.register(subject, definition), is_rejected);

@@ -1,7 +1,8 @@
-//! The processing log: a topic with a record for each row that a query could not read, compute or write.
+//! The processing log: a topic with a record for each row that a query could not read, compute or
+//! write.
 //!
-//! The records, the stream over them and the settings are ksqlDB's. No query waits for the log: entries go through a
-//! bounded queue, and those that do not fit are counted.
+//! The records, the stream over them and the settings are ksqlDB's. No query waits for the log:
+//! entries go through a bounded queue, and those that do not fit are counted.
 use crate::{
     cluster::interface::{Cluster, ClusterError},
     engine::{Insertion, NewTopic, find_setting},
@@ -23,7 +24,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// Maximum size of the entries that wait for the brokers.
 const MAX_QUEUED_BYTES: usize = 16 << 20;
-/// Texts are cut to this length, and larger records are left out, so that every entry fits into a batch.
+/// Texts are cut to this length, and larger records are left out, so that every entry fits into a
+/// batch.
 const MAX_FIELD_BYTES: usize = 64 << 10;
 const CONCURRENT_WRITES: usize = 1000;
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
@@ -171,8 +173,11 @@ fn render(query: &str, now_ms: i64, entry: &Entry, includes_rows: bool) -> Value
             0,
             "deserializationError",
             json!({
-                "target": target.to_string(), "errorMessage": message, "recordB64": record.map(|it| STANDARD.encode(it)),
-                "cause": cause, "topic": topic,
+                "target": target.to_string(),
+                "errorMessage": message,
+                "recordB64": record.map(|it| STANDARD.encode(it)),
+                "cause": cause,
+                "topic": topic,
             }),
         ),
         Problem::Processing | Problem::Late | Problem::Timestamp => (
@@ -184,7 +189,13 @@ fn render(query: &str, now_ms: i64, entry: &Entry, includes_rows: bool) -> Value
         Problem::Serialization { target } => (
             3,
             "serializationError",
-            json!({ "target": target.to_string(), "errorMessage": message, "record": text, "cause": cause, "topic": null }),
+            json!({
+                "target": target.to_string(),
+                "errorMessage": message,
+                "record": text,
+                "cause": cause,
+                "topic": null,
+            }),
         ),
         Problem::Thread => (
             4,
@@ -194,11 +205,20 @@ fn render(query: &str, now_ms: i64, entry: &Entry, includes_rows: bool) -> Value
     };
 
     let mut message = json!({
-        "type": kind, "deserializationError": null, "recordProcessingError": null, "productionError": null,
-        "serializationError": null, "kafkaStreamsThreadError": null,
+        "type": kind,
+        "deserializationError": null,
+        "recordProcessingError": null,
+        "productionError": null,
+        "serializationError": null,
+        "kafkaStreamsThreadError": null,
     });
     message[field] = content;
-    json!({ "level": "ERROR", "logger": format!("processing.{query}.{field}"), "time": now_ms, "message": message })
+    json!({
+        "level": "ERROR",
+        "logger": format!("processing.{query}.{field}"),
+        "time": now_ms,
+        "message": message,
+    })
 }
 
 struct Writer {

@@ -1,4 +1,5 @@
-//! The memory that all push queries and pull queries of a server share for rows that their clients have not taken yet.
+//! The memory that all push queries and pull queries of a server share for rows that their clients
+//! have not taken yet.
 use host::{files::OsFileSystem, machine};
 use std::sync::{
     Arc,
@@ -6,7 +7,8 @@ use std::sync::{
 };
 
 pub(crate) const SETTING: &str = "mainstem.sql.select.memory.bytes";
-/// Only whole units count, so a small result needs no shared counter, and works while others hold all memory.
+/// Only whole units count, so a small result needs no shared counter, and works while others hold
+/// all memory.
 const UNIT_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
@@ -26,12 +28,14 @@ impl RowMemory {
     /// Returns the error of a query for which there is no room.
     pub(crate) fn refusal(&self) -> String {
         format!(
-            "The queries of this server must keep more than {} bytes of rows. Select less, try again later, or raise {SETTING}.",
+            "The queries of this server must keep more than {} bytes of rows. Select less, try \
+             again later, or raise {SETTING}.",
             self.limit()
         )
     }
 
-    /// The limits of a process can change while it runs. Stacks and the allocator map much that they never use.
+    /// The limits of a process can change while it runs. Stacks and the allocator map much that
+    /// they never use.
     fn limit(&self) -> usize {
         self.configured_limit.unwrap_or_else(|| {
             let of_mappings = machine::mapping_limit(&OsFileSystem).unwrap_or(u64::MAX) / 6;

@@ -1,10 +1,10 @@
 //! Runs a topology inside this process.
 //!
-//! Push queries run so, and pull queries for as long as they read. They need no topics of their own and no group, and
-//! nothing is left of them.
+//! Push queries run so, and pull queries for as long as they read. They need no topics of their own
+//! and no group, and nothing is left of them.
 //!
-//! A sub-topology with windows has a task for each partition, as in a persistent query, because stream time decides which
-//! records are late. Any other has one task for all partitions.
+//! A sub-topology with windows has a task for each partition, as in a persistent query, because
+//! stream time decides which records are late. Any other has one task for all partitions.
 use bytes::Bytes;
 use client::partition_for_key;
 use std::{
@@ -17,7 +17,8 @@ use streams::{
     TaskOptions, TopicPartition, Topology, Watermark,
 };
 
-/// Records between two commits without caches. A commit frees what the tasks would write to changelogs.
+/// Records between two commits without caches. A commit frees what the tasks would write to
+/// changelogs.
 const COMMIT_AFTER: u32 = 1000;
 /// Records between two looks at the memory of caches.
 const MEASURE_AFTER: u32 = 100;
@@ -49,7 +50,8 @@ struct RunnerTask {
 struct Route {
     first: usize,
     count: usize,
-    /// Whether records meet those of another topic, so that their keys choose the task, wherever their producer has put them.
+    /// Whether records meet those of another topic, so that their keys choose the task, wherever
+    /// their producer has put them.
     is_joined: bool,
 }
 
@@ -58,13 +60,14 @@ struct Route {
 pub(crate) struct Inputs {
     /// The largest number of partitions.
     pub partitions: usize,
-    /// Whether equal keys have equal bytes in all topics, without a window. Otherwise each join has one task.
+    /// Whether equal keys have equal bytes in all topics, without a window. Otherwise each join has
+    /// one task.
     pub have_plain_keys: bool,
 }
 
 impl Runner {
-    /// Returns a runner with one task and no caches, whose state is in memory. Records that cannot be read or processed go
-    /// to `errors`.
+    /// Returns a runner with one task and no caches, whose state is in memory. Records that cannot
+    /// be read or processed go to `errors`.
     pub fn new(topology: &Topology, id: &str, errors: ErrorPolicy) -> Result<Self, Error> {
         let options = TaskOptions {
             errors,
@@ -188,7 +191,8 @@ impl Runner {
         Ok(results)
     }
 
-    /// Sends on what caches hold back, and writes the state. Returns what the topology writes to topics.
+    /// Sends on what caches hold back, and writes the state. Returns what the topology writes to
+    /// topics.
     pub(crate) fn commit(&mut self, now_ms: i64) -> Result<Vec<OutputRecord>, Error> {
         let mut results = Vec::new();
         // A task commits after those that feed it, so that a key comes out once.
@@ -220,7 +224,8 @@ impl Runner {
         self.closes_at_end = true;
     }
 
-    /// Closes the windows before a watermark whose records are processed, in one sub-topology after the other.
+    /// Closes the windows before a watermark whose records are processed, in one sub-topology after
+    /// the other.
     pub(crate) fn pass(&mut self, mut watermark: Arc<Watermark>, now_ms: i64) -> Result<(), Error> {
         let mut pending = i64::MAX;
         for index in 0..self.tasks.len() {

@@ -55,7 +55,8 @@ impl Services {
         }
     }
 
-    /// Returns the observer of a query that reads these topics. One that reads the processing log must not feed itself.
+    /// Returns the observer of a query that reads these topics. One that reads the processing log
+    /// must not feed itself.
     pub(crate) fn observer<'a>(
         &self,
         id: &str,

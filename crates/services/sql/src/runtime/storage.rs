@@ -1,4 +1,5 @@
-//! The state of all queries of a server: one folder and one memory budget, with a namespace for each user.
+//! The state of all queries of a server: one folder and one memory budget, with a namespace for
+//! each user.
 //!
 //! The folder is opened when the first query needs it. Everything in it can be rebuilt from Kafka.
 use crate::{cluster::interface::explain, context::blocking::blocking};
@@ -66,7 +67,8 @@ impl Storage {
         }
     }
 
-    /// Says which namespaces of an earlier run are still of use. The others are deleted when the folder is opened.
+    /// Says which namespaces of an earlier run are still of use. The others are deleted when the
+    /// folder is opened.
     pub(crate) fn keep_only(&self, names: impl Iterator<Item = String>) {
         self.opened.lock().wanted = Some(names.map(|name| self.full_name(&name)).collect_set());
     }
@@ -162,16 +164,20 @@ impl Storage {
         let state = match &self.location {
             Location::Memory => State::default(),
             Location::Configured(directory) => self.open_in(directory).map_err(|reason| {
-                format!("{reason}; set ksql.streams.state.dir to a directory that the server can write")
+                format!(
+                    "{reason}; set ksql.streams.state.dir to a directory that the server \
+                    can write"
+                )
             })?,
-            Location::Default => {
-                default_directory().and_then(|it| self.open_in(&it)).unwrap_or_else(|reason| {
+            Location::Default => default_directory()
+                .and_then(|it| self.open_in(&it))
+                .unwrap_or_else(|reason| {
                     tracing::warn!(
-                        "state is kept in memory, without a limit: {reason}; set ksql.streams.state.dir"
+                        "state is kept in memory, without a limit: {reason}; set \
+                         ksql.streams.state.dir"
                     );
                     State::default()
-                })
-            }
+                }),
         };
 
         if let Some(wanted) = opened.wanted.take() {
@@ -217,7 +223,8 @@ impl Drop for Temporary {
     }
 }
 
-/// Returns the directory that systemd provides, or else one among the temporary files that only this user can read.
+/// Returns the directory that systemd provides, or else one among the temporary files that only
+/// this user can read.
 fn default_directory() -> Result<PathBuf, String> {
     if let Some(directory) =
         env::var_os("STATE_DIRECTORY").and_then(|all| env::split_paths(&all).next())

@@ -1,6 +1,7 @@
 //! What the plan of a query means for watermarks.
 //!
-//! Persistent queries get theirs from Streams. The server only tells it which query writes which topic.
+//! Persistent queries get theirs from Streams. The server only tells it which query writes which
+//! topic.
 use crate::plan::Step;
 
 /// Whether a query only moves rows to other partitions, as a repartition topic does.

@@ -1,4 +1,5 @@
-//! The metrics of a server in Prometheus' text format: its own, and those of Streams for each persistent query.
+//! The metrics of a server in Prometheus' text format: its own, and those of Streams for each
+//! persistent query.
 use crate::{
     adhoc::queries::AdHocQueries,
     context::catalog::SharedEngine,

@@ -10,7 +10,8 @@ use crate::{
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
-/// How long a start waits for enough brokers. A cluster that starts at the same time answers before all of them have registered.
+/// How long a start waits for enough brokers. A cluster that starts at the same time answers before
+/// all of them have registered.
 const BROKERS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts to follow the command topic. The server is ready once it has applied all old commands.

@@ -1,7 +1,8 @@
 //! Lets a SELECT read a topic for which nobody has declared a stream.
 //!
-//! The stream exists only in a copy of the engine, for that one query. A persistent query never builds on inferred columns: it
-//! is refused with the statement that declares them, so that a person can review it.
+//! The stream exists only in a copy of the engine, for that one query. A persistent query never
+//! builds on inferred columns: it is refused with the statement that declares them, so that a
+//! person can review it.
 mod columns;
 mod declaration;
 
@@ -103,7 +104,8 @@ impl Declarations {
         {
             if let Some(Ok(declaration)) = self.0.get(&name) {
                 return Err(Error::new(format!(
-                    "{name} does not exist as a stream, which a persistent query needs. Declare it first:\n{declaration}"
+                    "{name} does not exist as a stream, which a persistent query needs. Declare \
+                     it first:\n{declaration}"
                 )));
             }
         }
@@ -247,7 +249,8 @@ impl Inference {
 
             if found.len() == MAX_TOPICS {
                 return Err(Failure::bad_request(format!(
-                    "A request can read {MAX_TOPICS} topics that have no stream. Declare streams for the others."
+                    "A request can read {MAX_TOPICS} topics that have no stream. Declare \
+                     streams for the others."
                 )));
             }
 
@@ -352,7 +355,8 @@ fn query_of(statement: &Statement) -> Option<&Query> {
     }
 }
 
-/// Returns the topic with this name, or else the only one that has it in upper case, as names without quotes are.
+/// Returns the topic with this name, or else the only one that has it in upper case, as names
+/// without quotes are.
 pub(crate) fn topic_named<'a>(name: &str, topics: &'a Topics) -> Option<&'a String> {
     let mut similar = topics
         .keys()

@@ -1,7 +1,9 @@
-//! Reads the rows of a table for a pull query: from the state store of the query that writes it, or else from a view.
+//! Reads the rows of a table for a pull query: from the state store of the query that writes it, or
+//! else from a view.
 //!
-//! Each partition of a store is read on the server that runs its task. If that one is away, a standby responds that is near
-//! enough. If none does, although the query runs, a view of the table's topic stands in.
+//! Each partition of a store is read on the server that runs its task. If that one is away, a
+//! standby responds that is near enough. If none does, although the query runs, a view of the
+//! table's topic stands in.
 use super::views::{Purpose, ViewRead, Views};
 use crate::{
     catalogue::Source,
@@ -29,8 +31,8 @@ use tokio::time::{sleep, timeout};
 /// Rows that are read at a time.
 const BATCH: usize = 500;
 const BACKOFF: Duration = Duration::from_millis(20);
-/// For so long a store may be out of reach before a view is built. The view then gets so long to catch up, before the store
-/// is tried again.
+/// For so long a store may be out of reach before a view is built. The view then gets so long to
+/// catch up, before the store is tried again.
 const STAND_IN_AFTER: Duration = Duration::from_secs(1);
 
 /// The rows of a table that a query has yet to read, as the records of its topic.
@@ -120,7 +122,8 @@ impl TableReader {
                 }
             };
 
-            // A new view reads the whole topic, so none is built while the query only starts or rebalances.
+            // A new view reads the whole topic, so none is built while the query only starts or
+            // rebalances.
             let has_stand_in = self.views.has_stand_in(source);
             if has_stand_in || (is_settled && began.elapsed() >= STAND_IN_AFTER) {
                 if !has_stand_in {
@@ -145,7 +148,8 @@ impl TableReader {
         }
     }
 
-    /// Returns what the query does whose state may have all rows of a table. Its stores keep only recent windows.
+    /// Returns what the query does whose state may have all rows of a table. Its stores keep only
+    /// recent windows.
     fn phase_of_writer(&self, engine: &Engine, source: &Source) -> Option<Phase> {
         let applications = self
             .queries
@@ -276,7 +280,8 @@ impl StoreRead {
             };
 
             for entry in found {
-                // Producers with different partitioners put a key into two partitions. Its latest row counts.
+                // Producers with different partitioners put a key into two partitions. Its latest
+                // row counts.
                 match self.entries.last_mut().filter(|last| last.key == entry.key) {
                     Some(last) if last.timestamp < entry.timestamp => *last = entry,
                     Some(_) => {}
@@ -288,7 +293,8 @@ impl StoreRead {
     }
 }
 
-/// Finds a key. It lies where the producer of the query's input has put it, which need not be the partition of its hash.
+/// Finds a key. It lies where the producer of the query's input has put it, which need not be the
+/// partition of its hash.
 async fn look_up(
     store: &Store,
     key: &Bytes,

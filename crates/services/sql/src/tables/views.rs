@@ -1,11 +1,13 @@
 //! Materialized views of the tables that no query has in a state store, for pull queries.
 //!
-//! These are plain tables, tables with windows, results of joins, and tables whose query has ended. The first pull query
-//! reads the table's topic into the server's state, and each later one only what has come since. So a query sees all that
-//! was written before it, on every server. Queries that wait at the same time share one look at the topic.
-//! A query that accepts stale rows needs none if the last one was recent enough.
+//! These are plain tables, tables with windows, results of joins, and tables whose query has ended.
+//! The first pull query reads the table's topic into the server's state, and each later one only
+//! what has come since. So a query sees all that was written before it, on every server. Queries
+//! that wait at the same time share one look at the topic. A query that accepts stale rows needs
+//! none if the last one was recent enough.
 //!
-//! A view can also stand in for a store that is out of reach. It then goes when nobody has needed it for a while.
+//! A view can also stand in for a store that is out of reach. It then goes when nobody has needed
+//! it for a while.
 mod follower;
 mod layout;
 
@@ -50,7 +52,8 @@ pub(crate) enum Purpose {
 
 type Request = oneshot::Sender<Result<Snapshot, String>>;
 
-/// A view with all that its topic had at a time. It is `None` while the view catches up, which can build it anew.
+/// A view with all that its topic had at a time. It is `None` while the view catches up, which can
+/// build it anew.
 type LatestSnapshot = Arc<Mutex<Option<(Instant, Snapshot)>>>;
 
 #[derive(Debug)]
@@ -105,7 +108,8 @@ impl Views {
         }
     }
 
-    /// Brings a view up to date, and begins to read it. If this call is dropped, the view goes on catching up.
+    /// Brings a view up to date, and begins to read it. If this call is dropped, the view goes on
+    /// catching up.
     pub(crate) async fn read(
         &self,
         source: &Arc<Source>,
@@ -121,7 +125,8 @@ impl Views {
         ))
     }
 
-    /// Returns the partitions and the key bytes of the records with which a table's topic has rows for these keys.
+    /// Returns the partitions and the key bytes of the records with which a table's topic has rows
+    /// for these keys.
     pub(crate) async fn places(
         &self,
         source: &Arc<Source>,

@@ -316,7 +316,8 @@ impl Scan for RecordScan {
                 Ok(Some(values)) => {
                     for column in &self.columns {
                         let field = &self.table.fields[*column];
-                        // A column mostly has the variant of the previous row, which is then reused.
+                        // A column mostly has the variant of the previous row, which is then
+                        // reused.
                         match &mut values[field.index] {
                             SqlValue::Int64(number)
                                 if !field.is_time

@@ -1,6 +1,7 @@
 //! Reads the rows of a view. Its query has ksqlDB's dialect, so the engine runs it as a pull query.
 //!
-//! The thread of the statement polls that query, so that it takes turns and counts its input as any scan does.
+//! The thread of the statement polls that query, so that it takes turns and counts its input as any
+//! scan does.
 use super::Execution;
 use crate::{
     adhoc::tables::{SourceTable, select_all},

@@ -1,7 +1,8 @@
 //! Keeps the meaning of the windows of a headless query that an earlier release has started.
 //!
-//! There, EMIT FINAL had a grace period of a day, closed sessions could reopen, and joins did not wait for their slower source.
-//! Headless mode plans its statements at each start. So an empty topic among the query's own says that it began with the present rules.
+//! There, EMIT FINAL had a grace period of a day, closed sessions could reopen, and joins did not
+//! wait for their slower source. Headless mode plans its statements at each start. So an empty
+//! topic among the query's own says that it began with the present rules.
 use super::HeadlessScript;
 use crate::{
     engine::{
@@ -16,7 +17,8 @@ use crate::{
 use std::collections::BTreeMap;
 
 impl HeadlessScript {
-    /// Gives a query the earlier rules if it has run with them. Returns the topic to create if it is new.
+    /// Gives a query the earlier rules if it has run with them. Returns the topic to create if it
+    /// is new.
     pub(crate) async fn keep_headless_windows(
         &self,
         access: &Access,
@@ -68,7 +70,8 @@ impl HeadlessScript {
 
         if let Some(window) = without_grace {
             tracing::warn!(
-                "query {} has state from before, so its final results wait for a day; GRACE PERIOD changes that",
+                "query {} has state from before, so its final results wait for a day; GRACE \
+                 PERIOD changes that",
                 query.query_id
             );
             window.grace = Some(Span {
@@ -110,7 +113,8 @@ fn is_session_aggregate(step: &Step) -> bool {
     window.is_some_and(|window| matches!(window.shape, WindowShape::Session { .. }))
 }
 
-/// Takes a negative grace period or gap as positive, as earlier releases did. A refusal would stop all queries of the file.
+/// Takes a negative grace period or gap as positive, as earlier releases did. A refusal would stop
+/// all queries of the file.
 pub(crate) fn ignore_window_signs(statement: &mut Statement) {
     let Statement::CreateAs(create) = statement else {
         return;

@@ -1,4 +1,5 @@
-//! Ends a service for good: all servers with its id, their queries, and what they have in the cluster.
+//! Ends a service for good: all servers with its id, their queries, and what they have in the
+//! cluster.
 use super::CommandLog;
 use crate::{
     engine::TERMINATE_CLUSTER,
@@ -8,8 +9,9 @@ use crate::{
 use java::regex::AnchoredPattern;
 
 impl CommandLog {
-    /// Ends the service, and deletes its topics. Those that queries have written stay, unless one of the patterns matches their
-    /// whole name. A server that starts with the same id later begins anew.
+    /// Ends the service, and deletes its topics. Those that queries have written stay, unless one
+    /// of the patterns matches their whole name. A server that starts with the same id later begins
+    /// anew.
     pub(crate) async fn terminate(
         &self,
         access: &Access,

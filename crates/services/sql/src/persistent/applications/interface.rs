@@ -14,7 +14,8 @@ pub struct QueryChange {
 
 /// Runs persistent queries. No call waits for them.
 pub trait Queries: fmt::Debug + Send + Sync + 'static {
-    /// Returns the Streams applications, if the queries run as such. The server then reads their state and their metrics.
+    /// Returns the Streams applications, if the queries run as such. The server then reads their
+    /// state and their metrics.
     fn applications(&self) -> Option<&Applications> {
         None
     }

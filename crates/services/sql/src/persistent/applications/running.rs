@@ -1,4 +1,5 @@
-//! Keeps one persistent query running. One that fails starts again after a backoff, which doubles up to five minutes.
+//! Keeps one persistent query running. One that fails starts again after a backoff, which doubles
+//! up to five minutes.
 use super::{QueryChange, Settings, Shared, configured, namespace};
 use crate::{
     cluster::{
@@ -39,12 +40,13 @@ use tokio::{sync::watch, task::JoinHandle};
 const FUTURE_LIMIT: &str = "mainstem.timestamp.after.max.ms";
 const INITIAL_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
-/// After a query has got a repartition topic, it cannot run beside the servers that have not noticed yet. For so long, a
-/// failure is put down to that.
+/// After a query has got a repartition topic, it cannot run beside the servers that have not
+/// noticed yet. For so long, a failure is put down to that.
 const CHANGEOVER_TIME: Duration = Duration::from_secs(10);
 const CHANGEOVER_BACKOFF: Duration = Duration::from_millis(500);
 
-/// A query that a record has stopped will meet that record again. It keeps its error until it has run for so long.
+/// A query that a record has stopped will meet that record again. It keeps its error until it has
+/// run for so long.
 const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
 /// The state that a query should reach.
@@ -141,7 +143,8 @@ impl RunningQuery {
         *self.phase.lock() = phase;
     }
 
-    /// Runs the query for as long as somebody wants it. `earlier` is the task of the query that it replaces, which must release the state first.
+    /// Runs the query for as long as somebody wants it. `earlier` is the task of the query that it
+    /// replaces, which must release the state first.
     pub(super) async fn keep_running(
         self: Arc<Self>,
         earlier: Option<JoinHandle<()>>,
@@ -220,7 +223,8 @@ impl RunningQuery {
         }
     }
 
-    /// Runs the application until it fails, loses a right, needs a repartition topic, or is to end. While it is paused, it serves pull queries.
+    /// Runs the application until it fails, loses a right, needs a repartition topic, or is to end.
+    /// While it is paused, it serves pull queries.
     async fn run(
         &self,
         admin: &Admin,
@@ -278,7 +282,8 @@ impl RunningQuery {
         outcome.map_err(|error| explain(&error))
     }
 
-    /// Takes the error of the last attempt back once the tasks have run for a while. It never returns.
+    /// Takes the error of the last attempt back once the tasks have run for a while. It never
+    /// returns.
     async fn report_recovery(&self, handle: &Handle) {
         let mut since = Instant::now();
         while self.has_failed.load(Ordering::Relaxed) {
@@ -400,7 +405,8 @@ impl RunningQuery {
         ))
     }
 
-    /// Returns where the application keeps its state and what it does with bad records. Creates its dead letter queue.
+    /// Returns where the application keeps its state and what it does with bad records. Creates its
+    /// dead letter queue.
     async fn streams_config(
         &self,
         application_id: &str,
@@ -430,7 +436,8 @@ impl RunningQuery {
         Ok(config)
     }
 
-    /// Applies the query's settings, and tells Streams what the plan means for the order and size of results.
+    /// Applies the query's settings, and tells Streams what the plan means for the order and size
+    /// of results.
     fn streams_settings(&self, config: streams::Config) -> Result<streams::Settings, String> {
         let shared = &self.shared;
         let plan = &self.plan.physical_plan;

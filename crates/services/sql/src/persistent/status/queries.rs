@@ -1,4 +1,5 @@
-//! Merges what all servers know about a persistent query, for SHOW QUERIES and EXPLAIN. An error on one server is the query's.
+//! Merges what all servers know about a persistent query, for SHOW QUERIES and EXPLAIN. An error on
+//! one server is the query's.
 use super::ServiceStatus;
 use crate::{
     engine::{QueryState, QueryStatus, Response},
@@ -75,7 +76,8 @@ impl ServiceStatus {
     }
 }
 
-/// Adds up what the servers report about a query. If it has failed on one, that changes `state` and fills in `error`.
+/// Adds up what the servers report about a query. If it has failed on one, that changes `state` and
+/// fills in `error`.
 fn merge(
     hosts: &Value,
     id: &str,
@@ -122,7 +124,8 @@ fn merge(
         );
     }
 
-    // The counts of tasks outlive a restart. Those of servers also have the records that stop a query.
+    // The counts of tasks outlive a restart. Those of servers also have the records that stop a
+    // query.
     for (kind, count) in of_tasks {
         let known = status.record_errors.entry(kind).or_default();
         *known = count.max(*known);

@@ -165,7 +165,8 @@ fn judge(topic: &str, error: &SerdeError) -> Result<Finding> {
     }
 }
 
-/// Reads the last records of each partition. Aborted records count too: they show how their producer writes.
+/// Reads the last records of each partition. Aborted records count too: they show how their
+/// producer writes.
 async fn read(admin: &Admin, layout: &Layout, topics: BTreeSet<&str>) -> Result<Vec<Sample>> {
     let partitions = topics.iter().flat_map(|topic| {
         let start = |partition| {

@@ -1,8 +1,10 @@
-//! Notices when a running query needs a repartition topic, although none of this server's tasks has met a misplaced key.
+//! Notices when a running query needs a repartition topic, although none of this server's tasks has
+//! met a misplaced key.
 //!
-//! A stream looks a key up in one partition of a table. A producer may have put the row into another one, which a task on
-//! another server reads, or which is read later. So each server checks all keys of such a table itself: those that are there
-//! before the query starts, and later ones as they come.
+//! A stream looks a key up in one partition of a table. A producer may have put the row into
+//! another one, which a task on another server reads, or which is read later. So each server checks
+//! all keys of such a table itself: those that are there before the query starts, and later ones as
+//! they come.
 use super::{Result, samples::blocking};
 use crate::{cluster::kafka::committed_reader, topology::PartitionCheck};
 use client::{
@@ -27,7 +29,8 @@ pub(super) struct KeyWatch {
 }
 
 impl KeyWatch {
-    /// Begins at the offsets that the query has committed. Its tasks have checked the keys before them.
+    /// Begins at the offsets that the query has committed. Its tasks have checked the keys before
+    /// them.
     pub(super) fn new(
         checks: &[Arc<PartitionCheck>],
         committed: &BTreeMap<TopicPartition, CommittedOffset>,

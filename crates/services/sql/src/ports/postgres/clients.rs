@@ -16,7 +16,8 @@ use web::BlockingSocket;
 const MAX_CONNECTIONS: &str = "mainstem.postgres.max.connections";
 const MAX_OF_USER: &str = "mainstem.postgres.user.max.connections";
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum number of connections that have not logged in. Cancel requests are among them, so they work on a full port.
+/// Maximum number of connections that have not logged in. Cancel requests are among them, so they
+/// work on a full port.
 const MAX_STARTING: usize = 64;
 /// The timeout of a login while there are so many.
 const CROWDED_LOGIN_TIMEOUT: Duration = Duration::from_secs(1);

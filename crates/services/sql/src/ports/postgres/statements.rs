@@ -268,7 +268,8 @@ fn with_semicolon(text: &str) -> Result<String> {
     let end = if ends_in_comment { "\n;" } else { ";" };
     let text = format!("{}{end}", text.trim_end());
 
-    // The dialects have different quotes and comments, so they can disagree about the end of a statement.
+    // The dialects have different quotes and comments, so they can disagree about the end of a
+    // statement.
     if text::split(&text).statements.len() > 1 {
         return Err(Error::new(
             SqlState::SYNTAX_ERROR,

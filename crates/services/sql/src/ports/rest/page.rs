@@ -1,7 +1,8 @@
-//! The page at the server's address, which is the first of a console: its files, and what its editor asks while somebody
-//! types.
+//! The page at the server's address, which is the first of a console: its files, and what its
+//! editor asks while somebody types.
 //!
-//! Everything else the page asks of ksqlDB's interface in [`rest`](crate::rest), like any other client.
+//! Everything else the page asks of ksqlDB's interface in [`rest`](crate::rest), like any other
+//! client.
 mod check;
 mod files;
 
@@ -22,7 +23,8 @@ pub(crate) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
         .post("/console/complete", Need::Login, complete)
 }
 
-/// Validates statements without running them, and says where a mistake is. ksqlDB's own responses do not.
+/// Validates statements without running them, and says where a mistake is. ksqlDB's own responses
+/// do not.
 async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let request: Statements = body(&headers, &bytes)?;
     server.components.commands.ready().await?;
@@ -30,7 +32,8 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
     // At an editor, the last semicolon may be missing.
     let complete = format!("{}\n;", request.ksql);
 
-    // Only a dry run finds the topics behind the names. If the caller lacks a right on one, the next run passes over it.
+    // Only a dry run finds the topics behind the names. If the caller lacks a right on one, the
+    // next run passes over it.
     let mut denied = BTreeSet::new();
     let checked = loop {
         let mut dry_run = server
@@ -77,7 +80,8 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
     ))
 }
 
-/// Plans the pull queries that the engine refuses as ad-hoc queries, and ends the list at its first mistake.
+/// Plans the pull queries that the engine refuses as ad-hoc queries, and ends the list at its first
+/// mistake.
 async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> Vec<CheckResult> {
     for (index, result) in checked.iter_mut().enumerate() {
         let CheckResult {
@@ -119,7 +123,8 @@ async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> 
     checked
 }
 
-/// Completes the word at the end of a text: how many of its characters are typed, and the candidates.
+/// Completes the word at the end of a text: how many of its characters are typed, and the
+/// candidates.
 async fn complete(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let request: Statements = body(&headers, &bytes)?;
     let names = server.access.visible_names().await?;

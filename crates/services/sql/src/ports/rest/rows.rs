@@ -17,7 +17,8 @@ pub(super) enum Form {
     Objects,
     /// A JSON value in each line: `/query-stream`.
     Lines,
-    /// The same over HTTP/2, with a DATA frame for each line. ksqlDB sends them so, and its clients parse each frame.
+    /// The same over HTTP/2, with a DATA frame for each line. ksqlDB sends them so, and its clients
+    /// parse each frame.
     Frames,
     /// The same values in one JSON array.
     Array,
@@ -109,7 +110,8 @@ impl Writer {
         Ok(self.warning_or(item))
     }
 
-    /// Puts each warning into a line of its own before the last item. Only the forms with a JSON value in each line have room for that.
+    /// Puts each warning into a line of its own before the last item. Only the forms with a JSON
+    /// value in each line have room for that.
     fn warning_or(&mut self, item: Item) -> Item {
         if matches!(item, Item::Final(_) | Item::Failed(_))
             && matches!(self.form, Form::Lines | Form::Frames)

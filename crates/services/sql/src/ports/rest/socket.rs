@@ -1,4 +1,5 @@
-//! `/ws/query`: rows over a web socket, each in a message of its own. Before them comes a message with the columns.
+//! `/ws/query`: rows over a web socket, each in a message of its own. Before them comes a message
+//! with the columns.
 use super::{RestResult, Statements, rows, select_options};
 use crate::{
     engine::Session,
@@ -18,7 +19,8 @@ use serde::Deserialize;
 
 /// Maximum length of the reason in a close frame (RFC 6455).
 const MAX_REASON_BYTES: usize = 123;
-/// Maximum size of a message from the client. Messages are dropped, and are outside the memory budget for bodies.
+/// Maximum size of a message from the client. Messages are dropped, and are outside the memory
+/// budget for bodies.
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Deserialize)]

@@ -201,7 +201,8 @@ impl TransientQueries {
                 .observer(&id, &self.environment.host, planned.steps().topics());
         let mut run = self.open_run(planned, &id, &observer, &sender).await?;
 
-        // Opened before the response begins, so that the client misses nothing that is written from then on.
+        // Opened before the response begins, so that the client misses nothing that is written from
+        // then on.
         let records = self
             .open_records(access, planned, options, &mut run)
             .await?;
@@ -301,7 +302,8 @@ impl TransientQueries {
         })
     }
 
-    /// Builds what turns records into rows: a projection if that is enough, and otherwise a topology.
+    /// Builds what turns records into rows: a projection if that is enough, and otherwise a
+    /// topology.
     async fn open_run(
         &self,
         planned: &PlannedQuery<'_>,
@@ -336,7 +338,8 @@ impl TransientQueries {
         self.open_topology(planned, options, host, results).await
     }
 
-    /// Returns the row that a pull query with aggregates has even without input, such as a count of 0.
+    /// Returns the row that a pull query with aggregates has even without input, such as a count of
+    /// 0.
     fn row_if_empty(&self, planned: &PlannedQuery<'_>) -> Result<Option<ResultRow>, Failure> {
         if planned.is_push() {
             return Ok(None);
@@ -461,7 +464,8 @@ impl TransientQueries {
             return Ok(Records::Shared(self.readers.follow(topic).await?));
         }
 
-        // A join or an aggregate needs all rows of a table. `latest` can only hide them from a query that shows them.
+        // A join or an aggregate needs all rows of a table. `latest` can only hide them from a
+        // query that shows them.
         let hides_rows =
             starts_at_latest(settings) == Some(true) && only_shows_rows(&plan.physical_plan);
         let fails_on_gap = find_setting(settings, ordered::FAILS_ON_GAP)

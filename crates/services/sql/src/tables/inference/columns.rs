@@ -192,7 +192,8 @@ impl Shape {
     }
 }
 
-/// Returns a name in upper case, so that it needs no quotes, unless it needs them anyway or would be the name of another column.
+/// Returns a name in upper case, so that it needs no quotes, unless it needs them anyway or would
+/// be the name of another column.
 fn column_name(name: &str, fields: &[(String, Shape)]) -> String {
     let upper = name.to_ascii_uppercase();
     if RESERVED.contains(&&*upper) {

@@ -1,4 +1,5 @@
-//! Writes the CREATE STREAM for a topic, from its registered schemas or else from a sample. Calls block on the registry.
+//! Writes the CREATE STREAM for a topic, from its registered schemas or else from a sample. Calls
+//! block on the registry.
 use super::columns;
 use crate::{
     catalogue::{Format, FormatInfo},
@@ -41,7 +42,8 @@ pub(super) fn of(
 
         if sample.is_empty() && !is_key {
             return Err(Error::new(format!(
-                "{name} does not exist. The topic '{topic}' has neither records nor a schema yet, so declare its columns with CREATE STREAM."
+                "{name} does not exist. The topic '{topic}' has neither records nor a schema \
+                 yet, so declare its columns with CREATE STREAM."
             )));
         }
 
@@ -81,7 +83,8 @@ pub(super) fn of(
 
 const UNWRAPPED: &str = ", WRAP_SINGLE_VALUE=false";
 
-/// Returns the properties for keys or values that have a schema in the registry. Adds columns if CREATE STREAM would infer others.
+/// Returns the properties for keys or values that have a schema in the registry. Adds columns if
+/// CREATE STREAM would infer others.
 fn registered(
     registry: &Arc<dyn Registry>,
     topic: &str,
@@ -128,7 +131,8 @@ fn registered(
     );
     let first = codec.schema(id)?;
 
-    // One file of Protobuf has several messages, and a topic without a subject may have several records.
+    // One file of Protobuf has several messages, and a topic without a subject may have several
+    // records.
     if format == Format::Protobuf || latest.is_none() {
         match &record_types(&codec, sample)?[..] {
             [only] if only.name() != first.name() => {
@@ -146,7 +150,8 @@ fn registered(
             [one, other, ..] => {
                 let [one, other] = [one, other].map(|schema| schema.name().unwrap_or_default());
                 return Err(Error::new(format!(
-                    "The topic '{topic}' has records of several types, such as {one} and {other}. Declare the columns that you want with CREATE STREAM."
+                    "The topic '{topic}' has records of several types, such as {one} and \
+                     {other}. Declare the columns that you want with CREATE STREAM."
                 )));
             }
             _ => {}
@@ -162,7 +167,8 @@ fn registered(
     Ok(Some(properties))
 }
 
-/// Returns the last schema of each record type in the sample. The query reports what cannot be read.
+/// Returns the last schema of each record type in the sample. The query reports what cannot be
+/// read.
 fn record_types(codec: &Codec, sample: &[&[u8]]) -> Result<Vec<Arc<Schema>>, schema::Error> {
     let mut types: Vec<Arc<Schema>> = Vec::new();
     for bytes in sample.iter().rev() {

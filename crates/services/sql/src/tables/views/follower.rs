@@ -1,7 +1,8 @@
 //! Keeps a view up to date with its topic.
 //!
-//! Rows and the offsets after them are one write, so a server goes on after a restart where it was. The view is built anew
-//! if these offsets cannot be trusted: the topic is another one, has been truncated, or may have lost deletions meanwhile.
+//! Rows and the offsets after them are one write, so a server goes on after a restart where it was.
+//! The view is built anew if these offsets cannot be trusted: the topic is another one, has been
+//! truncated, or may have lost deletions meanwhile.
 use super::layout;
 use crate::{
     catalogue::Source,
@@ -83,9 +84,11 @@ struct Checkpoint {
     positions: Vec<i64>,
     /// The view has missed no deletion from before this time.
     complete_ms: u64,
-    /// Whether a key was in another partition than Java's producers choose, so that it can be in two.
+    /// Whether a key was in another partition than Java's producers choose, so that it can be in
+    /// two.
     has_strays: bool,
-    /// Whether the view notes the records that later ones in other partitions hide. Those of earlier versions do not.
+    /// Whether the view notes the records that later ones in other partitions hide. Those of
+    /// earlier versions do not.
     #[serde(default)]
     notes_hidden: bool,
 }
@@ -343,7 +346,8 @@ impl Follower {
         }
 
         if !has_read && rows.checkpoint.positions != ends {
-            // The view has read more than the log has, or the last stable offset was listed a moment too early.
+            // The view has read more than the log has, or the last stable offset was listed a
+            // moment too early.
             let present = list(client, partitions, OffsetSpec::Latest).await?;
             if rows.checkpoint.is_ahead_of(&present) {
                 return Err(Stop::Outdated);
@@ -358,7 +362,8 @@ impl Follower {
         self.sweep_if_due()
     }
 
-    /// Deletes the rows that retention has removed from the topic, and tombstones that are no longer needed. All partitions must have been read to their ends.
+    /// Deletes the rows that retention has removed from the topic, and tombstones that are no
+    /// longer needed. All partitions must have been read to their ends.
     fn sweep_if_due(&mut self) -> Result<(), Stop> {
         let rows = &mut self.rows;
 
@@ -475,7 +480,8 @@ impl Rows {
         }
 
         let row = if change.is_deletion {
-            // An older row of the key may yet be read from another partition, so the time of the deletion stays.
+            // An older row of the key may yet be read from another partition, so the time of the
+            // deletion stays.
             let tombstone = InputRecord {
                 offset: record.offset,
                 timestamp: record.timestamp,

@@ -1,11 +1,11 @@
 //! Pure: how a view keeps its rows in the state.
 //!
-//! The key of a row is `1`, the table's key with each `0` as `0 255`, then `0 0`, and then the window. That keeps the order
-//! of keys, and the windows of a key together. Its value is the record, with its partition. A deleted row has a
-//! record without a value.
+//! The key of a row is `1`, the table's key with each `0` as `0 255`, then `0 0`, and then the
+//! window. That keeps the order of keys, and the windows of a key together. Its value is the
+//! record, with its partition. A deleted row has a record without a value.
 //!
-//! A record of a key that a later one in another partition hides is noted under `2`, the table's key, and its partition.
-//! Compaction does not remove it, so DELETE must know it.
+//! A record of a key that a later one in another partition hides is noted under `2`, the table's
+//! key, and its partition. Compaction does not remove it, so DELETE must know it.
 use bytes::{Buf as _, BufMut as _, Bytes};
 use streams::InputRecord;
 

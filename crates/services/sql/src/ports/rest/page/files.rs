@@ -1,4 +1,5 @@
-//! The page's files. They are in the program, so that the page works without a network beyond this server.
+//! The page's files. They are in the program, so that the page works without a network beyond this
+//! server.
 use axum::{
     extract::Path,
     http::{HeaderMap, StatusCode, header},
