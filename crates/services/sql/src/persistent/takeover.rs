@@ -310,7 +310,7 @@ impl Start<'_> {
                     self.layout.naming = Naming::Released;
                 }
                 Finding::KeySchema { ours, theirs } => {
-                    drop(self.layout.key_schema_ids.insert(ours, theirs))
+                    self.layout.key_schema_ids.insert(ours, theirs);
                 }
                 Finding::Foreign(reason) if self.layout.naming == Naming::Ksqldb => {
                     return Ok(Some(reason));
