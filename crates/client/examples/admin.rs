@@ -24,7 +24,7 @@ async fn main() -> Result<()> {
     match admin.create_topic(&topic, CreateOptions::default()).await {
         Ok(_) => println!("created {name}"),
         Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
-            println!("{name} exists")
+            println!("{name} exists");
         }
         Err(error) => return Err(error.into()),
     }

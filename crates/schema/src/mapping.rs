@@ -268,7 +268,7 @@ mod tests {
                 .is_err()
             );
             let scrubbing = codec(&registry, format, options, |mapping| {
-                mapping.scrub_invalid_names = true
+                mapping.scrub_invalid_names = true;
             });
             let read = round_trip(&scrubbing, &schema, &values).unwrap();
             assert_eq!(read, "Struct{unit_price=7,a_b=[Struct{x2nd=8}]}");
@@ -358,7 +358,7 @@ mod tests {
         );
 
         let codec = codec(&registry, Format::Json, options, |mapping| {
-            mapping.optional_for_nonrequired = true
+            mapping.optional_for_nonrequired = true;
         });
         assert_eq!(optional(&codec), [false, true]);
 
@@ -445,7 +445,7 @@ mod tests {
     fn additional_properties_can_be_forbidden() {
         let registry = Arc::default();
         let codec = codec(&registry, Format::Json, Options::default(), |it| {
-            it.additional_properties = false
+            it.additional_properties = false;
         });
         let id = codec
             .register("t", &Schema::structure().build().unwrap().into())

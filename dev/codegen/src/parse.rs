@@ -212,7 +212,7 @@ fn api(head: &Line<'_>, words: &[&str]) -> LineResult<Api> {
     (api.versions, api.flexible) = (Some(versions), flexible);
     match rest {
         ["unstable", "on", listeners @ ..] => {
-            (api.unstable, api.listeners) = (true, owned(listeners))
+            (api.unstable, api.listeners) = (true, owned(listeners));
         }
         ["on", listeners @ ..] => api.listeners = owned(listeners),
         _ => return head.fail("expected `on LISTENER...`"),

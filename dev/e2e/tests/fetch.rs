@@ -387,7 +387,7 @@ fn leader_epochs_are_checked() {
         (epoch + 1, ErrorCode::UNKNOWN_LEADER_EPOCH),
     ] {
         let request = with(fetch_request(&[("t", 0, 0)]), |part| {
-            part.current_leader_epoch = sent
+            part.current_leader_epoch = sent;
         });
         assert_eq!(
             ErrorCode(part(wire.ask(12, &request)).error_code),
@@ -428,7 +428,7 @@ fn diverging_epochs_are_told() {
         (-1, 3, None),
     ] {
         let request = with(fetch_request(&[("t", 0, offset)]), |part| {
-            part.last_fetched_epoch = last_fetched
+            part.last_fetched_epoch = last_fetched;
         });
         let part = part(wire.ask(12, &request));
         assert_eq!(part.error_code, 0);
@@ -455,7 +455,7 @@ fn a_reader_behind_the_start_is_out_of_range_whatever_its_epoch() {
     wire.delete_records("t", 0, 3);
     for last_fetched in [0, epoch] {
         let request = with(fetch_request(&[("t", 0, 2)]), |part| {
-            part.last_fetched_epoch = last_fetched
+            part.last_fetched_epoch = last_fetched;
         });
         let part = part(wire.ask(12, &request));
         assert_eq!(
@@ -651,7 +651,7 @@ fn the_leader_is_named_where_the_client_is_behind() {
     let epoch = next_epoch(&mut broker);
     let mut wire = broker.connect();
     let request = with(by_id(fetch_request(&[("t", 0, 0)]), id), |part| {
-        part.current_leader_epoch = epoch - 1
+        part.current_leader_epoch = epoch - 1;
     });
 
     for (version, named) in [(15, false), (16, true), (18, true)] {

@@ -174,7 +174,7 @@ fn the_last_of_three_nodes_is_not_ready() {
     std::thread::scope(|scope| {
         nodes
             .into_values()
-            .for_each(|node| drop(scope.spawn(move || drop(node))))
+            .for_each(|node| drop(scope.spawn(move || drop(node))));
     });
     wait_until_not_ready(&last, "cut off");
     last.wait_for_metric(leads, 0.0);

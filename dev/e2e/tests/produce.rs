@@ -389,13 +389,13 @@ fn counts_and_deltas_must_agree() {
         (
             "both too high",
             tampered(&two, |header| {
-                (header.record_count, header.last_offset_delta) = (3, 2)
+                (header.record_count, header.last_offset_delta) = (3, 2);
             }),
         ),
         (
             "both too low",
             tampered(&two, |header| {
-                (header.record_count, header.last_offset_delta) = (1, 0)
+                (header.record_count, header.last_offset_delta) = (1, 0);
             }),
         ),
         ("a gap", gap.clone()),
@@ -416,7 +416,7 @@ fn counts_and_deltas_must_agree() {
     assert_eq!(wire.read("t", 0, 0), []);
     // Where only the records' own offsets are wrong, they get new ones.
     let counted = tampered(&gap, |header| {
-        (header.record_count, header.last_offset_delta) = (2, 1)
+        (header.record_count, header.last_offset_delta) = (2, 1);
     });
     check(&wire.produce("t", 0, counted), ErrorCode::NONE);
     assert_eq!(
@@ -472,14 +472,14 @@ fn compressed_records_are_looked_at() {
             (
                 "a record too few",
                 tampered(&two, |header| {
-                    (header.record_count, header.last_offset_delta) = (3, 2)
+                    (header.record_count, header.last_offset_delta) = (3, 2);
                 }),
                 ErrorCode::INVALID_RECORD,
             ),
             (
                 "a record too many",
                 tampered(&two, |header| {
-                    (header.record_count, header.last_offset_delta) = (1, 0)
+                    (header.record_count, header.last_offset_delta) = (1, 0);
                 }),
                 ErrorCode::INVALID_RECORD,
             ),

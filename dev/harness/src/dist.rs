@@ -42,7 +42,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => pack_all_targets(&output)?,
         ["--target", "host"] => {
-            pack_all_formats(&workspace::build_binary(PROFILE)?, host, &output)?
+            pack_all_formats(&workspace::build_binary(PROFILE)?, host, &output)?;
         }
         ["--target", triple] => {
             let target = cross::Target::ALL

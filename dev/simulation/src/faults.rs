@@ -172,7 +172,7 @@ impl Faults {
                     }
                 }
                 Repair::Names(first, second) => {
-                    world.network.swap_names(&name(first), &name(second))
+                    world.network.swap_names(&name(first), &name(second));
                 }
                 Repair::Disk(place) => {
                     let machine = &world.machines[place];

@@ -120,7 +120,7 @@ pub unsafe extern "C" fn clock_gettime(
                 time.write(libc::timespec {
                     tv_sec: seconds,
                     tv_nsec: shown.subsec_nanos().into(),
-                })
+                });
             };
             0
         }

@@ -70,7 +70,7 @@ pub fn main_or_exit() -> ExitCode {
 fn dispatch() -> Result<ExitCode, Failure> {
     if std::env::var_os("RUST_BACKTRACE").is_none() {
         std::panic::set_hook(Box::new(|panic| {
-            note!("{}", failure::bug(&panic.to_string()))
+            note!("{}", failure::bug(&panic.to_string()));
         }));
     }
 

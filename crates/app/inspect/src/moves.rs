@@ -256,7 +256,7 @@ impl Proposal {
         match operation {
             Operation::Decommission(_) => decommission::run(&mut runner, &cluster, plan).await?,
             Operation::EnterMaintenance(node) => {
-                maintenance::enter(&mut runner, &cluster, node).await?
+                maintenance::enter(&mut runner, &cluster, node).await?;
             }
             Operation::LeaveMaintenance(node) => maintenance::leave(&mut runner, node).await?,
             Operation::Balance | Operation::BalanceLeaders | Operation::Replicate(..) => {

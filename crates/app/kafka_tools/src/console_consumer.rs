@@ -177,7 +177,7 @@ impl Plan {
         let mut consumer = Consumer::new(&cluster, own);
         match &self.topics {
             Topics::Partition(at, start) => {
-                consumer.assign(&[(at.clone(), *start)], End::Never).await?
+                consumer.assign(&[(at.clone(), *start)], End::Never).await?;
             }
             Topics::Topic(topic) => consumer.subscribe([topic.as_str()])?,
             Topics::Matching(pattern) => consumer.subscribe_pattern(pattern)?,

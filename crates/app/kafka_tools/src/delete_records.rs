@@ -45,7 +45,7 @@ pub(super) fn run(words: &[String]) -> Outcome {
             let name = format!("{}-{}", at.topic, at.partition);
             match answer {
                 Ok(low_watermark) => {
-                    writeln!(out, "partition: {name}\tlow_watermark: {low_watermark}")?
+                    writeln!(out, "partition: {name}\tlow_watermark: {low_watermark}")?;
                 }
                 Err(error) => writeln!(
                     out,

@@ -171,7 +171,7 @@ impl PendingCommit {
                     }
                 }
                 Err(error) if failed.as_ref().is_none_or(Error::is_retriable) => {
-                    failed = Some(error)
+                    failed = Some(error);
                 }
                 Err(_) => {}
             }

@@ -427,7 +427,7 @@ impl Member {
                     }
                     Err(error @ Error::Pattern { .. }) => self.notify(error),
                     Err(error) => {
-                        tracing::debug!(error = %crate::Chain(&error), "cannot list topics")
+                        tracing::debug!(error = %crate::Chain(&error), "cannot list topics");
                     }
                 }
             }

@@ -97,7 +97,7 @@ impl Ownership {
 fn apply(owned: &mut Partitions, change: &Change) {
     match change {
         Change::Revoke(partitions) | Change::Lose(partitions) => {
-            owned.retain(|at| !partitions.contains(at))
+            owned.retain(|at| !partitions.contains(at));
         }
         Change::Assign(partitions) => owned.extend(partitions.iter().cloned()),
     }

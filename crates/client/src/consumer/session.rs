@@ -255,7 +255,7 @@ mod tests {
                         .on_response(session_id, &named.iter().collect(), false);
                 }
                 Stranger(session_id) => {
-                    self.session.on_response(session_id, &BTreeSet::new(), true)
+                    self.session.on_response(session_id, &BTreeSet::new(), true);
                 }
                 Nothing => self.session.begin_anew(),
                 NotFound => self.session.lose(),

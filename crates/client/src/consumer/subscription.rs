@@ -247,7 +247,7 @@ impl Consumer {
                     }
                     // The program has ended the subscription itself.
                     Some(ChangeNotification { listener: None, .. }) => {
-                        self.is_program_notified = true
+                        self.is_program_notified = true;
                     }
                     None if !is_leaving => return true,
                     None if Instant::now() >= deadline => return false,

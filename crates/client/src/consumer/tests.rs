@@ -588,7 +588,7 @@ async fn a_poll_waits_unless_the_end_is_reached() {
             |consumer, partition| {
                 consumer
                     .state()
-                    .place(at(partition), Some(5.into()), Some(5))
+                    .place(at(partition), Some(5.into()), Some(5));
             },
             false,
         ),

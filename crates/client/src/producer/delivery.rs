@@ -130,7 +130,7 @@ impl BatchDelivery {
         while let Some(batch) = left.pop() {
             match batch.outcome.wait().await {
                 Outcome::Split(parts) => {
-                    left.extend(parts.iter().map(|part| part.delivery.clone()))
+                    left.extend(parts.iter().map(|part| part.delivery.clone()));
                 }
                 Outcome::Ended(outcome) => all = all.and(outcome.clone().map(drop)),
             }

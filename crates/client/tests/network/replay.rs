@@ -112,7 +112,7 @@ async fn a_replay_misses_and_repeats_nothing() {
     let mut keep = |record: ConsumedRecord| {
         read.entry(record.at.partition)
             .or_default()
-            .push(number(&text(&record)).1)
+            .push(number(&text(&record)).1);
     };
     while let Err(error) = soon(replay.catch_up(&mut keep)).await {
         println!("a call failed: {error}");

@@ -203,7 +203,7 @@ impl Connect {
             match isolated(Box::pin(create)).await {
                 Ok(findings) => {
                     findings.into_iter().for_each(|finding| {
-                        infos.add_error(&finding.key, secrets.hide(&finding.message))
+                        infos.add_error(&finding.key, secrets.hide(&finding.message));
                     });
                 }
                 Err(error) => {

@@ -304,7 +304,7 @@ impl Actor {
                 drop(response.send(self.complete_round(round).await));
             }
             GroupMessage::VerifyTask(id, run, response) => {
-                _ = response.send(self.may_write(&id, run).await)
+                _ = response.send(self.may_write(&id, run).await);
             }
         }
 

@@ -232,7 +232,7 @@ impl DeadLetters {
                 match outcome {
                     Ok(()) => {}
                     Err(error) if is_too_large(&error) && letter.shorten() => {
-                        too_large.push(letter)
+                        too_large.push(letter);
                     }
                     Err(error) => {
                         metrics.errors.lost_letters.increment();

@@ -138,7 +138,7 @@ impl Worker {
                     .iter()
                     .for_each(|what| tracing::warn!(connector = name, "{what}")),
                 Err(error) => {
-                    tracing::warn!(connector = name, error = error.trace(), "cannot clean up")
+                    tracing::warn!(connector = name, error = error.trace(), "cannot clean up");
                 }
             }
         });

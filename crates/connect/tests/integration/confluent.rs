@@ -199,7 +199,7 @@ fn describe_schema(facts: &mut Json, path: &str, schema: &Schema) {
                 .for_each(|it| describe_schema(facts, &format!("{path}/{}", it.name), &it.schema));
         }
         Kind::Array(inner) | Kind::Map(_, inner) => {
-            describe_schema(facts, &format!("{path}/*"), inner)
+            describe_schema(facts, &format!("{path}/*"), inner);
         }
         _ => {}
     }
@@ -207,7 +207,7 @@ fn describe_schema(facts: &mut Json, path: &str, schema: &Schema) {
 
 fn describe_value(facts: &mut Json, path: &str, schema: &Schema, value: &Value) {
     let mut inner = |step: &str, schema: &Schema, value| {
-        describe_value(facts, &format!("{path}/{step}"), schema, value)
+        describe_value(facts, &format!("{path}/{step}"), schema, value);
     };
     let fact = match (schema.kind(), value) {
         (Kind::Struct(fields), Value::Struct(values)) => {

@@ -375,7 +375,7 @@ fn show_schema(schema: &Schema) -> String {
     match schema.kind() {
         Kind::Array(items) => write!(text, "<{}>", show_schema(items)).unwrap(),
         Kind::Map(keys, values) => {
-            write!(text, "<{}, {}>", show_schema(keys), show_schema(values)).unwrap()
+            write!(text, "<{}, {}>", show_schema(keys), show_schema(values)).unwrap();
         }
         Kind::Struct(fields) => {
             let fields: Vec<_> = fields

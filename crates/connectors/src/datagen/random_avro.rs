@@ -212,10 +212,10 @@ impl Generator<'_> {
             }
             Node::Fixed(size) => out.extend((0..*size).map(|_| self.random.random::<u8>())),
             Node::Decimal(range, size) => {
-                put_decimal(self.random.random_range(range.clone()), *size, out)
+                put_decimal(self.random.random_range(range.clone()), *size, out);
             }
             Node::Options(options) => {
-                out.extend(&options[self.random.random_range(0..options.len())])
+                out.extend(&options[self.random.random_range(0..options.len())]);
             }
             Node::Iteration(iteration) => {
                 iteration.put(self.counts[index], out);

@@ -235,7 +235,7 @@ impl Capture {
         );
         match self.poll().await {
             Err(error) if error.is_retriable() => {
-                tokio::time::sleep(Duration::from_millis(20)).await
+                tokio::time::sleep(Duration::from_millis(20)).await;
             }
             polled => polled?,
         }

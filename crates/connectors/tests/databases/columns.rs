@@ -170,12 +170,12 @@ async fn a_table_changes_while_the_sink_runs(which: Which) {
         Which::Postgres => {
             database
                 .run(&format!("ALTER TABLE things ALTER n TYPE {columns}"))
-                .await
+                .await;
         }
         Which::Mariadb => {
             database
                 .run(&format!("ALTER TABLE things MODIFY n {columns}"))
-                .await
+                .await;
         }
         Which::Sqlite => {
             database

@@ -47,9 +47,9 @@ fn copy(from: &Path, to: &Path) {
         let from = entry.path();
         let to = to.join(entry.file_name());
         if from.is_dir() {
-            copy(&from, &to)
+            copy(&from, &to);
         } else {
-            _ = fs::copy(from, to).unwrap()
+            _ = fs::copy(from, to).unwrap();
         }
     }
 }

@@ -135,7 +135,7 @@ impl OpenFile {
                     });
                 }
                 Err((reason, value)) => {
-                    stop = Some(Stop::BadRecord(self.dead_letter(&reason, value)))
+                    stop = Some(Stop::BadRecord(self.dead_letter(&reason, value)));
                 }
             }
         }

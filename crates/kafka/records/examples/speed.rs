@@ -18,12 +18,12 @@ fn main() {
         );
         let (records, plain) = batch(Compression::None, record_len);
         report("build", || {
-            drop(black_box(batch(Compression::None, record_len)))
+            drop(black_box(batch(Compression::None, record_len)));
         });
         report("verify CRC", || plain.verify_crc().expect("a good batch"));
         report("validate, header", || produce(&plain, Depth::Header));
         report("validate, every record", || {
-            produce(&plain, Depth::Uncompressed)
+            produce(&plain, Depth::Uncompressed);
         });
         for compression in [
             Compression::Gzip,
@@ -41,7 +41,7 @@ fn main() {
             });
             report("validate, header", || produce(&compressed, Depth::Header));
             report("validate, every record", || {
-                produce(&compressed, Depth::All)
+                produce(&compressed, Depth::All);
             });
         }
     }

@@ -83,7 +83,7 @@ fn check_reader(batch: &RecordBatch) {
         // It may come to a bad record before it comes to the place where the data is broken.
         (Err(_), Err(Error::Inflate { .. } | Error::TooLarge { .. })) => {}
         (Err(read), Err(held)) => {
-            assert_eq!(std::mem::discriminant(&read), std::mem::discriminant(&held))
+            assert_eq!(std::mem::discriminant(&read), std::mem::discriminant(&held));
         }
         (read, held) => panic!("read {read:?}, held {held:?}"),
     }

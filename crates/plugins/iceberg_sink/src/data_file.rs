@@ -407,7 +407,7 @@ impl Shredder<'_> {
             (_, Value::Int32(number)) => self.cell(value, Cell::Word(*number as u64), levels),
             (_, Value::Int64(number)) => self.cell(value, Cell::Word(*number as u64), levels),
             (_, Value::Float32(number)) => {
-                self.cell(value, Cell::Word(number.to_bits().into()), levels)
+                self.cell(value, Cell::Word(number.to_bits().into()), levels);
             }
             (_, Value::Float64(number)) => self.cell(value, Cell::Word(number.to_bits()), levels),
             (_, Value::String(text)) => self.cell(value, Cell::Bytes(text.as_utf8()), levels),

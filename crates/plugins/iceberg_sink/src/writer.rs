@@ -177,7 +177,7 @@ impl Writer {
                 upserts.defer(key, row, event.key_change(), is_repeated);
             }
             Some((upserts, key)) => {
-                upserts.set(key, Some(self.batch.write(&partition, &row.values)?))
+                upserts.set(key, Some(self.batch.write(&partition, &row.values)?));
             }
             None => _ = self.batch.write(&partition, &row.values)?,
         }

@@ -250,7 +250,7 @@ impl Comparison {
                     Ok(_) if report.findings.iter().any(|it| !it.severity.is_safe()) => {}
                     Ok(summary) => _ = report.add(Severity::Ok, "", &summary),
                     Err(error) => {
-                        _ = report.add(Severity::Conflict, "", &error.trace().replace('\n', "; "))
+                        _ = report.add(Severity::Conflict, "", &error.trace().replace('\n', "; "));
                     }
                 }
                 findings.append(&mut report.findings);

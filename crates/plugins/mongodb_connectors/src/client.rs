@@ -373,7 +373,7 @@ impl Client {
                         Ok(rank) => {
                             best = best
                                 .filter(|best| best.0 <= rank)
-                                .or(Some((rank, connection)))
+                                .or(Some((rank, connection)));
                         }
                         Err(reason) => reasons.push(format!("{} {reason}", connection.address)),
                     }

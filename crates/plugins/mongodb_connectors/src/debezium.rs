@@ -214,7 +214,7 @@ fn pipeline(config: &Config, selection: &Selection) -> Result<Vec<Bson>> {
         config.int(THRESHOLD),
     ) {
         ("split", _) => {
-            stages.push(Document::of("$changeStreamSplitLargeEvent", Document::default()).into())
+            stages.push(Document::of("$changeStreamSplitLargeEvent", Document::default()).into());
         }
         ("skip", 0) => {
             return Err(invalid(

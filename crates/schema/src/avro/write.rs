@@ -53,7 +53,7 @@ fn write_exactly(
         (Shape::Bytes, Value::Bytes(content)) => prefixed(bytes, content),
         (Shape::Bytes, Value::Decimal(_)) => prefixed(bytes, &digits(node, value)?),
         (Shape::Fixed(size), Value::Bytes(content)) if content.len() == *size => {
-            bytes.extend(&**content)
+            bytes.extend(&**content);
         }
         (Shape::Fixed(size), Value::Decimal(decimal)) => {
             let digits = digits(node, value)?;

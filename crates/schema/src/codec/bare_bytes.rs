@@ -54,7 +54,7 @@ impl Detector {
                         "{}, and is read without one, like those before it. {ADVICE}",
                         doubt()
                     );
-                })
+                });
             }
             Length::Unknown => return Err(Error::Setting(format!("{}. {ADVICE}", doubt()))),
         }

@@ -362,7 +362,7 @@ impl<'a> Reader<'a> {
             match self.current() {
                 Some(b'"') => break,
                 Some(b'\\') => {
-                    string.extend_from_slice(self.escape()?.encode_utf8(&mut [0; 4]).as_bytes())
+                    string.extend_from_slice(self.escape()?.encode_utf8(&mut [0; 4]).as_bytes());
                 }
                 Some(byte) if byte >= 0x20 || self.dialect.control_characters => {
                     string.push(byte);

@@ -431,7 +431,7 @@ impl RowWriter {
             out.extend_from_slice(prefix.as_bytes());
             match value {
                 Value::Int64(number) => {
-                    out.extend_from_slice(itoa::Buffer::new().format(*number).as_bytes())
+                    out.extend_from_slice(itoa::Buffer::new().format(*number).as_bytes());
                 }
                 value if is_for_caller(value) => return false,
                 scalar => Writer::new(out, self.dialect).scalar(scalar),

@@ -70,13 +70,13 @@ impl<'a, O: Output> Writer<'a, O> {
             Value::Int8(value) => self.number(value),
             Value::Int16(value) => self.number(value),
             Value::Int32(value) | Value::Date(value) | Value::Time(value) => {
-                self.integer(i64::from(*value))
+                self.integer(i64::from(*value));
             }
             Value::Int64(value) | Value::Timestamp(value) => self.integer(*value),
             Value::Float32(value) => self.float(&java::float_to_string(*value), value.is_finite()),
             Value::Float64(value) => self.float(&java::double_to_string(*value), value.is_finite()),
             Value::Decimal(value) if self.dialect.plain_decimals => {
-                self.raw(&value.to_plain_string())
+                self.raw(&value.to_plain_string());
             }
             Value::Decimal(value) => self.number(value),
             Value::String(text) => self.string(text),
@@ -171,9 +171,9 @@ impl<'a, O: Output> Writer<'a, O> {
 
     fn float(&mut self, text: &str, is_finite: bool) {
         if is_finite {
-            self.raw(text)
+            self.raw(text);
         } else {
-            self.string(text)
+            self.string(text);
         }
     }
 

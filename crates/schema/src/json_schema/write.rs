@@ -112,7 +112,7 @@ impl Encoder {
                             self.value(json, schema, value)
                         },
                     )
-                })?
+                })?;
             }
             (Kind::Struct(fields), Value::Struct(values)) if fields.len() == values.len() => {
                 self.structure(json, schema, fields, values)?;

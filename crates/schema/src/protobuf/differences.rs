@@ -442,7 +442,7 @@ impl<'a> Comparison<'a> {
         {
             None => {}
             Some(Scalar::Bytes) => {
-                self.note("FIELD_STRING_OR_BYTES_LABEL_CHANGED", place.path.clone())
+                self.note("FIELD_STRING_OR_BYTES_LABEL_CHANGED", place.path.clone());
             }
             Some(_) => self.retyped(
                 "FIELD_NUMERIC_LABEL_CHANGED",

@@ -274,7 +274,7 @@ impl Execution {
                     open.has_started = watch(&open.planned, cluster, self.limits, &mut step);
                 }
                 State::Waiting => {
-                    start(&open.planned, cluster, self.limits, &mut traffic, &mut step)
+                    start(&open.planned, cluster, self.limits, &mut traffic, &mut step);
                 }
                 State::Completed | State::Unexpected => {}
             }

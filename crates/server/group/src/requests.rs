@@ -144,22 +144,22 @@ impl Groups {
             AnyRequest::ShareHeartbeat(request) => self.share_heartbeat(turn, token, &request),
             AnyRequest::ShareDescribe(request) => self.share_describe(turn, token, &request.0),
             AnyRequest::ShareListInitialized(request) => {
-                self.share_list_initialized(turn, token, &request.0)
+                self.share_list_initialized(turn, token, &request.0);
             }
             AnyRequest::ShareInitialized(request) => self.share_initialized(turn, token, &request),
             AnyRequest::ShareBeginAlter(request) => self.share_begin_alter(turn, token, &request),
             AnyRequest::ShareBeginDeletion(request) => {
-                self.share_begin_deletion(turn, token, &request)
+                self.share_begin_deletion(turn, token, &request);
             }
             AnyRequest::ShareFinishDeletion(request) => {
-                self.share_finish_deletion(turn, token, &request)
+                self.share_finish_deletion(turn, token, &request);
             }
             AnyRequest::ShareForgetTopics(request) => {
-                self.share_forget_topics(turn, token, &request)
+                self.share_forget_topics(turn, token, &request);
             }
             // The shard has taken the view already.
             AnyRequest::SetCluster(_) => {
-                turn.respond(token, Ok(AnyReply::SetCluster(())), Offset::ZERO)
+                turn.respond(token, Ok(AnyReply::SetCluster(())), Offset::ZERO);
             }
             AnyRequest::Common(request) => self.handle(turn, token, request),
             AnyRequest::ConsumerHeartbeat(heartbeat) => {

@@ -107,7 +107,7 @@ impl Turn<'_> {
     ) {
         let at = self.now.instant + timeout;
         self.change_deadlines(group_id, member_id, |deadlines| {
-            deadlines.rebalance = Some((at, epoch))
+            deadlines.rebalance = Some((at, epoch));
         });
     }
 
@@ -180,7 +180,7 @@ impl Groups {
             Timeout::Rebalance { .. } if turn.out.records.is_empty() => {}
             Timeout::Session => turn.extend_session(group_id, member_id, RETRY),
             Timeout::Rebalance { epoch } => {
-                turn.start_rebalance_timeout(group_id, member_id, epoch, RETRY)
+                turn.start_rebalance_timeout(group_id, member_id, epoch, RETRY);
             }
         }
     }

@@ -633,7 +633,7 @@ impl RaftLogReader<Metadata> for LogStore {
             let entry = loop {
                 match self.entry(index) {
                     Err(error) if disk::shortage(&error).is_some() => {
-                        tokio::time::sleep(RETRY).await
+                        tokio::time::sleep(RETRY).await;
                     }
                     other => break other?,
                 }

@@ -318,7 +318,7 @@ impl Watchdog {
             tracing::warn!(%leader, "the leading controller is silent; this one stands for election");
             let election = async {
                 self.stand_for_election(leadership, Duration::ZERO, |absence| {
-                    absence.is_suspect = true
+                    absence.is_suspect = true;
                 })
                 .await;
                 pending::<()>().await;
@@ -347,7 +347,7 @@ impl Watchdog {
             match self.probe(leadership, leader).await {
                 Ok(took) => {
                     self.contact.update(leadership.term(), |absence| {
-                        absence.refuses_connections = false
+                        absence.refuses_connections = false;
                     });
                     (trust_errors_from, round_trip, failures) = (Instant::now(), took, 0);
                     self.network.closed(leadership.leader(), leader).await;
@@ -397,7 +397,7 @@ impl Watchdog {
         }
         tracing::info!(leader = %leadership.leader().id, "the leading controller refuses connections; another one is elected");
         self.stand_for_election(leadership, round_trip, |absence| {
-            absence.refuses_connections = true
+            absence.refuses_connections = true;
         })
         .await;
     }

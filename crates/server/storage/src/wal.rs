@@ -157,7 +157,7 @@ impl WriteAheadLog {
         match self.flushed_logs.load(Relaxed) {
             NO_LOG => self.flushed_logs.store(log, Relaxed),
             other if other != log && other != SEVERAL_LOGS => {
-                self.flushed_logs.store(SEVERAL_LOGS, Relaxed)
+                self.flushed_logs.store(SEVERAL_LOGS, Relaxed);
             }
             _ => {}
         }

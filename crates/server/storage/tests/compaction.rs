@@ -892,7 +892,7 @@ fn a_log_that_changes_meanwhile_stays_right() {
         ("roll", |log| log.roll(NOW).unwrap()),
         ("flush", |log| log.flush().unwrap()),
         ("truncate", |log| {
-            assert!(log.truncate_to(Offset(25)).unwrap())
+            assert!(log.truncate_to(Offset(25)).unwrap());
         }),
         ("delete", |log| {
             log.increment_log_start_offset(Offset(15)).unwrap();

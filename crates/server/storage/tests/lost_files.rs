@@ -369,7 +369,7 @@ fn lost_segments_and_folders_are_gaps() {
                 let as_kafka_leaves_it = |fs: &_| {
                     [&segment, MANIFEST]
                         .iter()
-                        .for_each(|name| remove(fs, name))
+                        .for_each(|name| remove(fs, name));
                 };
                 assert!(
                     sample
@@ -556,7 +556,7 @@ fn a_crash_during_a_repair_or_retention_loses_and_invents_nothing() {
     }
 
     for crashed in fs.crashes_during(1, || {
-        assert!(log.delete_old_segments(i64::MAX).unwrap() > 0)
+        assert!(log.delete_old_segments(i64::MAX).unwrap() > 0);
     }) {
         assert_eq!(fresh(&crashed, sample.config).1.first_gap().unwrap(), None);
     }
@@ -573,7 +573,7 @@ fn an_active_segment_that_is_removed_is_a_gap_for_whoever_comes_first() {
             assert!(
                 log.append_as_follower(Batch::default().stored(72, 4), NOW)
                     .is_err()
-            )
+            );
         },
     ];
 
@@ -634,7 +634,7 @@ fn a_shorter_copy_from_before_a_compaction_is_replaced_as_a_whole() {
     let older = &sample.older[&path];
     let first_batch = records::BatchHeader::read(older).unwrap().size_in_bytes();
     let gap = sample.check("one old batch", |fs| {
-        fs.plant(&path, older[..first_batch].to_vec())
+        fs.plant(&path, older[..first_batch].to_vec());
     });
     assert_eq!(gap.map(|gap| gap.from), Some(Offset::ZERO));
 }

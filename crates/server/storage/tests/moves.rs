@@ -177,7 +177,7 @@ fn a_crash_at_any_step_leaves_one_whole_log() {
         let (sender, disks) = mpsc::channel();
         let disk = fs.clone();
         fs.interrupt(skip, move || {
-            sender.send([disk.kill(), disk.crash(skip as u64)]).unwrap()
+            sender.send([disk.kill(), disk.crash(skip as u64)]).unwrap();
         });
         assert!(matches!(finish(&manager), MoveProgress::Finished(_)));
         if fs.stop_interrupting() {

@@ -42,7 +42,7 @@ const CHANGES: [(&str, Change); 7] = [
         fill(log, 40);
     }),
     ("a deletion", |manager, log| {
-        manager.delete(log.partition(), NOW).unwrap()
+        manager.delete(log.partition(), NOW).unwrap();
     }),
 ];
 

@@ -246,7 +246,7 @@ fn a_chore_that_comes_late_changes_nothing() {
             scope.spawn(|| {
                 (0..200)
                     .try_for_each(|_| manager.checkpoint_high_watermarks())
-                    .unwrap()
+                    .unwrap();
             });
         }
         log.set_high_watermark(base::Offset(2));

@@ -194,7 +194,7 @@ fn a_crash_at_any_step_of_a_replay_loses_nothing() {
             let (sender, disks) = mpsc::channel();
             let disk = after.clone();
             after.interrupt(skip, move || {
-                sender.send([disk.kill(), disk.crash(skip as u64)]).unwrap()
+                sender.send([disk.kill(), disk.crash(skip as u64)]).unwrap();
             });
 
             // With `os`, only the replay syncs the segments.
@@ -320,7 +320,7 @@ fn what_another_program_has_written_since_stays() {
                 log.truncate_to(Offset(0))
                     .and_then(|_| append(log, other(2000)))
                     .is_ok()
-            )
+            );
         },
         |_, log| assert!(log.truncate_to(Offset(0)).is_ok()),
         |manager, _| {

@@ -181,7 +181,7 @@ impl Access {
         match (upstream.url().credentials(), &authorization) {
             (Some(own), _) => settings.push(("schema.registry.basic.auth.user.info", own)),
             (None, Some(header)) => {
-                settings.push(("schema.registry.request.header.Authorization", header))
+                settings.push(("schema.registry.request.header.Authorization", header));
             }
             (None, None) => {}
         }

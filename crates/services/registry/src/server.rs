@@ -200,7 +200,7 @@ impl Shared {
         let state = Arc::clone(state);
         let (sender, result) = oneshot::channel();
         self.run_parser(Box::new(move || {
-            drop(sender.send(work(shared.decider(&state))))
+            drop(sender.send(work(shared.decider(&state))));
         }))
         .await;
         result.await.unwrap_or_else(|_| {

@@ -43,7 +43,7 @@ pub(crate) fn write(value: &Value, kind: Type, out: &mut Vec<u8>) {
         (Value::Date(infinite @ (i32::MIN | i32::MAX)), _) => out.put_i32(*infinite),
         (Value::Date(days), _) => out.put_i32(days.saturating_sub(EPOCH_DAYS)),
         (Value::Time(micros) | Value::Timestamp(micros @ (i64::MIN | i64::MAX)), _) => {
-            out.put_i64(*micros)
+            out.put_i64(*micros);
         }
         (Value::Timestamp(micros), _) => out.put_i64(micros.saturating_sub(EPOCH_MICROS)),
         (Value::Interval(interval), _) => {

@@ -134,7 +134,7 @@ impl CopyFormat {
             ("format", b"binary") => self.kind = Kind::Binary,
             ("format", _) => return Err(invalid_value(name, value)),
             ("header", _) => {
-                self.has_header = parse_bool(value).ok_or_else(|| invalid_value(name, value))?
+                self.has_header = parse_bool(value).ok_or_else(|| invalid_value(name, value))?;
             }
             ("null", _) => self.null = Some(value.to_owned()),
             ("delimiter", &[byte]) => self.delimiter = Some(byte),

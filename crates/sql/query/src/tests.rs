@@ -94,7 +94,7 @@ impl Scan for NumberScan {
             .inspect(|number| {
                 self.1
                     .iter()
-                    .for_each(|column| row[*column] = Value::Int(*number))
+                    .for_each(|column| row[*column] = Value::Int(*number));
             })
             .is_some())
     }

@@ -157,7 +157,7 @@ fn write_value(
         (Value::Date(days), _) if dates == Dates::Text => out.string(&print_date(*days)?),
         (Value::Time(millis), _) if dates == Dates::Text => out.string(&print_time(*millis)),
         (Value::Timestamp(millis), _) if dates == Dates::Text => {
-            out.string(&print_timestamp(*millis)?)
+            out.string(&print_timestamp(*millis)?);
         }
         (Value::Array(elements), SqlType::Array(kind)) => {
             out.array(elements, |out, element| {

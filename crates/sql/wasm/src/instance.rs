@@ -188,7 +188,7 @@ fn log(export: &str, output: &[u8]) {
             tracing::info!(export, output = ?String::from_utf8_lossy(output), "a module has printed");
         }
         MAX_OUTPUTS => {
-            tracing::info!("modules print too often; their output is dropped for some seconds")
+            tracing::info!("modules print too often; their output is dropped for some seconds");
         }
         _ => {}
     }

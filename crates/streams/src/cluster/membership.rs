@@ -166,7 +166,7 @@ impl Membership {
                         return GroupEvent::Hosts(hosts(endpoints));
                     }
                     StreamsEvent::Refused(error) => {
-                        tracing::warn!("the group refuses heartbeats: {error}")
+                        tracing::warn!("the group refuses heartbeats: {error}");
                     }
                     StreamsEvent::Statuses(statuses) => {
                         if let Some(reason) = statuses.iter().find_map(end) {

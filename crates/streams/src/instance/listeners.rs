@@ -78,7 +78,7 @@ impl Listeners {
     fn call(&self, event: Event) {
         match event {
             Event::Health { old, new } => {
-                self.health.iter().for_each(|listener| listener(old, new))
+                self.health.iter().for_each(|listener| listener(old, new));
             }
             Event::Restore(event) => self.restore.iter().for_each(|listener| listener(event)),
         }

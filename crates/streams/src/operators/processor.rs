@@ -206,7 +206,7 @@ pub(crate) fn user_processor<K: Datum, V: Datum, P: Processor<K, V>>(
             record: std::marker::PhantomData,
         };
         if let Err(failure) = guard(ErrorKind::Process, || {
-            operator.processor.init(&mut Setup(init))
+            operator.processor.init(&mut Setup(init));
         }) {
             operator.close();
             return Err(failure.into_error("init", "no partition"));

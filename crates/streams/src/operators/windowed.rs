@@ -494,11 +494,11 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
                 changed,
             ) {
                 (Some(new), Some((index, changed))) => {
-                    changed.put(context.engine, index, suffix, new)
+                    changed.put(context.engine, index, suffix, new);
                 }
                 (new, _) => {
                     self.output
-                        .put(context, &keyed, start, sent, new, (timestamp, &headers))?
+                        .put(context, &keyed, start, sent, new, (timestamp, &headers))?;
                 }
             }
         }

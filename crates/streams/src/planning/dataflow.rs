@@ -292,7 +292,7 @@ mod tests {
                     grouped(stream)
                         .windowed_by(minutes)
                         .count(Materialized::named("n")),
-                )
+                );
             },
             [&[0], &[], &[]],
         );

@@ -285,7 +285,7 @@ mod tests {
             let (sender, seen) = mpsc::channel();
             let worker = threads
                 .worker("worker".to_owned(), move |command| {
-                    sender.send(command).unwrap()
+                    sender.send(command).unwrap();
                 })
                 .unwrap();
             (0..50).for_each(|command| worker.send(command).unwrap());

@@ -116,7 +116,7 @@ impl Security {
         match (&self.login, &self.tls) {
             _ if !is_on_network(address) => {}
             (Some(_), None) => {
-                tracing::info!(port, %address, "this port takes passwords without TLS")
+                tracing::info!(port, %address, "this port takes passwords without TLS");
             }
             (None, _) if self.has_cluster_users && !has_certificates => {
                 tracing::warn!(port, %address, "the cluster has users, but this port has no login; set \

@@ -14,7 +14,7 @@ pub(super) fn write(page: &mut Page, message: &Message, part: &Struct) {
             for field in &part.fields {
                 match condition(field.versions, part.versions) {
                     None if field.tag.is_none() => {
-                        page.lines(&write_value(message, field, flexible))
+                        page.lines(&write_value(message, field, flexible));
                     }
                     None => {}
                     Some(when) => write_in_some_versions(page, message, field, flexible, &when),
@@ -51,7 +51,7 @@ fn write_in_some_versions(
     match (field.tag, field.ignorable) {
         (None, true) => {
             page.block(format!("if {when}"), |page| {
-                page.lines(&write_value(message, field, flexible))
+                page.lines(&write_value(message, field, flexible));
             });
         }
         (None, false) => {
@@ -60,13 +60,13 @@ fn write_in_some_versions(
             page.lines(&write_value(message, field, flexible));
             page.depth -= 1;
             page.block(format!("}} else if {}", is_set(field)), |page| {
-                page.line(refuse)
+                page.line(refuse);
             });
         }
         (Some(_), true) => {}
         (Some(_), false) => {
             page.block(format!("if !({when}) && {}", is_set(field)), |page| {
-                page.line(refuse)
+                page.line(refuse);
             });
         }
     }
@@ -100,7 +100,7 @@ fn write_tags(page: &mut Page, message: &Message, versions: Versions, tagged: &[
                 .to_owned(),
         };
         page.block(format!("if set[{i}]"), |page| {
-            page.line(format!("tagged!(s, {tag}, {value});"))
+            page.line(format!("tagged!(s, {tag}, {value});"));
         });
     }
 }

@@ -537,7 +537,7 @@ fn access(visit: &mut Visit<'_>, key: ApiKey, _: &[Topic; 4]) -> Option<()> {
         ApiKey::DeleteAcls => {
             send!(visit, DeleteAclsRequest {}, filters, |item, name| in ["none"] => {
                 (item.resource_type_filter, item.resource_name_filter, item.operation, item.permission_type) = (2, Some(text(name)), 1, 1);
-            })
+            });
         }
         ApiKey::DescribeClientQuotas => send!(visit, DescribeClientQuotasRequest {}),
         ApiKey::AlterClientQuotas => {
@@ -579,7 +579,7 @@ fn access(visit: &mut Visit<'_>, key: ApiKey, _: &[Topic; 4]) -> Option<()> {
         ApiKey::RenewDelegationToken => send!(visit, RenewDelegationTokenRequest {}),
         ApiKey::ExpireDelegationToken => send!(visit, ExpireDelegationTokenRequest {}),
         ApiKey::DescribeDelegationToken => {
-            send!(visit, DescribeDelegationTokenRequest { owners: None })
+            send!(visit, DescribeDelegationTokenRequest { owners: None });
         }
         _ => return None,
     }

@@ -72,7 +72,7 @@ fn a_group_whose_whole_state_is_lost_begins_again() {
     configure(&mut scene.leader(), &[EARLIEST]);
     scene.leader().append("t", 0, &["a"]);
     scene.lose("__share_group_state", |scene| {
-        join(&mut scene.coordinator(), "a", 1)
+        join(&mut scene.coordinator(), "a", 1);
     });
     assert_eq!(Consumer::on(scene.leader(), "a").fetch(), [(0, 0, 1)]);
 }

@@ -102,7 +102,7 @@ fn check_services(
         let file = contents.pack(format, packages)?;
         match &obstacle {
             Some(error) => {
-                session.skip(name, &format!("this machine cannot make overlays: {error}"))
+                session.skip(name, &format!("this machine cannot make overlays: {error}"));
             }
             None => session.check(name, || install(&[kind.as_ref(), file.as_os_str()])),
         }

@@ -65,7 +65,7 @@ pub(crate) async fn run(task: &Task) -> Result<()> {
             match producer.send(record).await {
                 Ok(delivery) => queues[partition as usize].send((number, delivery))?,
                 Err(error) => {
-                    writer.write(&unknown(task.id, number, partition.cast_unsigned(), &error))?
+                    writer.write(&unknown(task.id, number, partition.cast_unsigned(), &error))?;
                 }
             }
             number += 1;

@@ -102,7 +102,7 @@ async fn poll(client: &mut Client, partition_index: i32) -> Option<()> {
         .map_err(|error| {
             client
                 .shared
-                .violation(format!("a share group got a damaged batch: {error}"))
+                .violation(format!("a share group got a damaged batch: {error}"));
         })
         .ok()?;
     client.shared.seen().deliveries.deliver(&records);

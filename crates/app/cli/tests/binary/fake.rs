@@ -71,7 +71,7 @@ impl Broker {
     pub(crate) fn batch(self, values: &[&str]) -> Self {
         let base = self.end();
         let batch = testkit::tampered(&testkit::batch(values), |header| {
-            header.base_offset.0 = base
+            header.base_offset.0 = base;
         });
         self.raw(batch, values.len())
     }
@@ -100,7 +100,7 @@ impl Broker {
         let mut bytes = sound.to_vec();
         bytes[BODY..].fill(0xff);
         let bytes = testkit::tampered(&bytes.into(), |header: &mut BatchHeader| {
-            header.base_offset.0 = base
+            header.base_offset.0 = base;
         });
         self.raw(bytes, count)
     }

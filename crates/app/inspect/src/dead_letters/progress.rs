@@ -135,7 +135,7 @@ impl Progress {
                 *known = end.max(*known);
             }
             Some((Scope::Record, offset, _)) if !self.records.contains(&offset) => {
-                self.records.push(offset)
+                self.records.push(offset);
             }
             Some((Scope::Record, ..)) | None => {}
         }

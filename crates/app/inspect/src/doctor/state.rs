@@ -87,7 +87,7 @@ impl ClusterState {
                 Area::Quorum => Box::pin(state.fetch_quorum(&admin)).await,
                 Area::Partitions => Box::pin(state.fetch_storage(&admin, &reachable)).await,
                 Area::Activity => {
-                    Box::pin(state.fetch_activity(&admin, &mut *counter.lock().await)).await
+                    Box::pin(state.fetch_activity(&admin, &mut *counter.lock().await)).await;
                 }
                 // The check of the offsets reports groups that cannot be listed.
                 Area::Rebalances => {
@@ -314,7 +314,7 @@ async fn outdated_brokers(admin: &Admin, brokers: &[NodeId]) -> Vec<i32> {
     for broker in brokers {
         match admin.describe_features(Some(*broker)).await {
             Ok(features) if features.supported.contains_key("transaction.version") => {
-                has_newer = true
+                has_newer = true;
             }
             Ok(_) => outdated.push(broker.0),
             Err(_) => {}

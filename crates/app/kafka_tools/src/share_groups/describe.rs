@@ -87,7 +87,7 @@ async fn offsets(admin: &Admin, group: &GroupDescription) -> Result<Option<Table
 fn warn_about_state(group: &GroupDescription) -> io::Result<()> {
     match group.state {
         GroupState::Dead => {
-            print_error(&format!("Share group '{}' does not exist.", group.group_id))?
+            print_error(&format!("Share group '{}' does not exist.", group.group_id))?;
         }
         GroupState::Empty => complain!("\nShare group '{}' has no active members.", group.group_id),
         _ => {}

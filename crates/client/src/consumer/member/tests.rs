@@ -448,7 +448,7 @@ async fn a_topic_that_may_not_be_read_is_an_error_and_the_member_stays() {
 #[tokio::test]
 async fn a_failure_to_ask_for_topics_is_no_news_of_them() {
     let (script, cluster) = coordinator_and(2, |config| {
-        config.metadata_max_age = Duration::from_millis(10)
+        config.metadata_max_age = Duration::from_millis(10);
     })
     .await;
     let mut consumer = Consumer::new(&cluster, config());

@@ -337,7 +337,7 @@ impl Modern {
             }
             // The consumer has subscribed again meanwhile.
             Outcome::Left if !self.is_expired && self.subscription != Subscription::Nothing => {
-                self.join()
+                self.join();
             }
             Outcome::Left | Outcome::Stale => {}
             Outcome::Fenced => {

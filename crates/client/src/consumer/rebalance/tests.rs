@@ -70,7 +70,7 @@ fn check(events: Vec<Event>, expected: &[&str]) {
                 match &change {
                     Change::Assign(partitions) => owned.extend(partitions.iter().cloned()),
                     Change::Revoke(gone) | Change::Lose(gone) => {
-                        owned.retain(|at| !gone.contains(at))
+                        owned.retain(|at| !gone.contains(at));
                     }
                 }
                 seen.push(format!(

@@ -769,7 +769,7 @@ fn a_batch_that_overtook_one_at_the_leader_before_waits_for_it() {
 #[test]
 fn what_lingers_goes_when_nothing_else_makes_room() {
     let mut play = Play::new(|config| {
-        (config.buffer_memory, config.linger) = (600, Duration::from_secs(3600))
+        (config.buffer_memory, config.linger) = (600, Duration::from_secs(3600));
     });
     play.append(0, 0, 4);
     play.append(0, 1, 1);

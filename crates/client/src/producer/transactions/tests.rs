@@ -292,7 +292,7 @@ fn a_failed_batch_is_followed_by_an_abort_and_another_epoch() {
                     play.responds(2, CoordinatorResponse::Ended(Some(identity(1))));
                 }
                 Some(CoordinatorRequest::End { .. }) => {
-                    play.responds(2, CoordinatorResponse::Ended(None))
+                    play.responds(2, CoordinatorResponse::Ended(None));
                 }
                 _ => play.responds(2, CoordinatorResponse::Identity(identity(1))),
             }

@@ -39,7 +39,7 @@ async fn all_know(members: &mut [&mut Member<Count>]) {
         for (index, member) in members.iter_mut().enumerate() {
             match tokio::time::timeout(Duration::from_millis(20), member.next()).await {
                 Ok(Event::Joined { assignment, .. }) => {
-                    know[index] = assignment == expected.as_str()
+                    know[index] = assignment == expected.as_str();
                 }
                 Ok(Event::Rejoining) | Err(_) => {}
                 Ok(event) => panic!("{event:?}"),

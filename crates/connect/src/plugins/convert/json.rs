@@ -164,7 +164,7 @@ impl Json {
                 "schema" => schema = Some(self.schemas.read_next(reader, self.encoder.defaults)?),
                 "payload" => match &schema {
                     Some(schema) => {
-                        value = Some(decode(reader, schema.as_deref(), self.encoder.defaults)?)
+                        value = Some(decode(reader, schema.as_deref(), self.encoder.defaults)?);
                     }
                     None => payload = Some(reader.skip()?),
                 },

@@ -53,7 +53,7 @@ fn write(out: &mut String, data: View<'_>, embedded: bool) {
                 _ => None,
             });
             list(out, ['[', ']'], items.iter(), |out, value| {
-                write(out, View { schema, value }, true)
+                write(out, View { schema, value }, true);
             });
         }
         Value::Map(entries) => {

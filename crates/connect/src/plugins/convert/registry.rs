@@ -433,7 +433,7 @@ impl Converter for RegistryConverter {
         if let Some(warning) = &self.latest_warning {
             let condition = "with `auto.register.schemas=false`, and without `use.schema.id`";
             warning.call_once(|| {
-                tracing::warn!("`use.latest.version` applies to writing only {condition}")
+                tracing::warn!("`use.latest.version` applies to writing only {condition}");
             });
         }
 

@@ -130,7 +130,7 @@ fn flatten_struct(fields: &Fields, values: Option<Vec<Value>>, flat: &mut Vec<Va
         };
         match (field.schema.fields(), value) {
             (Some(inner), Value::Struct(values)) => {
-                flatten_struct(inner, Some(values.into_vec()), flat)
+                flatten_struct(inner, Some(values.into_vec()), flat);
             }
             (Some(inner), _) => flatten_struct(inner, None, flat),
             (None, value) => flat.push(value),

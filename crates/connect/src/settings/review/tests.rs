@@ -89,7 +89,7 @@ fn settings_of_transactions_need_a_worker_that_has_them() {
             "Source",
             given,
             expected,
-        )
+        );
     };
     source(
         "offsets.storage.topic=x transaction.boundary=INTERVAL transaction.boundary.interval.ms=5",

@@ -120,9 +120,9 @@ impl Maker<'_> {
         };
         if null {
             return if compact {
-                out.push(0)
+                out.push(0);
             } else {
-                out.extend(&[0xff; 4][..fixed_width])
+                out.extend(&[0xff; 4][..fixed_width]);
             };
         }
 

@@ -394,7 +394,7 @@ fn offsets_that_do_not_count_up_are_given_anew() {
             }
 
             let sent = with_header(&RecordBatch::parse(sent.build()).unwrap(), |h| {
-                h.last_offset_delta = 2
+                h.last_offset_delta = 2;
             });
             let rules = Rules {
                 codec,

@@ -203,7 +203,7 @@ impl Adjustment {
             let is_leading_digit = adjusted.is_empty() && character.is_ascii_digit();
             match self {
                 _ if character.is_ascii_alphanumeric() && !is_leading_digit => {
-                    adjusted.push(character)
+                    adjusted.push(character);
                 }
                 Self::Unicode => drop(write!(adjusted, "_u{unit:04x}")),
                 _ if is_leading_digit => adjusted.extend(['_', character]),

@@ -43,9 +43,9 @@ pub(super) enum OnFailure {
 impl OnFailure {
     pub(super) fn log(self, message: &str) {
         if self == Self::Skip {
-            tracing::debug!(target: LOG_TARGET, "{message}")
+            tracing::debug!(target: LOG_TARGET, "{message}");
         } else {
-            tracing::warn!(target: LOG_TARGET, "{message}")
+            tracing::warn!(target: LOG_TARGET, "{message}");
         }
     }
 }

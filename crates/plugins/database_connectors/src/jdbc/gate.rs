@@ -76,7 +76,7 @@ impl Transactions {
         match (&mut *self, open) {
             (Self::Named(known), Self::Named(open)) => known.retain(|name| open.contains(name)),
             (Self::Numbered(known), Self::Numbered(open)) => {
-                known.start = known.start.max(open.start)
+                known.start = known.start.max(open.start);
             }
             // The standby has become a primary. The transactions of the one before have ended with
             // it.

@@ -53,7 +53,7 @@ pub(super) fn statements(
                 }
                 // Short runs would each need a statement for their length.
                 _ if runs.len() > 1 && length < MIN_ARRAY_ROWS => {
-                    one_by_one(&single, run, &mut writes)
+                    one_by_one(&single, run, &mut writes);
                 }
                 _ => as_values(shape, quoting, run.collect(), &mut writes),
             }

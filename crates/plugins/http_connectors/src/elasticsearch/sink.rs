@@ -468,7 +468,7 @@ impl SinkTask for Task {
                 match self.action(record).await? {
                     Ok(lines) => actions.extend(lines.map(|lines| (position, lines))),
                     Err(error) => {
-                        dropped += self.on_invalid.apply(&mut reply, records, position, error)
+                        dropped += self.on_invalid.apply(&mut reply, records, position, error);
                     }
                 }
 

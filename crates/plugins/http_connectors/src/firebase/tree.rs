@@ -223,7 +223,7 @@ fn check(view: View<'_>, depth: usize) -> Result<()> {
 fn scalar(json: &mut Json<'_>, value: &Value) -> Result<()> {
     match value {
         Value::Int64(number) if number.unsigned_abs() > MAX_EXACT_INTEGER => {
-            json.string(&number.to_string())
+            json.string(&number.to_string());
         }
         Value::Decimal(number) => json.string(&number.to_plain_string()),
         Value::Date(_) | Value::Time(_) => json.string(&json::iso_text(value)?.unwrap_or_default()),

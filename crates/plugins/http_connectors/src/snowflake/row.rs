@@ -162,7 +162,7 @@ impl RowFormat {
             Form::Text(text) => json.string(&text),
             Form::Json(text) => json.raw(&text),
             Form::Bytes(bytes) if table.binary_format == Some(BinaryFormat::Base64) => {
-                json.base64(&bytes)
+                json.base64(&bytes);
             }
             Form::Bytes(bytes) => json.string(&to_hex(&bytes)),
         }

@@ -23,7 +23,7 @@ impl Bounds {
             Value::Float32(number) if number.is_nan() => self.nans += 1,
             Value::Float64(number) if number.is_nan() => self.nans += 1,
             _ if self.lower.is_null() => {
-                (self.lower, self.upper) = (detached(value), detached(value))
+                (self.lower, self.upper) = (detached(value), detached(value));
             }
             _ if is_less(&self.upper, value) => self.upper = detached(value),
             _ if is_less(value, &self.lower) => self.lower = detached(value),

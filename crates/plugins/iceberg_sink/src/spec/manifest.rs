@@ -437,7 +437,7 @@ fn write_value(value: &Value, out: &mut Vec<u8>) {
         Value::Struct(values) => values.iter().for_each(|value| write_value(value, out)),
         Value::Array(values) => {
             write_array(values.len(), out, &|index, out| {
-                write_value(&values[index], out)
+                write_value(&values[index], out);
             });
         }
         Value::Map(entries) => write_array(entries.len(), out, &|index, out| {

@@ -208,7 +208,7 @@ fn new_name(parent: &str, old: &str, rules: &[Renaming]) -> Result<String, java:
         match rule {
             Renaming::Exact { path, name } if *path == whole => new.clone_from(name),
             Renaming::Pattern(rule) if rule.0.matches(&whole)? => {
-                new = rule.1.replace_all(&new, &rule.2)?
+                new = rule.1.replace_all(&new, &rule.2)?;
             }
             _ => {}
         }

@@ -152,7 +152,7 @@ impl Topic {
             let Some((side, path)) = field else { continue };
             match documents.get(*side)?.text(path) {
                 Some(name) if index == 0 => {
-                    Arc::make_mut(&mut namespace).database = name.to_owned()
+                    Arc::make_mut(&mut namespace).database = name.to_owned();
                 }
                 Some(name) => Arc::make_mut(&mut namespace).collection = name.to_owned(),
                 None if self.config.boolean("namespace.mapper.error.if.invalid") => {

@@ -78,7 +78,7 @@ impl Printer<'_> {
         let node = &self.tree[id];
         match (&node.kind, &node.name) {
             (_, Some(name)) if !self.known.insert(id) => {
-                self.out.string(relative(&name.full, namespace))
+                self.out.string(relative(&name.full, namespace));
             }
             (_, Some(name)) => self.definition(node, name, namespace),
             (Kind::Union(branches), _) => {

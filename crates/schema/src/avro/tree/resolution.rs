@@ -132,7 +132,7 @@ impl Resolver {
             Step::IntegerToFloat => out.extend((input.long()? as f32).to_le_bytes()),
             Step::IntegerToDouble => out.extend((input.long()? as f64).to_le_bytes()),
             Step::FloatToDouble => {
-                out.extend(f64::from(f32::from_le_bytes(input.array()?)).to_le_bytes())
+                out.extend(f64::from(f32::from_le_bytes(input.array()?)).to_le_bytes());
             }
             Step::Enum(symbols) => {
                 count(

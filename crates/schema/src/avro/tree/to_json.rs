@@ -135,7 +135,7 @@ impl Printer<'_, '_> {
         match &node.kind {
             Kind::Boolean => self.out.scalar(&self.input.boolean()?.into()),
             Kind::Int if self.shows_dates => {
-                self.input.int().map(|it| self.time(node, it.into()))?
+                self.input.int().map(|it| self.time(node, it.into()))?;
             }
             Kind::Long if self.shows_dates => self.input.long().map(|it| self.time(node, it))?,
             Kind::Int => self.out.scalar(&self.input.int()?.into()),

@@ -509,7 +509,7 @@ impl Comparison<'_> {
 
     fn negations(&mut self, writer: NodeId, reader: NodeId, changes: &mut Changes) -> Option<()> {
         let swap = |it: &mut Self| {
-            (it.writer, it.reader, it.is_swapped) = (it.reader, it.writer, !it.is_swapped)
+            (it.writer, it.reader, it.is_swapped) = (it.reader, it.writer, !it.is_swapped);
         };
         swap(self);
         let breaks = self.compare(reader, writer)?.breaks;

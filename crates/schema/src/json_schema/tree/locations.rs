@@ -125,7 +125,7 @@ impl<'a> Locations<'a> {
             let scope = outside.inside(json);
             match &json.content {
                 Content::Array(elements) => {
-                    pending.extend(elements.iter().map(|it| (it, scope.clone())))
+                    pending.extend(elements.iter().map(|it| (it, scope.clone())));
                 }
                 Content::Object(members) => {
                     let id = members.text(scope.draft.id_keyword());

@@ -580,7 +580,7 @@ impl<'a> Parser<'a> {
                     None => {
                         _ = object
                             .dependent_schemas
-                            .insert(name.into(), self.child(json))
+                            .insert(name.into(), self.child(json));
                     }
                 }
             }

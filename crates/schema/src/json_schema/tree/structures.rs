@@ -428,7 +428,7 @@ impl Comparison<'_> {
             let path = format!("items/{index}");
             match (writer.prefix.get(index), reader.prefix.get(index), written) {
                 (Some(writer), Some(reader), _) => {
-                    _ = self.nested(*writer, *reader, &path, changes)?
+                    _ = self.nested(*writer, *reader, &path, changes)?;
                 }
                 (Some(writer), None, _) => self.removed(*writer, read, &ITEMS, &path, changes)?,
                 (None, Some(reader), Content::Open)
@@ -441,7 +441,7 @@ impl Comparison<'_> {
                     );
                 }
                 (None, _, Content::Open) => {
-                    changes.add(Breaking, "ITEM_ADDED_TO_OPEN_CONTENT_MODEL", &path)
+                    changes.add(Breaking, "ITEM_ADDED_TO_OPEN_CONTENT_MODEL", &path);
                 }
                 (None, reader, Content::Partial(model)) => {
                     self.covered(

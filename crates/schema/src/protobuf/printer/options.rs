@@ -26,7 +26,7 @@ impl Printer<'_> {
                 self.put("]");
             }
             several => self.lines((" [\n", "]"), several.len(), &mut |it, index| {
-                it.option(&several[index])
+                it.option(&several[index]);
             }),
         }
         self.put(";\n");
@@ -79,7 +79,7 @@ impl Printer<'_> {
             Constant::List(items) if is_normalized && items.len() == 1 => self.constant(&items[0]),
             Constant::List(items) => {
                 self.lines(("[\n", "]"), items.len(), &mut |it, index| {
-                    it.constant(&items[index])
+                    it.constant(&items[index]);
                 });
             }
             Constant::Message(fields) => {

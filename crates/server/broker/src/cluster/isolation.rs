@@ -82,7 +82,7 @@ fn set_contact(node: &NodeContext, contact: Contact) {
     }
     match contact {
         Contact::Controller => {
-            tracing::info!("this broker has a session with the controller again")
+            tracing::info!("this broker has a session with the controller again");
         }
         Contact::BrokersOnly => tracing::warn!(
             "this broker has no session with a controller; it goes on serving, because most \

@@ -197,7 +197,7 @@ impl TopicCreator {
         for topic in created {
             match ErrorCode(topic.error_code) {
                 ErrorCode::NONE => {
-                    tracing::info!(topic = %topic.name, "topic created automatically")
+                    tracing::info!(topic = %topic.name, "topic created automatically");
                 }
                 code => {
                     let reason = topic.error_message.as_deref().unwrap_or_default();

@@ -60,7 +60,7 @@ impl GroupCoordinator {
             patterns: PatternSearcher::new(node.host.threads.clone()),
         };
         let carry_out = move |shard: &Arc<CoordinatorShard<GroupShard>>, effect| {
-            effects.carry_out(shard, effect)
+            effects.carry_out(shard, effect);
         };
         let runtime =
             CoordinatorRuntime::new(options, node.host.threads.clone(), new_shard, carry_out);
@@ -172,11 +172,11 @@ impl Effects {
     fn carry_out(&self, shard: &Arc<CoordinatorShard<GroupShard>>, effect: Effect) {
         match effect {
             Effect::ConsumerEvent(group_id, event) => {
-                self.events.record_consumer_event(&group_id, &event)
+                self.events.record_consumer_event(&group_id, &event);
             }
             Effect::SearchPatterns(search) => self.patterns.start(shard, *search),
             Effect::InitializeShareState(request) => {
-                self.persister.start_initializing(shard, request)
+                self.persister.start_initializing(shard, request);
             }
             Effect::Notice(notice) => self.events.record_notice(&notice),
             effect => tracing::error!(

@@ -350,7 +350,7 @@ fn repair(
         }
         // Nobody needs the records of the gap any more.
         (Step::StartAt(offset), _) if offset < log.log_end_offset() => {
-            raise_log_start(log, offset)?
+            raise_log_start(log, offset)?;
         }
         (Step::Retry(_), Answer::OutOfRange { end, .. }) if *end <= gap.from => {
             return carry_out(log, Step::Truncate(gap.from), records, now_ms);

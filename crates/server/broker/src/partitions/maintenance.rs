@@ -24,13 +24,13 @@ pub(crate) fn spawn(node: &NodeContext, storage: &Arc<LogManager>) -> Vec<JoinHa
     let delay = log.log_initial_task_delay_ms;
     let mut tasks = Vec::new();
     let mut every = |delay, period, job: Job| {
-        tasks.extend(every(&node.host.threads, storage, delay, period, job))
+        tasks.extend(every(&node.host.threads, storage, delay, period, job));
     };
     every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |storage| {
         storage.maintain(clock::now_ms())
     });
     every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |_| {
-        telemetry::audit::flush()
+        telemetry::audit::flush();
     });
     every(delay, log.log_retention_check_interval_ms, |storage| {
         let removed = storage.apply_retention(clock::now_ms());

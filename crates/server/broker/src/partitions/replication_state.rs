@@ -103,7 +103,7 @@ impl<User: Ord> SharedThrottle<User> {
         match throttle.rate() {
             rate if rate == before => {}
             Some(bytes_per_second) => {
-                tracing::info!(side, bytes_per_second, "replication is throttled")
+                tracing::info!(side, bytes_per_second, "replication is throttled");
             }
             None => tracing::info!(side, "replication is no longer throttled"),
         }

@@ -162,7 +162,7 @@ impl ClassicGroup {
 
         match self.state {
             State::PreparingRebalance => {
-                self.rejoin(turn, token, join, member_id, "joins the round")
+                self.rejoin(turn, token, join, member_id, "joins the round");
             }
             State::Stable if self.is_leader(member_id) => {
                 self.rejoin(
@@ -195,7 +195,7 @@ impl ClassicGroup {
                 turn.answer(token, Ok(Reply::Join(self.joined(member_id, members))));
             }
             State::Empty | State::Dead => {
-                turn.answer(token, Err(Error::UnknownMember(member_id.clone())))
+                turn.answer(token, Err(Error::UnknownMember(member_id.clone())));
             }
         }
     }

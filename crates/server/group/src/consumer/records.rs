@@ -121,7 +121,7 @@ impl Kind for ConsumerGroup {
                     });
             }
             Record::Target(member_id, Some(target)) => {
-                drop(self.target.members.insert(member_id, target))
+                drop(self.target.members.insert(member_id, target));
             }
             Record::Target(member_id, None) => drop(self.target.members.remove(&member_id)),
             Record::Progress(member_id, None) if !self.members.contains_key(&member_id) => {}

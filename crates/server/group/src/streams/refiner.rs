@@ -159,7 +159,7 @@ fn copies<'a>(
 
         for (task, role) in &member.current.revoking {
             note(task, &|copies| {
-                copies.is_being_revoked |= *role == Role::Active
+                copies.is_being_revoked |= *role == Role::Active;
             });
         }
 
@@ -184,7 +184,7 @@ fn copies<'a>(
         };
         for task in progress.end_offsets.keys() {
             note(task, &|copies| {
-                copies.end_offset = copies.end_offset.max(progress.end_offset(task))
+                copies.end_offset = copies.end_offset.max(progress.end_offset(task));
             });
         }
     }

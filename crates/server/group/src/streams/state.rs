@@ -36,7 +36,7 @@ impl Stored {
             Change::Group(metadata) => self.metadata = metadata.unwrap_or_default(),
             Change::Topology(topology) => self.topology = topology.map(Arc::new),
             Change::Member(id, Some(metadata)) => {
-                self.change_member(id, |member| member.metadata = metadata)
+                self.change_member(id, |member| member.metadata = metadata);
             }
             Change::Member(id, None) => drop(self.take_member(&id)),
             Change::TargetEpoch(epoch) => {

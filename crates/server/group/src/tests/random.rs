@@ -286,7 +286,7 @@ impl Run {
             }
             Act::Wait { ms } => self.wait(*ms),
             Act::Refuse(refuse) => {
-                self.player.log.refuse = refuse.then_some(Refusal::NotEnoughReplicas)
+                self.player.log.refuse = refuse.then_some(Refusal::NotEnoughReplicas);
             }
             Act::Hold => drop(self.player.line(&format!("{} hold", self.ms))),
             Act::Release => drop(self.player.line(&format!("{} release", self.ms))),

@@ -307,7 +307,7 @@ fn replays_what_kafka_wrote() {
     for (offset, entry) in (0..).zip(kafka_log()) {
         match entry {
             Entry::End(producer, end) => {
-                shard.replay_end_of_transaction(Offset(offset), producer, end)
+                shard.replay_end_of_transaction(Offset(offset), producer, end);
             }
             Entry::Record(position, record) => {
                 if let ReplayResult::Unknown { record_type } =

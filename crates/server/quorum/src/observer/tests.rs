@@ -300,7 +300,7 @@ impl Cluster {
 
             match &self.snapshot {
                 Some((id, _)) if wanted.fetch_offset < id.end_offset => {
-                    partition.snapshot_id = id.clone()
+                    partition.snapshot_id = id.clone();
                 }
                 _ => {
                     let next: Vec<Bytes> = self.log.iter().filter(is_next).cloned().collect();

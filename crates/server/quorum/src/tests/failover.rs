@@ -127,7 +127,7 @@ async fn a_suspected_leader_is_replaced_only_if_its_heartbeats_stop() {
     let left = without(&all, &[leader]);
     let suspect = || {
         left.iter()
-            .for_each(|id| cluster.member(*id).set_suspects([NodeId(leader)].into()))
+            .for_each(|id| cluster.member(*id).set_suspects([NodeId(leader)].into()));
     };
     suspect();
     sleep(Duration::from_secs(5)).await;

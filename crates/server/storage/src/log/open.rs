@@ -391,7 +391,7 @@ fn remove_orphans(files: &Files, stop: &LastStop, listing: &Listing) -> Result<O
                 "the file is missing, though its indexes are there",
             ),
             Cause::Torn | Cause::Hole => {
-                tracing::debug!(path = %path.display(), "an index without its log")
+                tracing::debug!(path = %path.display(), "an index without its log");
             }
         }
 

@@ -173,7 +173,7 @@ impl Log {
             let mut view = self.view.write();
             piece.batches.iter().for_each(|batch| {
                 view.epochs
-                    .restore(batch.partition_leader_epoch, batch.base_offset)
+                    .restore(batch.partition_leader_epoch, batch.base_offset);
             });
             view.epochs_unwritten = true;
         }
@@ -334,7 +334,7 @@ impl Log {
                 .filter(|segment| segment.base() >= base)
             {
                 view.change_txn_index(segment.base(), |digest| {
-                    *digest = IndexDigest::of(&[], trust)
+                    *digest = IndexDigest::of(&[], trust);
                 });
             }
         };

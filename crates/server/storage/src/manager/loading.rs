@@ -35,7 +35,7 @@ impl LogManager {
                 Err(Error::DirectoryOffline { .. }) => {}
                 // A disk too full to open the logs of is of no use.
                 Err(error @ Error::NoSpace(_)) => {
-                    drop(slot.directory.take_offline(error.to_string()))
+                    drop(slot.directory.take_offline(error.to_string()));
                 }
                 Err(error) => return Err(error),
             }

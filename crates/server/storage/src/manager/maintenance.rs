@@ -28,7 +28,7 @@ impl LogManager {
                 Ok(deleted) => count += deleted,
                 Err(Error::DirectoryOffline { .. } | Error::Closed(_)) => {}
                 Err(error) => {
-                    tracing::warn!(partition = %log.partition(), %error, "retention failed")
+                    tracing::warn!(partition = %log.partition(), %error, "retention failed");
                 }
             }
         }

@@ -258,7 +258,7 @@ impl Replay<'_> {
             match names::parse_file_name(&entry.name) {
                 Some((offset, suffix::LOG)) if offset == base.0 => length = Some(entry.length),
                 Some((offset, suffix::LOG)) if offset > base.0 => {
-                    next_base = next_base.min(Offset(offset))
+                    next_base = next_base.min(Offset(offset));
                 }
                 _ => {}
             }

@@ -200,7 +200,7 @@ fn what_was_acknowledged_survives_and_what_was_removed_stays_away() {
             let (sender, disks) = mpsc::channel();
             let disk = fs.clone();
             fs.interrupt(random.below(25) as usize, move || {
-                sender.send(disk.crash(loss)).unwrap()
+                sender.send(disk.crash(loss)).unwrap();
             });
             act(action, random, &manager, &log);
             fs.stop_interrupting();

@@ -101,7 +101,7 @@ fn play(events: Vec<Event>) {
             Event::WriteMarkers => player.write_markers(),
             Event::Pass(ms) => player.pass(ms),
             Event::Refuse(refuses) => {
-                player.log.refusal = refuses.then_some(Refusal::NotEnoughReplicas)
+                player.log.refusal = refuses.then_some(Refusal::NotEnoughReplicas);
             }
             Event::Reload => {
                 player.reload();
@@ -151,7 +151,7 @@ fn check_prefixes(records: &[CoordinatorRecord]) {
             );
             match before.state {
                 State::Prepare(end) => {
-                    assert!(after == before || after.state == State::Complete(end))
+                    assert!(after == before || after.state == State::Complete(end));
                 }
                 State::Ongoing => {
                     assert!(
@@ -162,7 +162,7 @@ fn check_prefixes(records: &[CoordinatorRecord]) {
                     );
                 }
                 State::Empty | State::Complete(_) => {
-                    assert_ne!(after.state, State::Prepare(Commit))
+                    assert_ne!(after.state, State::Prepare(Commit));
                 }
             }
         }

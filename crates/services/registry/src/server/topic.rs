@@ -102,7 +102,7 @@ pub(super) async fn check(
             .only()
         {
             Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
-                sleep(BACKOFF).await
+                sleep(BACKOFF).await;
             }
             described => break described?,
         }

@@ -75,7 +75,7 @@ fn a_leader_that_is_removed_in_a_write_gives_it_up_and_joins_again() {
                 record("b"),
                 50002,
                 "lost contact",
-            )
+            );
         });
         eventually("the server writes", || is_writing.load(Relaxed));
         fixture.runtime.block_on(async {

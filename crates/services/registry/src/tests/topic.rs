@@ -321,7 +321,7 @@ fn no_id_is_given_again_if_the_topic_is_restored_while_no_server_runs() {
         Admin::new(&fixture.cluster().await)
             .delete_topic("_schemas")
             .await
-            .unwrap()
+            .unwrap();
     });
     wire.create_with("_schemas", 1, &[("cleanup.policy", "compact")]);
     fixture.write(&backup);
@@ -417,7 +417,7 @@ fn an_embedded_server_waits_until_its_topic_is_corrected() {
         Admin::new(&fixture.cluster().await)
             .delete_topic("_schemas")
             .await
-            .unwrap()
+            .unwrap();
     });
     eventually("the server works", || {
         server.send("GET /subjects", &Null).status == 200

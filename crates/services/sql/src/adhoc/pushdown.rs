@@ -27,7 +27,7 @@ pub(super) fn key_filter(table: &SourceTable, constraints: &[Constraint]) -> Key
             match condition {
                 Condition::In(values) => key.one_of = values.iter().map(convert).collect(),
                 Condition::Greater(value) | Condition::AtLeast(value) => {
-                    key.at_least = convert(value)
+                    key.at_least = convert(value);
                 }
                 Condition::Less(value) | Condition::AtMost(value) => key.at_most = convert(value),
             }

@@ -306,7 +306,7 @@ fn inserts(values: &str, expected: std::result::Result<(&[u8], &str), &str>) {
             );
         }
         (Err(error), Err(expected)) => {
-            assert!(error.to_string().contains(expected), "{values}: {error}")
+            assert!(error.to_string().contains(expected), "{values}: {error}");
         }
         (reply, _) => panic!("{values}: {reply:?}"),
     }

@@ -60,7 +60,7 @@ impl Statistics {
                         tracing::warn!("the offsets of query {} are not known: {error}", query.id);
                     }
                     Err(_) => {
-                        tracing::warn!("the offsets of query {} have not come in time", query.id)
+                        tracing::warn!("the offsets of query {} have not come in time", query.id);
                     }
                 }
             }

@@ -17,7 +17,7 @@ pub(super) fn runtime() -> Handle {
             .build();
         runtime
             .inspect_err(|error| {
-                tracing::warn!("queries share the threads of the HTTP port: {error}")
+                tracing::warn!("queries share the threads of the HTTP port: {error}");
             })
             .ok()
     });

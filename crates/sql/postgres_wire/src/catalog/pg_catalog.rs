@@ -129,7 +129,7 @@ fn add_relation(name: &str, relation: &Relation, owner: &str, rows: &mut RowBuil
     let table = &*relation.table;
     match name {
         "pg_attribute" => {
-            add_attributes(table.oid, &mut relation.columns().iter(), &table.key, rows)
+            add_attributes(table.oid, &mut relation.columns().iter(), &table.key, rows);
         }
         "pg_class" => {
             rows.columns("relowner=10 reltuples=-1 relpersistence=p relispopulated=t");

@@ -75,7 +75,7 @@ impl<'a> RowBuilder<'a> {
                 .map(|text| Value::parse(text, self.table.columns[index].kind, &Zone::utc()))
             {
                 Some(value) => {
-                    self.template[index] = value.expect("the constant has the column's type")
+                    self.template[index] = value.expect("the constant has the column's type");
                 }
                 None => self.variables.push(index),
             }

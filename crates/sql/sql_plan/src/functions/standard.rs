@@ -500,7 +500,7 @@ fn similar(call: &mut Call<'_>) -> Result {
             ('%', false) => regex.push_str(".*"),
             ('_', false) => regex.push('.'),
             ('\\', _) | ('.' | '^' | '$', false) | ('[' | '&', true) => {
-                regex.extend(['\\', character])
+                regex.extend(['\\', character]);
             }
             _ => {
                 in_class = character == '[' || (in_class && character != ']');

@@ -436,7 +436,7 @@ pub(super) fn expression(text: &mut String, it: &Expression) {
     match it {
         Expression::Null => text.push_str("null"),
         Expression::Call(_) if let Some(over) = super::Over::of(it) => {
-            text.push_str(&over.to_string())
+            text.push_str(&over.to_string());
         }
         Expression::Boolean(value) => text.push_str(if *value { "true" } else { "false" }),
         Expression::Integer(value) => optional(text, "", Some(value)),

@@ -33,7 +33,7 @@ pub(super) fn spill(sets: &mut Multisets<'_>, column: u32, state: &mut Value) ->
     for entry in DistinctEntry::all(state) {
         match entry {
             DistinctEntry::Set { id, .. } => {
-                sets.merge(MultisetId { column, number: id }, target)?
+                sets.merge(MultisetId { column, number: id }, target)?;
             }
             DistinctEntry::Value(value, count) => values.push((encoded(value).into(), count)),
         }

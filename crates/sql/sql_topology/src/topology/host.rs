@@ -91,7 +91,7 @@ impl LogLimit {
             }
             ..MAX_ENTRIES => tracing::warn!(target: LOG_TARGET, "{message}: {cause}"),
             MAX_ENTRIES => {
-                tracing::warn!(target: LOG_TARGET, "more rows fail; the processing log has them")
+                tracing::warn!(target: LOG_TARGET, "more rows fail; the processing log has them");
             }
             _ => {}
         }

@@ -279,7 +279,7 @@ impl StreamsBuilder {
             check: Arc::new(check),
         };
         graph.add(&name, &[], move |builder, site| {
-            builder.global(&source, &site.name, &spec, table)
+            builder.global(&source, &site.name, &spec, table);
         });
         GlobalTable {
             view: Arc::new(GlobalView { store, format }),

@@ -36,7 +36,7 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let read = packed::source(serde);
         let sink = graph.sink(&sink, &[self.node], SinkTopic::One(topic.clone()), write);
         let node = graph.add(&source, &[sink], move |builder, site| {
-            builder.source(&site.name, vec![topic], None, read)
+            builder.source(&site.name, vec![topic], None, read);
         });
         Self::new(graph, source, node, None, None)
     }

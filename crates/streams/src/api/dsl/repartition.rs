@@ -85,7 +85,7 @@ pub(super) fn add_topic<K: Datum, V: Datum>(
     graph.set_role(sink, role);
     let read = edges::source(keys, values, false);
     graph.add(source, &[sink], move |builder, site| {
-        builder.source(&site.name, vec![topic], None, read)
+        builder.source(&site.name, vec![topic], None, read);
     })
 }
 

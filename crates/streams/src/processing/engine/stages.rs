@@ -340,7 +340,7 @@ impl Engine {
             match self.host.runtime() {
                 Ok(runtime) => closing.push(runtime.spawn(boxed(close))),
                 Err(error) => {
-                    tracing::warn!("cannot close `{}`: {}", slot.name, transport::Chain(&error))
+                    tracing::warn!("cannot close `{}`: {}", slot.name, transport::Chain(&error));
                 }
             }
         }

@@ -110,10 +110,10 @@ impl GlobalTables {
                 Ok(Some(reason)) => {
                     self.errors
                         .drops
-                        .add(reason, wall_time, format_args!("{subject}"))
+                        .add(reason, wall_time, format_args!("{subject}"));
                 }
                 Err(failure) => {
-                    dead_letters.extend(self.errors.handle(subject, failure, wall_time)?)
+                    dead_letters.extend(self.errors.handle(subject, failure, wall_time)?);
                 }
             }
         }

@@ -143,7 +143,7 @@ impl Graph {
         make: NodeFactory,
     ) -> GraphId {
         self.add(name, parents, move |builder, site| {
-            builder.sink(&site.name, topic, make, &site.parents)
+            builder.sink(&site.name, topic, make, &site.parents);
         })
     }
 

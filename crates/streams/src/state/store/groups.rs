@@ -386,7 +386,7 @@ impl Groups {
                         revision,
                         old,
                         cause,
-                    }))
+                    }));
                 }
             }
         }

@@ -177,7 +177,7 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
         match &known[words[1]] {
             Part::Stream(stream) => stream.to(words[2], Produced::with(Str, Str)),
             Part::WindowStream(stream, keys) => {
-                stream.to(words[2], Produced::with(Arc::clone(&keys.0), Str))
+                stream.to(words[2], Produced::with(Arc::clone(&keys.0), Str));
             }
             other => panic!("{other:?} has no records"),
         }

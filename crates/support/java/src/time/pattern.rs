@@ -25,7 +25,7 @@ fn parts(pattern: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Part>, E
         match letter {
             '\'' => parts.push(Part::Literal(quoted(pattern)?)),
             '[' if depth < MAX_DEPTH => {
-                parts.push(Part::Optional(self::parts(pattern, depth + 1)?))
+                parts.push(Part::Optional(self::parts(pattern, depth + 1)?));
             }
             ']' if depth > 0 => return Ok(parts),
             'a'..='z' | 'A'..='Z' => {

@@ -220,7 +220,7 @@ impl TypeIndex {
             true => self.everyone.update(acl, change),
             false if acl.principal.starts_with(GROUP_PREFIX) => self.groups.update(acl, change),
             false => update(&mut self.by_principal, &acl.principal, |patterns| {
-                patterns.update(acl, change)
+                patterns.update(acl, change);
             }),
         }
     }

@@ -160,10 +160,10 @@ async fn another_name_is_refused_unless_the_check_is_off() {
 async fn a_certificate_counts_in_its_time_only() {
     let authority = authority();
     let old = issue(&authority, "localhost", |params| {
-        params.not_after = date_time_ymd(2001, 1, 1)
+        params.not_after = date_time_ymd(2001, 1, 1);
     });
     let new = issue(&authority, "localhost", |params| {
-        params.not_before = date_time_ymd(4001, 1, 1)
+        params.not_before = date_time_ymd(4001, 1, 1);
     });
 
     for (shown, words) in [(old, "expired"), (new, "not valid yet")] {
@@ -198,7 +198,7 @@ async fn a_certificate_that_is_a_root_itself_is_believed() {
     let namesake = own("localhost", |_| {});
     let other_name = own("broker.example", |_| {});
     let old = own("localhost", |params| {
-        params.not_after = date_time_ymd(2001, 1, 1)
+        params.not_after = date_time_ymd(2001, 1, 1);
     });
 
     for (shown, root, check_host_name, refused) in [

@@ -361,7 +361,7 @@ impl Caller {
             match self.check(&required).await {
                 Ok(()) => missed = 0,
                 Err(denial) if denial.status.is_server_error() && missed < MAX_MISSED_CHECKS => {
-                    missed += 1
+                    missed += 1;
                 }
                 Err(denial) => return denial,
             }

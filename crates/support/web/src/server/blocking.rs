@@ -216,7 +216,7 @@ impl Caller {
         self.denial().inspect(|denial| match denial.status() {
             StatusCode::FORBIDDEN => self.audit_denial(denial.cause()),
             status if status.is_server_error() => {
-                tracing::warn!("cannot check {self}: {}", denial.cause())
+                tracing::warn!("cannot check {self}: {}", denial.cause());
             }
             _ => {}
         })

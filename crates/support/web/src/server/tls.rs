@@ -137,7 +137,7 @@ impl Shared {
                 tracing::info!("an HTTP port has loaded its changed certificate files");
             }
             Err(error) => {
-                tracing::error!("an HTTP port keeps its old certificate: {}", Chain(&error))
+                tracing::error!("an HTTP port keeps its old certificate: {}", Chain(&error));
             }
         }
     }

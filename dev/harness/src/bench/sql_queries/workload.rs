@@ -320,7 +320,7 @@ impl Query {
                 (Some((key, _)), count) if self.is_table => drop(table.insert(key, count)),
                 (None, count) if self.is_table => digest.add_count(count.unwrap_or(0)),
                 (Some((key, json)), price) => {
-                    digest.add_row(price.unwrap_or(0), || with_key(key, json))
+                    digest.add_row(price.unwrap_or(0), || with_key(key, json));
                 }
                 (None, price) => digest.add_row(price.unwrap_or(0), || line.to_owned()),
             }

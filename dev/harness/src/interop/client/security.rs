@@ -162,13 +162,13 @@ fn write_certificates(folder: &Path) -> Result<()> {
     write(
         "expired",
         issue(&authority, &local, |params| {
-            params.not_after = date_time_ymd(2001, 1, 1)
+            params.not_after = date_time_ymd(2001, 1, 1);
         })?,
     )?;
 
     // The broker knows a client by the name of its certificate.
     let named = |params: &mut CertificateParams| {
-        params.distinguished_name.push(DnType::CommonName, "client")
+        params.distinguished_name.push(DnType::CommonName, "client");
     };
     write("client", issue(&authority, &["client"], named)?)?;
     write("stranger-client", issue(&stranger, &["client"], named)?)?;

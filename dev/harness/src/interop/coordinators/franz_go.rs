@@ -25,7 +25,7 @@ const RECORDS: &str = "20000";
 pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
     let Some(program) = session.tools.franz_go_tests() else {
         TESTS.iter().for_each(|test| {
-            session.skip(test, "there is no `go`, and no micromamba to install it")
+            session.skip(test, "there is no `go`, and no micromamba to install it");
         });
         return Ok(());
     };

@@ -165,7 +165,7 @@ impl<'a> Cursor<'a> {
             match piece {
                 Piece::Literal(bytes) => self.literal(bytes)?,
                 Piece::Text(Text::Key, encoding) => {
-                    parsed.key = self.text(key_length, next, *encoding)?
+                    parsed.key = self.text(key_length, next, *encoding)?;
                 }
                 Piece::Text(Text::Value, encoding) => {
                     parsed.value = self.text(value_length, next, *encoding)?;

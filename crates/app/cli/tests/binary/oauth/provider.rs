@@ -61,7 +61,7 @@ impl Provider {
             listener
                 .incoming()
                 .flatten()
-                .for_each(|stream| drop(serving.serve(stream)))
+                .for_each(|stream| drop(serving.serve(stream)));
         });
         provider
     }

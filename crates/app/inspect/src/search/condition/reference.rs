@@ -280,7 +280,7 @@ pub(super) fn with_arrows(text: &str) -> String {
             (None, '\'' | '"' | '`') => quote = Some(character),
             (None, ']') => word = Some(character),
             (None, _) if character.is_alphanumeric() || character == '_' => {
-                word = word.or(Some(character))
+                word = word.or(Some(character));
             }
             (None, _) => word = None,
         }

@@ -190,7 +190,7 @@ fn write(encoding: &Encoding, input: &mut Input<'_>, out: &mut String) -> Option
             is_unsigned: true,
         } => write!(out, "{}", input.little(*bytes)?).ok()?,
         Encoding::Integer { bytes, .. } => {
-            write!(out, "{}", signed(input.little(*bytes)?, *bytes)).ok()?
+            write!(out, "{}", signed(input.little(*bytes)?, *bytes)).ok()?;
         }
         Encoding::Float => write!(
             out,

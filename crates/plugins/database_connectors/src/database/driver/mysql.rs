@@ -260,7 +260,7 @@ impl Database for Connection {
             let (sender, parts) = mpsc::channel(1);
             let (begun, columns) = oneshot::channel();
             tokio::spawn(async move {
-                Part::finish(server.fetch(statement, begun, &sender), &sender).await
+                Part::finish(server.fetch(statement, begun, &sender), &sender).await;
             });
             let mut stream = RowStream::new(Vec::new(), parts);
             match columns.await {

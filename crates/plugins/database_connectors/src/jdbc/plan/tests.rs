@@ -193,7 +193,7 @@ fn tombstones_delete_rows() {
 #[test]
 fn what_does_not_fit_is_named() {
     let check = |value: Value, expected: &str| {
-        assert_eq!(plan(&rules(), &record(Value::Null, value)), expected)
+        assert_eq!(plan(&rules(), &record(Value::Null, value)), expected);
     };
     check(
         Value::map([("id", "x")]),

@@ -209,7 +209,7 @@ fn assemble(node: &Node, columns: &mut [Column], is_valid: &mut bool) -> Option<
     let mut pass = || {
         columns[node.columns.clone()]
             .iter_mut()
-            .for_each(|column| column.at += 1)
+            .for_each(|column| column.at += 1);
     };
     if definition < node.definition {
         pass();

@@ -228,7 +228,7 @@ impl Generator {
             match (dice.roll(3, 60), &default) {
                 (0, _) => {
                     field["default"] =
-                        dice.pick(4, &[Json::Null, 1.5.into(), true.into(), json!([1])])
+                        dice.pick(4, &[Json::Null, 1.5.into(), true.into(), json!([1])]);
                 }
                 (1..35, Some(default)) => field["default"] = default.clone(),
                 _ => {}

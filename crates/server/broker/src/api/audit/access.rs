@@ -228,13 +228,13 @@ fn set_expiry(changes: &mut [Change], code: i16, expiry_ms: i64) {
 pub(crate) const RENEW_DELEGATION_TOKEN: Auditor<RenewDelegationTokenRequest> = Auditor {
     changes: |_| vec![change(TOKEN.to_owned(), "")],
     results: |response, changes| {
-        set_expiry(changes, response.error_code, response.expiry_timestamp_ms)
+        set_expiry(changes, response.error_code, response.expiry_timestamp_ms);
     },
 };
 
 pub(crate) const EXPIRE_DELEGATION_TOKEN: Auditor<ExpireDelegationTokenRequest> = Auditor {
     changes: |_| vec![change(TOKEN.to_owned(), "")],
     results: |response, changes| {
-        set_expiry(changes, response.error_code, response.expiry_timestamp_ms)
+        set_expiry(changes, response.error_code, response.expiry_timestamp_ms);
     },
 };

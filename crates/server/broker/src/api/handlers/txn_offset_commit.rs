@@ -97,7 +97,7 @@ pub(crate) async fn handle(
         }
         Err(code) => {
             known.for_each(|partition| {
-                partition.error_code = for_version(code, context.version()).0
+                partition.error_code = for_version(code, context.version()).0;
             });
         }
     }

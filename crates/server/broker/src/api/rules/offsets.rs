@@ -115,7 +115,7 @@ impl Rule for OffsetFetchRequest {
                         .topics
                         .retain(|topic| access.has(describe, &topic.name)),
                     Some(refused) if group.error_code == ErrorCode::NONE.0 => {
-                        group.topics.extend(refused)
+                        group.topics.extend(refused);
                     }
                     Some(_) => {}
                 }
@@ -238,7 +238,7 @@ impl Rule for DescribeShareGroupOffsetsRequest {
                             access.has(permission!(Describe on Topic), &topic.topic_name)
                         }),
                         Some(refused) if group.error_code == ErrorCode::NONE.0 => {
-                            group.topics.extend(refused)
+                            group.topics.extend(refused);
                         }
                         Some(_) => {}
                     }

@@ -45,7 +45,7 @@ pub(crate) async fn run(tiering: Arc<Tiering>, topics: Arc<Topics>) {
             match clean_up(&tiering, &topics).await {
                 Ok(has_more) => due_ms = has_more.then(|| clock::now_ms() + SETTLE_MS),
                 Err(error) => {
-                    tracing::debug!(%error, "the remote objects of deleted topics stay for now")
+                    tracing::debug!(%error, "the remote objects of deleted topics stay for now");
                 }
             }
         }

@@ -159,7 +159,7 @@ fn keep_previous(problem: &Problem<'_>, owners: &mut Owners) -> Vec<usize> {
             *owner = Some(Owner {
                 member,
                 is_new: false,
-            })
+            });
         })
     };
 

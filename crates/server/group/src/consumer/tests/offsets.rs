@@ -152,7 +152,7 @@ fn a_marker_counts_in_every_state_and_after_a_change_of_kind() {
 fn offsets_expire_unless_they_are_subscribed_to_or_in_an_open_transaction() {
     let mut world = World::new();
     world.configure(|_, settings| {
-        settings.consumer_session_timeout_ms = Duration::from_millis(2 * WEEK_MS)
+        settings.consumer_session_timeout_ms = Duration::from_millis(2 * WEEK_MS);
     });
     world.check(join("x", "a"), "2: a0 a1 a2 a3");
     world.check_code(commit("x", 2, "a0 b0 b1", 1), "NONE");

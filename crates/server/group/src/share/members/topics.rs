@@ -252,13 +252,13 @@ impl ShareGroup {
     pub(crate) fn finish_deletion(&mut self, turn: &mut Turn<'_>, deleted: &BTreeSet<TopicId>) {
         self.deleting_until = None;
         self.change_topics(turn, |topics| {
-            topics.deleting.retain(|id, _| !deleted.contains(id))
+            topics.deleting.retain(|id, _| !deleted.contains(id));
         });
     }
 
     pub(crate) fn forget_topics(&self, turn: &mut Turn<'_>, deleted: &BTreeSet<TopicId>) {
         self.change_topics(turn, |topics| {
-            deleted.iter().for_each(|id| drop(topics.forget(*id)))
+            deleted.iter().for_each(|id| drop(topics.forget(*id)));
         });
     }
 

@@ -252,7 +252,7 @@ fn a_request_to_shut_down_holds_until_the_group_is_empty() {
 fn a_member_is_told_which_rack_aware_tags_it_lacks() {
     let mut world = World::new("a", "a=1");
     world.configure(|settings| {
-        settings.streams_rack_aware_assignment_tags = vec!["zone".to_owned()]
+        settings.streams_rack_aware_assignment_tags = vec!["zone".to_owned()];
     });
     assert_eq!(codes(&world.beat("a")), [StatusCode::MissingClientTags]);
     let tagged = Heartbeat {

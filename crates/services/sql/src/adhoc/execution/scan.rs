@@ -329,7 +329,7 @@ impl Scan for RecordScan {
                                 *old = (*number).into();
                             }
                             SqlValue::String(text) if field.is_json => {
-                                row[*column] = nested_json(text)?
+                                row[*column] = nested_json(text)?;
                             }
                             SqlValue::String(text)
                                 if !text.as_utf8().contains(&0)

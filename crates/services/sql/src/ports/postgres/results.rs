@@ -86,7 +86,7 @@ pub(super) fn rows(statement: &Statement, response: &StatementResponse) -> Vec<V
     let mut content = json.as_object().into_iter().flatten().filter(is_content);
     let mut rows = Vec::new();
     let mut add = |cells: &[&dyn ToString]| {
-        rows.push(cells.iter().map(|cell| text(&cell.to_string())).collect())
+        rows.push(cells.iter().map(|cell| text(&cell.to_string())).collect());
     };
     let pointers = match &response.response {
         _ if headings == DETAILS => {

@@ -123,7 +123,7 @@ impl EngineCall<'_> {
         for response in responses {
             match &response.response {
                 Response::Warning(message) => {
-                    self.notices.push(Error::new(codes::WARNING, message))
+                    self.notices.push(Error::new(codes::WARNING, message));
                 }
                 Response::Command { status, .. }
                     if status.status == crate::engine::Progress::Error =>

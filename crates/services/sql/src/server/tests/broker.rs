@@ -206,7 +206,7 @@ fn windows_of_old_events_outlive_the_retention_of_brokers() {
     );
 
     let has = |node: &Node, count: i64| {
-        node.await_rows("SELECT n FROM per_hour;", &[row([count.into()])])
+        node.await_rows("SELECT n FROM per_hour;", &[row([count.into()])]);
     };
     has(&node, 1);
 

@@ -60,7 +60,7 @@ pub(crate) fn judge(list: &str, cases: &[Case], run: impl Fn(&Case) -> Outcome) 
             Outcome::Passes => passing += 1,
             Outcome::OutOfReach(reason) => *out_of_reach.entry(reason).or_insert(0) += 1,
             Outcome::Fails(reason) => {
-                drop(failing.insert(case.id.as_str(), (case.name.as_str(), reason)))
+                drop(failing.insert(case.id.as_str(), (case.name.as_str(), reason)));
             }
         }
     }

@@ -86,10 +86,10 @@ pub(super) fn comparison(
         (SqlType::String, kind) if kind.is_time() => left_program = left_program.cast_to(kind)?,
         (kind, SqlType::String) if kind.is_time() => right_program = right_program.cast_to(kind)?,
         (SqlType::Date, SqlType::Timestamp) => {
-            left_program = left_program.cast_to(&SqlType::Timestamp)?
+            left_program = left_program.cast_to(&SqlType::Timestamp)?;
         }
         (SqlType::Timestamp, SqlType::Date) => {
-            right_program = right_program.cast_to(&SqlType::Timestamp)?
+            right_program = right_program.cast_to(&SqlType::Timestamp)?;
         }
         _ => {}
     }
@@ -220,7 +220,7 @@ fn matches_like(
             }
             Some(Part::One) => (place, at) = (place + 1, at + 1),
             Some(Part::Literal(character)) if *character == text[at] => {
-                (place, at) = (place + 1, at + 1)
+                (place, at) = (place + 1, at + 1);
             }
             _ => match retry {
                 Some((behind, stopped)) => {

@@ -64,9 +64,9 @@ pub(super) fn histogram() -> Aggregation {
             Some(index) => {
                 let count = entries[index].1.as_i64().unwrap_or_default() + by;
                 if count > 0 {
-                    entries[index].1 = Value::Int64(count)
+                    entries[index].1 = Value::Int64(count);
                 } else {
-                    drop(entries.remove(index))
+                    drop(entries.remove(index));
                 }
             }
             None if by > 0 && entries.len() < MAX_HISTOGRAM_ENTRIES => {

@@ -95,7 +95,7 @@ fn records(format: Format, registry: &Arc<dyn Registry>) -> Vec<Vec<u8>> {
         let mut expected = Vec::new();
         match &writer.registered.as_ref().unwrap().records {
             Records::Registry { codec, .. } => {
-                expected = codec.encode("t", &schema, &value).unwrap()
+                expected = codec.encode("t", &schema, &value).unwrap();
             }
             Records::Columns(message) => message.write(&value, &mut expected).unwrap(),
         }

@@ -52,7 +52,7 @@ fn run(
         TestDriver::with_options(&topology, options)
             .unwrap()
             .send("s", &record)
-            .unwrap()
+            .unwrap();
     };
     thread::spawn(process).join().unwrap();
     last.lock().unwrap().clone()

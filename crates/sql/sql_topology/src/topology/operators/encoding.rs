@@ -168,7 +168,7 @@ pub(super) fn write_value(bytes: &mut Vec<u8>, value: &Value) {
         Value::String(text) => bytes.extend_from_slice(text.as_utf8()),
         Value::Bytes(content) => bytes.extend_from_slice(content),
         Value::Array(items) | Value::Struct(items) => {
-            items.iter().for_each(|item| write_value(bytes, item))
+            items.iter().for_each(|item| write_value(bytes, item));
         }
         Value::Map(entries) => {
             entries

@@ -114,7 +114,7 @@ async fn is_primary(session: &mut Session) -> Result<bool, Error> {
     loop {
         match session.event().await? {
             Event::Row(row) => {
-                is_primary = row.values().iter().flatten().any(|value| value == "off")
+                is_primary = row.values().iter().flatten().any(|value| value == "off");
             }
             Event::Ready => return Ok(is_primary),
             _ => {}

@@ -164,7 +164,7 @@ fn described(text: String, statement: &Statement) -> CheckResult {
         }
         Statement::UnsetProperty(name) => drop(sets.properties.insert(name.clone(), None)),
         Statement::Define { name, value } => {
-            drop(sets.variables.insert(name.clone(), Some(value.clone())))
+            drop(sets.variables.insert(name.clone(), Some(value.clone())));
         }
         Statement::Undefine(name) => drop(sets.variables.insert(name.clone(), None)),
         _ => {}
