@@ -48,7 +48,7 @@ use shared::Shared;
 pub use stats::Stats;
 use std::{
     sync::Arc,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 pub use transactional::{OwnedTransaction, Transaction, TransactionalProducer};
 

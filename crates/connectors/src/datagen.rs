@@ -97,9 +97,9 @@ pub fn source() -> ConnectorPlugin {
     ConnectorPlugin::source(
         "io.confluent.kafka.connect.datagen.DatagenConnector",
         definition,
-        |config| Task::new(config),
+        Task::new,
     )
-    .with_connector(|config| Task::new(config).map(|_| DatagenConnector(config.settings().clone())))
+    .with_connector(Task::new.map(|_| DatagenConnector(config.settings().clone())))
 }
 
 /// Has as many tasks as it may, each with a number.

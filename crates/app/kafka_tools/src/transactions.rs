@@ -17,7 +17,7 @@ use base::{ColdSort, CollectOrdered, NodeId};
 use host::clock::now_ms;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::Duration,
 };
 use terminal::ForPeople;
 

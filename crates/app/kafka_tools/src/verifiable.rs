@@ -2,10 +2,7 @@
 pub(super) use host::clock::now_ms;
 use host::signals::Signal;
 use serde_json::{Map, Value};
-use std::{
-    io::{self, Write},
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::io::{self, Write};
 use terminal::ForPeople;
 
 /// Writes the event as one line in one call, so that a reader never sees a part of it.

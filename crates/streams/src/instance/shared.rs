@@ -36,7 +36,6 @@ pub(crate) use host::clock::now_ms;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
-    time::{SystemTime, UNIX_EPOCH},
 };
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;

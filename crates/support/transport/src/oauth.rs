@@ -22,7 +22,7 @@ pub use host::clock::now_ms;
 use serde_json::Value;
 pub(crate) use source::{CLIENT_ID, CLIENT_SECRET, ENDPOINT_URL};
 pub use source::{Settings, TokenSource};
-use std::{fmt, time::SystemTime};
+use std::fmt;
 
 /// The lifetime of a token that comes without one.
 const DEFAULT_LIFETIME_MS: i64 = 300_000;

@@ -513,7 +513,7 @@ impl MetadataPublisher {
                 return;
             }
             storage::Error::NoSpace(_) => {
-                drop(self.without_log.insert((update.topic.id, update.index)));
+                self.without_log.insert((update.topic.id, update.index));
             }
             _ => {}
         }

@@ -242,7 +242,7 @@ impl ClusterAccount {
         {
             match resource {
                 Resource::Cluster => {
-                    drop(found.insert(Resource::Cluster, describe_cluster(&broker).await?));
+                    found.insert(Resource::Cluster, describe_cluster(&broker).await?);
                 }
                 Resource::Topic(name) => topics.push(Text::copy_from(name)),
                 Resource::Group(id) => groups.push(Text::copy_from(id)),

@@ -375,7 +375,7 @@ pub(super) fn generate(
         all.add_row(price, || bid);
 
         let offer = || format!(r#""auction":"{auction}","price":{price}"#);
-        if bidder % 123 == 0 {
+        if bidder.is_multiple_of(123) {
             filtered.add_row(price, offer);
         }
 

@@ -23,7 +23,6 @@ use std::{
     fs::{self, File},
     io::Read,
     mem,
-    time::{SystemTime, UNIX_EPOCH},
 };
 use terminal::{Splitter, Step, counted, ready, run_blocking};
 
