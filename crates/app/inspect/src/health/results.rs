@@ -90,6 +90,7 @@ impl CheckState {
         }
     }
 
+    /// Declares that the check waits so long on purpose, which does not make it overdue.
     pub(super) fn with_wait(self, wait: Duration) -> Self {
         Self { wait, ..self }
     }
@@ -195,6 +196,7 @@ impl CheckState {
     }
 }
 
+/// Returns the time until the next running check passes its deadline.
 pub(super) fn time_until_overdue(checks: &[CheckState], now: Instant) -> Option<Duration> {
     let deadlines = checks
         .iter()

@@ -224,12 +224,12 @@ impl<'a> Encoder<'a> {
                 Some(Encoded::Bytes(buffer))
             }
             (Type::Scalar(Scalar::Bool), Token::Boolean(flag)) => {
-                Some(write_varint((*flag).into()))
+                Some(varint((*flag).into()))
             }
             (Type::Scalar(scalar), Token::Number(text)) => number(scalar, text),
             (Type::Scalar(scalar), Token::String(text)) => number(scalar, text),
             (Type::Enum(index), Token::Null) if is_null_value(self.file, index) => {
-                Some(write_varint(0))
+                Some(varint(0))
             }
             (Type::Enum(_), Token::Number(text)) => number(Scalar::Int32, text),
             (Type::Enum(index), _) => {
@@ -240,7 +240,7 @@ impl<'a> Encoder<'a> {
                     None
                 };
                 let names = || listed(found.syntax.values.iter().map(|value| value.name.as_str()));
-                Some(write_varint(
+                Some(varint(
                     (*number.ok_or_else(|| unexpected(&format!("one of {}", names()), token))?)
                         .into(),
                 ))
