@@ -89,7 +89,7 @@ pub async fn restore(
     let has_tiered = sources.iter().any(|source| source.is_tiered());
     warnings.extend(options.check_buckets(config, has_tiered)?);
 
-    // Up to here all nodes compute the same. The rest concerns only this node's replicas.
+    // The steps above cover all partitions. Only this node's replicas are downloaded.
     sources.retain(|source| source.has_replica_on(config.node.node_id));
     let store = remote_store(host, config)?;
     let tiered = RemoteTier::open(store, &point.cluster_id, timeline, &sources).await?;

@@ -273,7 +273,7 @@ fn compile(call: &Call<'_>, pattern: &str, flags: &str) -> Result<Arc<Regex>> {
             .map_err(|cause| invalid(&cause))?,
     );
 
-    // A full cache replaces only its last entry, so the query's constant patterns stay.
+    // A full cache replaces only its last entry, so the patterns that came first stay.
     cache.truncate(MAX_CACHED - 1);
     cache.push(CachedRegex {
         pattern: pattern.to_owned(),

@@ -16,6 +16,8 @@ pub(super) const FUNCTIONS: Entries = &[
     ),
 ];
 
+/// Counts from `start` up to and including `end`. `step` is `None` only if it was omitted: a NULL
+/// argument gives no rows, without a call of this function.
 fn generate_series(
     call: &Call<'_>,
     start: Typed<'_>,
