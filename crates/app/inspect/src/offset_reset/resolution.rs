@@ -87,18 +87,13 @@ pub async fn resolve(
     target: &Target,
     rules: Rules,
 ) -> Result<Vec<Resolution>, Error> {
-    let at_time = match target {
-        Target::Time(ms) => list_offsets(admin, partitions, OffsetSpec::Timestamp(*ms)).await?,
-        _ => Offsets::new(),
-    };
-
     let mut known = BTreeMap::new();
     for at in partitions {
         let offsets = PartitionOffsets {
             current: current.get(at).copied(),
             earliest: rules.unknown_offset,
             latest: rules.unknown_offset,
-            at_time: at_time.get(at).copied(),
+            at_time: None,
         };
         known.insert(at.clone(), offsets);
     }
@@ -114,9 +109,17 @@ pub async fn resolve(
     let earliest = list_offsets(admin, &needing(LogBound::Start), OffsetSpec::Earliest).await?;
     let latest = list_offsets(admin, &needing(LogBound::End), OffsetSpec::Latest).await?;
 
+    // The time comes after the log end offset, which is its fallback. In the other order, the group
+    // would skip a record that arrives between the two requests.
+    let at_time = match target {
+        Target::Time(ms) => list_offsets(admin, partitions, OffsetSpec::Timestamp(*ms)).await?,
+        _ => Offsets::new(),
+    };
+
     for (at, offsets) in &mut known {
         offsets.earliest = earliest.get(at).copied().unwrap_or(offsets.earliest);
         offsets.latest = latest.get(at).copied().unwrap_or(offsets.latest);
+        offsets.at_time = at_time.get(at).copied();
     }
     Ok(known
         .iter()
