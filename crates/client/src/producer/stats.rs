@@ -31,6 +31,7 @@ pub struct Stats {
 }
 
 impl Stats {
+    /// Counts a request. `throttled` is `None` if the request has failed as a whole.
     pub(super) fn request_ended(&mut self, latency: Duration, throttled: Option<Duration>) {
         self.requests += 1;
         self.latency += latency;

@@ -198,8 +198,8 @@ impl Log {
             let removals = self.offsets.removals.load(Acquire);
             self.check_usable()?;
             if removals % 2 == 1 {
-                // The counter is odd during a truncation, which holds the writer's lock. Wait for
-                // it.
+                // The counter is odd while a truncation or a compaction changes the files. Both
+                // hold the writer's lock, so this waits for them.
                 drop(self.writer.lock());
                 continue;
             }

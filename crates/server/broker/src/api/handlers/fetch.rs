@@ -3,7 +3,8 @@
 //! Versions: v5 log start offset; v7 sessions (KIP-227); v9 current leader epoch (KIP-320); v11
 //! rack (KIP-392); v12 flexible, diverging epochs (KIP-595); v13 topic ids (KIP-516); v15 replica
 //! state; v16 node endpoints (KIP-951); v17 replica directory; v18 high watermark of followers
-//! (KIP-1166). Errors for the request: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH,
+//! (KIP-1166).
+//! Errors for the request: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH,
 //! FETCH_SESSION_TOPIC_ID_ERROR. For a partition: OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_OR_PARTITION,
 //! UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH,
 //! KAFKA_STORAGE_ERROR, CORRUPT_MESSAGE, TOPIC_AUTHORIZATION_FAILED, and for followers
