@@ -19,6 +19,8 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use windows::ignore_window_signs;
 
+const LOG_TARGET: &str = "mainstem_sql::server::commands";
+
 /// Builds the catalog from a script at each start.
 pub(crate) struct HeadlessScript {
     pub environment: Arc<Environment>,
@@ -69,7 +71,7 @@ impl HeadlessScript {
         let mut write = match outcome.map_err(|error| failed(&error.into()))? {
             Outcome::Write(write) => write,
             Outcome::Response(Response::Warning(warning)) => {
-                tracing::warn!("{warning}");
+                tracing::warn!(target: LOG_TARGET, "{warning}");
                 return Ok(());
             }
             _ => return Ok(()),

@@ -13,6 +13,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use streams::{Watermark, WatermarkTracker};
 use tokio::sync::mpsc;
 
+const LOG_TARGET: &str = "mainstem_sql::server::watermarks";
+
 /// The source of a transient query's watermarks.
 pub(crate) struct TransientWatermarks {
     tracker: WatermarkTracker,
@@ -73,7 +75,10 @@ impl TransientWatermarks {
                 match self.tracker.look_up(self.is_retimed).await {
                     Ok(Some(watermark)) => room.send(Arc::new(watermark)),
                     Err(error) if !std::mem::replace(&mut has_warned, true) => {
-                        tracing::warn!("the windows of a push query stay open: {error}");
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            "the windows of a push query stay open: {error}"
+                        );
                     }
                     Ok(None) | Err(_) => {}
                 }
