@@ -28,7 +28,7 @@ use std::{
     collections::BTreeMap,
     iter::zip,
     sync::Arc,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 use streams::{
     ChangeBudget, ErrorKind, FailedRecord, InputRecord, State,
@@ -622,10 +622,7 @@ async fn deletions_kept_ms(client: &client::Cluster, topic: &str) -> u64 {
         .unwrap_or(DELETIONS_KEPT_MS)
 }
 
+/// Returns the time as checkpoints store it.
 fn now_ms() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| {
-            u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-        })
+    u64::try_from(host::clock::now_ms()).unwrap_or(0)
 }
