@@ -14,7 +14,7 @@ use crate::{
         ordered::{self, Extent, Input},
         shared_readers::SharedReaders,
     },
-    context::{catalog::SharedEngine, environment::Environment},
+    context::{catalog::SharedEngine, environment::Environment, session_review::SessionReview},
     engine::Session,
     persistent::applications::Queries,
     request::{failure::Failure, reply::Rows, statement::ClassifiedStatement},
@@ -49,6 +49,7 @@ pub(crate) struct TransientQueries {
     pub engine: Arc<SharedEngine>,
     pub services: Arc<Services>,
     pub queries: Arc<dyn Queries>,
+    pub session_review: Arc<SessionReview>,
     pub pull_metrics: Arc<PullMetrics>,
     pub user_limits: Arc<UserLimits>,
     pub tables: Arc<TableReader>,
@@ -101,6 +102,8 @@ impl TransientQueries {
                 .properties
                 .insert(ordered::FAILS_ON_GAP.to_owned(), "true".to_owned());
         }
+        // The server's denylist applies to the added setting, too.
+        self.session_review.review_session(&session)?;
 
         let options = SelectOptions {
             credentials: PeerCredentials::of(&access.caller),

@@ -189,6 +189,7 @@ impl Components {
             engine: Arc::clone(&engine),
             services: Arc::clone(&services),
             queries: Arc::clone(&queries),
+            session_review: Arc::clone(&session_review),
             pull_metrics: Arc::clone(&pull_metrics),
             user_limits: Arc::clone(&user_limits),
             tables: Arc::clone(&tables),
