@@ -2,7 +2,10 @@
 //! end.
 use super::limits::AdHocLimits;
 use crate::{
-    request::failure::{Failure, FailureKind},
+    request::{
+        failure::{Failure, FailureKind},
+        reply::Warnings,
+    },
     rights::access::Access,
 };
 use parking_lot::Mutex;
@@ -35,6 +38,8 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) struct Control {
     pub runtime: Handle,
     pub is_canceled: AtomicBool,
+    /// Shared with the replies to all ad-hoc queries of this thread.
+    pub warnings: Warnings,
     stop_reason: OnceLock<&'static str>,
     has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
     timers: Mutex<Timers>,
@@ -86,6 +91,7 @@ impl Control {
         Arc::new(Self {
             runtime,
             is_canceled: AtomicBool::default(),
+            warnings: Warnings::default(),
             stop_reason: OnceLock::default(),
             has_client_left,
             timers,
@@ -210,15 +216,21 @@ impl Control {
         self.skipped.lock().get_or_insert_with(|| (0, reason())).0 += count;
     }
 
-    /// Returns a warning if records were skipped since the previous call.
-    pub(crate) fn take_warning(&self) -> Option<Error> {
-        let message = match self.skipped.lock().take()? {
+    /// Adds a warning if records were skipped since the previous call.
+    pub(crate) fn warn_of_skipped_records(&self) {
+        let Some(skipped) = self.skipped.lock().take() else {
+            return;
+        };
+        let message = match skipped {
             (1, reason) => format!("skipped 1 record that cannot be read: {reason}"),
             (count, reason) => {
                 format!("skipped {count} records that cannot be read; the first is {reason}")
             }
         };
-        Some(Error::new(codes::WARNING, message))
+
+        // `Error` limits the length of the message.
+        let warning = Error::new(codes::WARNING, message);
+        self.warnings.push(warning.message().to_owned());
     }
 }
 

@@ -11,7 +11,7 @@ use crate::{
     engine::{Engine, Session},
     format::json::{Dates, write},
     reading::results::{LARGE_ROW_BYTES, memory_of_row},
-    request::reply::{Item, Warnings},
+    request::reply::{Item, Reply},
     rights::access::Access,
     text::ColumnRole,
     topology::{ResultRow, random_seed},
@@ -36,8 +36,7 @@ pub(crate) async fn start_adhoc(
     statement: &str,
     session: &Session,
     purpose: AdHocPurpose,
-    warnings: Warnings,
-) -> Result<(Schema, mpsc::Receiver<Item>)> {
+) -> Result<Reply<(Schema, mpsc::Receiver<Item>)>> {
     let text = adhoc
         .engine
         .current()
@@ -62,7 +61,6 @@ pub(crate) async fn start_adhoc(
     let query = HttpQuery {
         adhoc: Arc::clone(adhoc),
         access: access.clone(),
-        warnings,
         session: Arc::new(session.clone()),
         control: Arc::clone(&control),
         sender,
@@ -85,13 +83,15 @@ pub(crate) async fn start_adhoc(
             "the query has failed; the server's log says why",
         )
     })??;
-    Ok((schema, items))
+    Ok(Reply {
+        content: (schema, items),
+        warnings: control.warnings.clone(),
+    })
 }
 
 struct HttpQuery {
     adhoc: Arc<AdHocQueries>,
     access: Access,
-    warnings: Warnings,
     session: Arc<Session>,
     control: Arc<Control>,
     sender: mpsc::Sender<Item>,
@@ -115,9 +115,7 @@ impl HttpQuery {
             Ok(()) => Item::Final("Query Completed"),
             Err(error) => Item::Failed(with_hint(&error)),
         };
-        if let Some(warning) = self.control.take_warning() {
-            self.warnings.push(warning.message().to_owned());
-        }
+        self.control.warn_of_skipped_records();
 
         // It fails only if the client has left.
         let _ = self.send(last);
@@ -185,7 +183,7 @@ impl HttpQuery {
             if bytes > self.adhoc.limits.max_memory_bytes {
                 return Err(Error::new(
                     SqlState::OUT_OF_MEMORY,
-                    format!("a row is larger than {}", MEMORY),
+                    format!("a row is larger than {MEMORY}"),
                 ));
             }
 

@@ -5,6 +5,8 @@
 use super::explanation::explanation;
 use crate::{
     adhoc::{
+        control::Control,
+        execution::Execution,
         http_query::{AdHocPurpose, start_adhoc},
         queries::AdHocQueries,
     },
@@ -17,14 +19,14 @@ use crate::{
     },
     request::{
         failure::{ExecutionError, Failure, FailureKind},
-        reply::{Reply, Rows, StatementResponse, Warnings},
+        reply::{Reply, Rows, StatementResponse},
         statement::{ClassifiedStatement, classify, is_adhoc_query, split_script},
     },
     rights::access::Access,
 };
 use std::sync::Arc;
 
-/// Where the statements of ksqlDB's dialect enter the server, from every port.
+/// Where the statements of both dialects enter the server, from every port.
 pub(crate) struct Entrance {
     pub engine: Arc<SharedEngine>,
     pub session_review: Arc<SessionReview>,
@@ -107,17 +109,12 @@ impl Entrance {
             other => return other,
         };
 
-        let warnings = Warnings::default();
-        let start = start_adhoc(
-            &self.adhoc,
-            access,
-            text,
-            session,
-            AdHocPurpose::Run,
-            warnings.clone(),
-        );
+        let start = start_adhoc(&self.adhoc, access, text, session, AdHocPurpose::Run);
         match Box::pin(start).await {
-            Ok((schema, items)) => Ok(Reply {
+            Ok(Reply {
+                content: (schema, items),
+                warnings,
+            }) => Ok(Reply {
                 content: self.selects.forward_rows(access, schema, items),
                 warnings,
             }),
@@ -129,6 +126,19 @@ impl Entrance {
                 }
             }
         }
+    }
+
+    /// Opens an ad-hoc query whose port plans it and pulls its rows itself. It blocks, so it must
+    /// be called on the thread of `control`.
+    pub(crate) fn open_adhoc(
+        &self,
+        access: Access,
+        session: Arc<Session>,
+        control: Arc<Control>,
+    ) -> query::Result<Reply<Execution>> {
+        let warnings = control.warnings.clone();
+        let content = Execution::new(Arc::clone(&self.adhoc), access, session, control)?;
+        Ok(Reply { content, warnings })
     }
 
     /// Plans a query that the engine has refused with this message.
@@ -148,7 +158,6 @@ impl Entrance {
             statement,
             session,
             AdHocPurpose::Check(Arc::clone(&engine)),
-            Warnings::default(),
         ))
         .await;
         planned.map(drop).map_err(|error| {

@@ -8,7 +8,8 @@ use tokio::sync::mpsc;
 /// The result of a request, whichever port it has come through.
 #[derive(Debug)]
 pub(crate) struct Reply<T> {
-    /// The [`Rows`] of a query, or the [`StatementResponse`]s of a script.
+    /// The [`Rows`] of a query, or the [`StatementResponse`]s of a script. For an ad-hoc query
+    /// on the PostgreSQL port, it is the execution from which the port pulls rows.
     pub content: T,
     pub warnings: Warnings,
 }

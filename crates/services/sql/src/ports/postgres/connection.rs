@@ -3,11 +3,11 @@ use super::{clients::Registration, statements::EngineCall};
 use crate::{
     adhoc::{
         control::{Control, error_of},
-        execution::Execution,
         limits::TIMEOUT,
         sessions::SessionEntry,
     },
     engine::Session,
+    request::reply::Warnings,
     server::Server,
 };
 use postgres_wire::{
@@ -34,6 +34,8 @@ pub(super) struct ServerBackend {
     /// The settings and variables of ksqlDB's dialect.
     session: Arc<Session>,
     notices: Vec<Error>,
+    /// The warnings of ad-hoc queries. All replies of a connection share this queue.
+    query_warnings: Warnings,
     registration: Registration,
     principal: Option<String>,
     entry: Option<Arc<SessionEntry>>,
@@ -53,6 +55,7 @@ impl ServerBackend {
             credentials: None,
             session: Arc::default(),
             notices: Vec::default(),
+            query_warnings: Warnings::default(),
             registration,
             principal: None,
             entry: None,
@@ -219,12 +222,13 @@ impl Backend for ServerBackend {
     }
 
     fn database(&mut self) -> Result<Arc<dyn Database>> {
-        Ok(Arc::new(Execution::new(
-            Arc::clone(&self.server.components.adhoc),
+        let reply = self.server.components.entrance.open_adhoc(
             self.for_user("query").access,
             Arc::clone(&self.session),
             Arc::clone(&self.control),
-        )?))
+        )?;
+        self.query_warnings = reply.warnings;
+        Ok(Arc::new(reply.content))
     }
 
     fn describe(&mut self, statement: &str) -> Result<Description> {
@@ -248,7 +252,10 @@ impl Backend for ServerBackend {
     }
 
     fn take_notices(&mut self) -> Vec<Error> {
-        self.notices.extend(self.control.take_warning());
+        self.control.warn_of_skipped_records();
+        while let Some(message) = self.query_warnings.pop() {
+            self.notices.push(Error::new(codes::WARNING, message));
+        }
         std::mem::take(&mut self.notices)
     }
 
