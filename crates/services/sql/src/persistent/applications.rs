@@ -210,6 +210,11 @@ impl Queries for Applications {
         running.retain(|_, entry| entry.target.is_some() || !entry.task.is_finished());
         shared.query_ids.lock().insert(plan.query_id.clone());
 
+        // After ALTER QUERY, the engine shows the earlier error until this run reports.
+        let owner_refusal = running
+            .get(&plan.query_id)
+            .and_then(|entry| entry.query.observer.owner_refusal());
+
         // An earlier query with this id ends first. Its state stays for this one, unless it was
         // stopped.
         let earlier = running.remove(&plan.query_id).map(|entry| entry.task);
@@ -225,6 +230,10 @@ impl Queries for Applications {
             }
             None => Observer::new(&plan.query_id, &shared.host),
         };
+        if let Some(error) = owner_refusal {
+            observer.note_owner_refusal(&error);
+        }
+
         let query = Arc::new(RunningQuery::new(
             shared,
             Arc::clone(plan),

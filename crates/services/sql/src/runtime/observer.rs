@@ -273,6 +273,11 @@ impl Observer {
         *self.owner_refusal.lock() = Some(error.to_owned());
     }
 
+    /// Returns the latest noted error.
+    pub(crate) fn owner_refusal(&self) -> Option<String> {
+        self.owner_refusal.lock().clone()
+    }
+
     /// Whether an error of the query is the noted one, and therefore quotes no record.
     pub(crate) fn is_owner_refusal(&self, error: &str) -> bool {
         self.owner_refusal.lock().as_deref() == Some(error)
