@@ -28,12 +28,14 @@ use std::{
     collections::BTreeMap,
     iter::zip,
     sync::Arc,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant},
 };
 use streams::{
     ChangeBudget, ErrorKind, FailedRecord, InputRecord, State,
     backend::{Order, WriteBatch},
 };
+
+const LOG_TARGET: &str = "mainstem_sql::server::views::follower";
 
 /// How often the id, the partitions and the log start offsets of the topic are looked up, at most.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -237,6 +239,7 @@ impl Follower {
 
         if checkpoint.is_none() && stored.is_some() {
             tracing::info!(
+                target: LOG_TARGET,
                 "the view of the table {} no longer fits its topic, and is built anew",
                 table.source.name
             );
@@ -619,10 +622,7 @@ async fn deletions_kept_ms(client: &client::Cluster, topic: &str) -> u64 {
         .unwrap_or(DELETIONS_KEPT_MS)
 }
 
+/// Returns the time as checkpoints store it.
 fn now_ms() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| {
-            u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-        })
+    u64::try_from(host::clock::now_ms()).unwrap_or(0)
 }
