@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::time::timeout;
-use transport::http::StatusCode;
+use transport::http::{Response, StatusCode};
 
 /// How long the check of a server waits for facts from Kafka.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -89,7 +89,7 @@ async fn list_connectors(server: &Server) -> Result<ConnectorList, CheckError> {
     // An outage of the Java worker must not hide the state of the other connectors. If something
     // else is unavailable, the second request fails too.
     let mut java_outage = None;
-    if response.status == StatusCode::SERVICE_UNAVAILABLE {
+    if is_outage_behind_worker(&response) {
         java_outage = Some(Problem::new(
             Part::Connectors,
             Severity::Broken,
@@ -113,6 +113,13 @@ async fn list_connectors(server: &Server) -> Result<ConnectorList, CheckError> {
         statuses,
         java_outage,
     })
+}
+
+/// Whether the worker itself reports an outage. The response of a proxy has no `error_code`.
+fn is_outage_behind_worker(response: &Response) -> bool {
+    response.status == StatusCode::SERVICE_UNAVAILABLE
+        && serde_json::from_slice::<Value>(&response.body)
+            .is_ok_and(|body| body["error_code"].is_number())
 }
 
 /// Returns no groups if Kafka does not respond at once. The checks of the brokers report that.
