@@ -99,7 +99,7 @@ pub fn source() -> ConnectorPlugin {
         definition,
         Task::new,
     )
-    .with_connector(Task::new.map(|_| DatagenConnector(config.settings().clone())))
+    .with_connector(|config| Task::new(config).map(|_| DatagenConnector(config.settings().clone())))
 }
 
 /// Has as many tasks as it may, each with a number.

@@ -5,6 +5,10 @@
 //!
 //! This crate is internal. Programs depend on `mainstem-files`.
 #![forbid(unsafe_code)]
+#![allow(
+    missing_debug_implementations,
+    reason = "the crate is internal, and its types hold credentials and records"
+)]
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod blocking;

@@ -405,7 +405,7 @@ impl Task {
         let lag = self.lag();
         match lag {
             None => {
-                tracing::warn!(target: LOG_TARGET, partitions, lag = "unknown", "a cluster does not respond")
+                tracing::warn!(target: LOG_TARGET, partitions, lag = "unknown", "a cluster does not respond");
             }
             Some(_) if lag == self.reported_lag.1 => {}
             Some(lag) => tracing::info!(

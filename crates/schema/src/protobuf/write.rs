@@ -150,7 +150,7 @@ fn write(type_: &Type, value: &Value, bytes: &mut Vec<u8>) -> Result<()> {
         (Type::String, Value::String(text)) => prefixed(text.as_utf8(), bytes),
         (Type::Bytes, Value::Bytes(content)) => prefixed(content, bytes),
         (Type::Enum(_), Value::Int32(number)) => {
-            write_varint(i64::from(*number).cast_unsigned(), bytes)
+            write_varint(i64::from(*number).cast_unsigned(), bytes);
         }
         (Type::Enum(names), Value::String(text)) => {
             let number = names

@@ -101,7 +101,7 @@ pub(crate) fn capture(command: &mut Command, input: &[u8], timeout: Duration) ->
     let stderr = read_in_background(child.stderr.take().context("stderr is piped")?);
 
     let status = wait(&mut child, timeout);
-    let [stdout, stderr] = [stdout, stderr].map(collect_output);
+    let [stdout, stderr] = [&stdout, &stderr].map(collect_output);
     let status = status
         .with_context(|| format!("{shown}\n{}", steps::tail(&format!("{stdout}{stderr}"), 25)))?;
     Ok(Outcome {
@@ -156,7 +156,7 @@ fn read_in_background(mut pipe: impl Read + Send + 'static) -> Receiver<Vec<u8>>
 
 /// Returns the output of a program that has ended. A process that it left behind may hold the pipe
 /// open forever, so the wait is limited.
-fn collect_output(chunks: Receiver<Vec<u8>>) -> String {
+fn collect_output(chunks: &Receiver<Vec<u8>>) -> String {
     let deadline = Instant::now() + Duration::from_secs(30);
     let mut bytes = Vec::new();
     while let Ok(chunk) = chunks.recv_timeout(deadline.saturating_duration_since(Instant::now())) {

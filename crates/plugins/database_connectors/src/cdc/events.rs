@@ -473,6 +473,7 @@ fn is_partial(row: Option<&Row>) -> bool {
     row.is_some_and(|row| row.contains(&Raw::Absent))
 }
 
+/// Returns a time as `ts_ms`, `ts_us` and `ts_ns`.
 pub fn times(micros: i64) -> [Value; 3] {
     [micros.div_euclid(1000), micros, micros.saturating_mul(1000)].map(Value::Int64)
 }

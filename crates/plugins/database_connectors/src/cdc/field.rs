@@ -99,6 +99,7 @@ pub(super) enum BinaryMode {
     Hex,
 }
 
+/// Gives a schema the name of a logical type.
 pub fn named(schema: Schema, name: &str) -> Schema {
     schema
         .with_name(format!("io.debezium.{name}"))

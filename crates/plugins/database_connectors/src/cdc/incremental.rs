@@ -191,7 +191,7 @@ impl Incremental {
             ("pause-snapshot", _) => self.is_paused = !self.requests.is_empty(),
             ("resume-snapshot", _) => self.is_paused = false,
             ("log", _) => {
-                tracing::info!(target: LOG_TARGET, connector = name, "{}", data["message"])
+                tracing::info!(target: LOG_TARGET, connector = name, "{}", data["message"]);
             }
             _ => refuse(&format!("its type `{kind}` is unknown")),
         }

@@ -212,7 +212,7 @@ impl Reader {
         self.database.follow().await?;
         self.review_if_due().await?;
         self.beat().await?;
-        while let Some(signal) = self.signals.as_mut().and_then(SignalTopic::next) {
+        while let Some(signal) = self.signals.as_mut().and_then(SignalTopic::try_next) {
             self.incremental
                 .signal(&mut *self.database, &mut self.events, signal)
                 .await?;

@@ -428,6 +428,7 @@ fn modes(config: &Config, flavor: Flavor) -> Result<Modes, Finding> {
     Ok(modes)
 }
 
+/// Reads the value of a setting such as `field.name.adjustment.mode`.
 pub fn adjustment(word: &str) -> Adjustment {
     match word {
         "avro" => Adjustment::Underscore,

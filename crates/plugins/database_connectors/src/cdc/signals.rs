@@ -65,6 +65,7 @@ impl Signal {
 
 /// Where a connector's signals are in Kafka.
 #[derive(Clone)]
+#[allow(missing_debug_implementations, reason = "it can hold a login")]
 pub struct SignalChannel {
     config: Config,
     name: String,
@@ -98,6 +99,7 @@ type Received = (i32, i64, Signal);
 
 /// The signals in `signal.kafka.topic`. A task of its own reads them, so that changes go on while
 /// that cluster is away.
+#[allow(missing_debug_implementations, reason = "it can hold a login")]
 pub struct SignalTopic {
     received: mpsc::Receiver<Received>,
     handled: Positions,
@@ -124,7 +126,7 @@ impl SignalTopic {
     }
 
     /// Returns the next signal that has arrived. The offset covers it from now on.
-    pub fn next(&mut self) -> Option<Signal> {
+    pub fn try_next(&mut self) -> Option<Signal> {
         let (partition, offset, signal) = self.received.try_recv().ok()?;
         self.handled.insert(partition, offset + 1);
         Some(signal)

@@ -83,6 +83,7 @@ pub(super) struct Table {
     settings: Arc<Settings>,
 }
 
+/// Returns the schema of the field `transaction` of an event.
 pub fn transaction_block() -> Schema {
     let orders = ["total_order", "data_collection_order"].map(|name| (name, Schema::int64()));
     let fields = [("id", Schema::string())].into_iter().chain(orders);

@@ -141,7 +141,7 @@ impl Task {
                 ));
             }
             "log" => {
-                tracing::info!(target: LOG_TARGET, partition = %at, offset, "a tombstone is skipped")
+                tracing::info!(target: LOG_TARGET, partition = %at, offset, "a tombstone is skipped");
             }
             _ => {}
         }

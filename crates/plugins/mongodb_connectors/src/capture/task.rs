@@ -124,7 +124,7 @@ impl Task {
 
     async fn step(&mut self) -> Result<()> {
         if matches!(self.phase, Phase::Streaming(_))
-            && let Some(signal) = self.signals.as_mut().and_then(SignalTopic::next)
+            && let Some(signal) = self.signals.as_mut().and_then(SignalTopic::try_next)
         {
             let effect = self
                 .format

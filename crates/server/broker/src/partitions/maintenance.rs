@@ -27,7 +27,7 @@ pub(crate) fn spawn(node: &NodeContext, storage: &Arc<LogManager>) -> Vec<JoinHa
         tasks.extend(every(&node.host.threads, storage, delay, period, job));
     };
     every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |storage| {
-        storage.maintain(clock::now_ms())
+        storage.maintain(clock::now_ms());
     });
     every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |_| {
         telemetry::audit::flush();

@@ -20,7 +20,7 @@ pub(crate) fn bounds(scan: &Plan) -> Vec<Bound<'_>> {
 
 /// Returns bounds that hold whenever the condition is true.
 fn implied_bounds(condition: &Expr) -> Vec<Bound<'_>> {
-    let mut sides = condition.operands.iter().map(implied_bounds);
+    let sides = condition.operands.iter().map(implied_bounds);
     match condition.op {
         Op::And => sides.flatten().collect(),
         Op::Or => sides.reduce(either).unwrap_or_default(),

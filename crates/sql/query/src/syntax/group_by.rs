@@ -91,7 +91,7 @@ impl Parser<'_> {
                     sets = self.cross_product(&sets, &choices)?;
                 }
                 Expansion::Listed => {
-                    sets.append(&mut self.nested(|parser| parser.grouping_sets(keys))?)
+                    sets.append(&mut self.nested(|parser| parser.grouping_sets(keys))?);
                 }
             }
             self.check_set_count(sets.len())?;

@@ -126,7 +126,7 @@ fn blank_length(text: &str) -> Result<usize> {
             _ if depth > 0 => length += 1,
             [b' ' | b'\t'..=b'\r', ..] => length += 1,
             rest @ [b'-', b'-', ..] => {
-                length += count_leading(rest, |byte| !matches!(byte, b'\n' | b'\r'))
+                length += count_leading(rest, |byte| !matches!(byte, b'\n' | b'\r'));
             }
             _ => return Ok(length),
         }

@@ -313,7 +313,7 @@ fn parenthesis_spans(tokens: &[Token]) -> Vec<usize> {
         match (token.kind, token.text.as_str()) {
             (TokenKind::Punctuation, "(") => open.push(index),
             (TokenKind::Punctuation, ")") if let Some(start) = open.pop() => {
-                spans[start] = index - start
+                spans[start] = index - start;
             }
             _ => {}
         }

@@ -7,7 +7,7 @@ use super::{
         Source,
     },
 };
-use crate::{Result, Type, Value, error::fail};
+use crate::{Result, Type, Value};
 
 impl Parser<'_> {
     /// Reads `[WITH ...] body [ORDER BY ...] [LIMIT ...]`.

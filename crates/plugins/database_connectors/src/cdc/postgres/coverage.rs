@@ -183,7 +183,7 @@ impl Postgres {
             );
             match rows(self, &sql).await {
                 Ok(_) => {
-                    tracing::info!(target: LOG_TARGET, connector = self.settings.name, "{sql}")
+                    tracing::info!(target: LOG_TARGET, connector = self.settings.name, "{sql}");
                 }
                 Err(error) if error.is_retriable() => return Err(error),
                 Err(error) => self.settings.report.warn(format!(

@@ -190,7 +190,7 @@ impl Connector for SourceConnector {
                         return Ok(());
                     }
                     Err(error) => {
-                        tracing::warn!(target: LOG_TARGET, "the list of tables cannot be read: {error}")
+                        tracing::warn!(target: LOG_TARGET, "the list of tables cannot be read: {error}");
                     }
                 }
             }

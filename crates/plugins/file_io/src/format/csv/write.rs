@@ -5,14 +5,14 @@ use jiff::{SignedDuration, Timestamp, civil};
 use schema::data::{Schema, Value};
 use std::sync::Arc;
 
-pub struct CsvWriter {
+pub(crate) struct CsvWriter {
     schema: Option<Arc<Schema>>,
     /// The names in the header, once it is written.
     names: Option<Vec<Value>>,
 }
 
 impl CsvWriter {
-    pub fn new(schema: Option<Arc<Schema>>) -> Self {
+    pub(crate) fn new(schema: Option<Arc<Schema>>) -> Self {
         Self {
             schema,
             names: None,
