@@ -4,6 +4,8 @@ import { openBrowser } from "./browser.mjs";
 import { Client, eventually, outcome, startConsole } from "./platform.mjs";
 
 export const GREEN = "All parts are healthy.";
+/** A view needs about three seconds. The rest is room for a busy machine. */
+const MAX_WRONG_MS = 20_000;
 
 /**
  * Waits until a view is right after a fault, and returns how many milliseconds it was wrong.
@@ -17,6 +19,7 @@ export async function timeUntil(what, faultTime, isRight) {
     wrongFor = elapsed;
     return false;
   });
+  assert.ok(wrongFor < MAX_WRONG_MS, `it took ${wrongFor} ms until ${what}`);
   return wrongFor;
 }
 
