@@ -4,7 +4,7 @@ use crate::{Address, Config as ClientConfig, fake};
 use base::{NodeId, TopicId};
 use protocol::{
     ApiKey, ErrorCode, InitProducerIdResponse, Message as _, MetadataRequest, MetadataResponse,
-    ProduceRequest, ProduceResponse,
+    ProduceResponse,
     metadata::response::{
         MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
     },

@@ -31,7 +31,9 @@ fn main() {
                     ..Rules::default()
                 };
                 let judge = || {
-                    drop(black_box(validate::for_produce(&batch, &rules, 0)).expect("a good batch"));
+                    drop(
+                        black_box(validate::for_produce(&batch, &rules, 0)).expect("a good batch"),
+                    );
                 };
                 time_of(judge).as_secs_f64() * f64::from(1 << 30) / batch_len as f64
             };

@@ -325,7 +325,7 @@ fn dev_keeps_connectors_with_their_states_and_offsets() {
         if is_killed {
             dev.kill();
         } else {
-            assert_eq!(dev.stop(rustix::process::Signal::TERM).1, Some(0));
+            assert_eq!(dev.stop(rustix::process::Signal::TERM), Some(0));
         }
 
         text += "more\n";

@@ -451,7 +451,7 @@ fn an_idempotent_producer_asks_for_its_id_first() {
 #[test]
 fn errors_mean_what_they_mean() {
     use ErrorCode as E;
-    use Verdict::{Again, Behind, Delivered, Failed, NewEpoch, Split};
+    use Verdict::{AfterEarlier, Again, Delivered, Failed, NewEpoch, Split};
     for (code, numbered, oldest, expected) in [
         (E::NOT_LEADER_OR_FOLLOWER, true, true, Again { pause: true }),
         (
@@ -461,7 +461,7 @@ fn errors_mean_what_they_mean() {
             Again { pause: true },
         ),
         (E::DUPLICATE_SEQUENCE_NUMBER, true, true, Delivered),
-        (E::OUT_OF_ORDER_SEQUENCE_NUMBER, true, false, Behind),
+        (E::OUT_OF_ORDER_SEQUENCE_NUMBER, true, false, AfterEarlier),
         (E::OUT_OF_ORDER_SEQUENCE_NUMBER, true, true, NewEpoch),
         (E::OUT_OF_ORDER_SEQUENCE_NUMBER, false, true, Failed),
         (E::UNKNOWN_PRODUCER_ID, true, true, NewEpoch),

@@ -223,14 +223,10 @@ impl<'a> Encoder<'a> {
                 *buffer = base64(token)?;
                 Some(Encoded::Bytes(buffer))
             }
-            (Type::Scalar(Scalar::Bool), Token::Boolean(flag)) => {
-                Some(varint((*flag).into()))
-            }
+            (Type::Scalar(Scalar::Bool), Token::Boolean(flag)) => Some(varint((*flag).into())),
             (Type::Scalar(scalar), Token::Number(text)) => number(scalar, text),
             (Type::Scalar(scalar), Token::String(text)) => number(scalar, text),
-            (Type::Enum(index), Token::Null) if is_null_value(self.file, index) => {
-                Some(varint(0))
-            }
+            (Type::Enum(index), Token::Null) if is_null_value(self.file, index) => Some(varint(0)),
             (Type::Enum(_), Token::Number(text)) => number(Scalar::Int32, text),
             (Type::Enum(index), _) => {
                 let found = &self.file.enums[index];

@@ -306,7 +306,8 @@ impl Paging {
                     notice = Some(SAME_PAGE);
                 }
                 _ => {
-                    notice = (page.lacks_cursor && from.offset == self.initial).then_some(NO_CURSOR);
+                    notice =
+                        (page.lacks_cursor && from.offset == self.initial).then_some(NO_CURSOR);
                 }
             }
         }
