@@ -374,12 +374,13 @@ fn report(
     measurement: &Measurement,
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
+    output::describe(output.format, measurement)?;
+
     // The note belongs to the figures. A run that fails without any prints only its error.
     if let Some(text) = build_note::unoptimised() {
         note!("{text}");
     }
 
-    output::describe(output.format, measurement)?;
     Failure::of_signal(interrupt)
 }
 
