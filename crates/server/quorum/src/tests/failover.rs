@@ -133,8 +133,10 @@ async fn a_suspected_leader_is_replaced_only_if_its_heartbeats_stop() {
     sleep(Duration::from_secs(5)).await;
     assert_eq!(cluster.leader(&all).await, leader);
 
+    // Just over three heartbeats. After a second, openraft's own election timer is due as well.
+    // It fires at a random moment that no seed controls, and can then split the vote.
     cluster.members.lock().frozen.insert(NodeId(leader));
-    sleep(1600 * MILLISECOND).await;
+    sleep(755 * MILLISECOND).await;
     suspect();
     timeout(400 * MILLISECOND, cluster.commit(&left, vec![topic(2)]))
         .await
