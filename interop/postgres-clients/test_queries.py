@@ -24,6 +24,7 @@ from suitekit.seeds import SEED
 COUNT = int(os.environ.get("QUERIES", "6000"))
 ZONES = ["UTC", "America/New_York", "Asia/Kolkata"]
 NOT_SUPPORTED = b"0A000"
+TOO_MANY_ROWS = b"21000"
 
 
 @dataclass
@@ -79,6 +80,15 @@ def outcome(connection: psycopg.Connection, query: str) -> Outcome:
     )
 
 
+def has_failed_on_own_subquery(query: str, theirs: Outcome) -> bool:
+    """Whether PostgreSQL blames a subquery that the query does not have.
+
+    It can plan a global MIN or MAX as a subquery with LIMIT 1, which fails under WITH TIES.
+    Such a query has one row, so ONLY means the same.
+    """
+    return theirs.code == TOO_MANY_ROWS and "WITH TIES" in query and query.count("SELECT") == 1
+
+
 def describe(own: Outcome, other: Outcome) -> str:
     if own.code:
         return f"{own.code} {own.message} at {own.position}"
@@ -108,6 +118,8 @@ class Queries(unittest.TestCase):
                 for connection in connections():
                     connection.execute(f"SET TIME ZONE '{zone}'; SET statement_timeout = '30s'")
             ours, theirs = (outcome(connection, query) for connection in connections())
+            if has_failed_on_own_subquery(query, theirs):
+                theirs = outcome(connections()[1], query.replace("WITH TIES", "ONLY"))
             if ours == theirs and (not with_positions or ours.position == theirs.position):
                 counts["errors" if ours.code else "with rows" if ours.rows else "empty"] += 1
             elif ours.code == NOT_SUPPORTED and any(
