@@ -15,9 +15,13 @@ fn run(arguments: &[&str]) -> (bool, String) {
 
 #[test]
 fn clusters_lose_nothing_whatever_fails() {
-    let first: u64 = std::env::var("MAINSTEM_TEST_SEED")
-        .map_or(0, |seed| seed.parse().expect("a seed is a number"));
-    let seeds = format!("{first}..{}", first + 96);
+    // The long series takes minutes, so it belongs to `.ci/run --all`, which names a seed.
+    let (first, count): (u64, u64) = match std::env::var("MAINSTEM_TEST_SEED") {
+        Ok(seed) => (seed.parse().expect("a seed is a number"), 96),
+        Err(_) => (0, 32),
+    };
+    let seeds = format!("{first}..{}", first + count);
+
     let (is_kept, output) = run(&["--seeds", &seeds]);
     println!("{output}");
     assert!(is_kept);
