@@ -18,7 +18,8 @@ use std::process::ExitCode;
 const USAGE: &str = "\
 cargo xtask COMMAND
 
-  verify                 format, tidy, generated code, licences, lints and documentation: run it before every push
+  verify                 format, tidy, generated code, licences and lints: run it before every push
+  check-rustdoc          build the documentation of all crates, with warnings denied
   check-systems          type-check the product for macOS and Windows
   codegen [--check]      write the Rust made from the schema files, or prove that it is fresh
   unify [--check]        write the list of features that all test builds share, or prove that it is complete
@@ -94,6 +95,7 @@ fn run(arguments: &[String]) -> Result<()> {
         "tidy" => tidy::run(),
         "unify" => unify::run(check_flag(rest)?),
         "dist" => dist::run(rest),
+        "check-rustdoc" => verify::documentation(),
         "check-systems" => harness::cross::check(),
         "shared-tests" => interop::shared_tests(),
         "docs" => docs::run(),

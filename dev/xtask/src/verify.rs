@@ -15,7 +15,7 @@ pub(crate) fn run() -> Result<()> {
         ("lints of scripts", lint_scripts::run),
         ("dependencies", deny),
         ("unified features", || unify::run(true)),
-        // `unify` gives the dependencies the same features in these four steps, so they are checked
+        // `unify` gives the dependencies the same features in these three steps, so they are checked
         // once.
         ("lints", || {
             clippy(&["--workspace", "--all-targets", "--all-features"])
@@ -30,7 +30,6 @@ pub(crate) fn run() -> Result<()> {
                 "-pmainstem-unify",
             ])
         }),
-        ("documentation", documentation),
         ("fuzz targets", fuzz_targets),
     ])?;
     println!("verify: passed");
@@ -50,7 +49,8 @@ fn clippy(arguments: &[&str]) -> Result<()> {
     steps::run(cargo.args(["--", "-D", "warnings"]))
 }
 
-fn documentation() -> Result<()> {
+/// Builds the documentation of all crates, with warnings denied.
+pub(crate) fn documentation() -> Result<()> {
     let doc = [
         "doc",
         "--workspace",
