@@ -19,6 +19,7 @@ const USAGE: &str = "\
 cargo xtask COMMAND
 
   verify                 format, tidy, generated code, licences and lints: run it before every push
+  check-features         lint the builds without default features
   check-rustdoc          build the documentation of all crates, with warnings denied
   check-systems          type-check the product for macOS and Windows
   codegen [--check]      write the Rust made from the schema files, or prove that it is fresh
@@ -95,6 +96,7 @@ fn run(arguments: &[String]) -> Result<()> {
         "tidy" => tidy::run(),
         "unify" => unify::run(check_flag(rest)?),
         "dist" => dist::run(rest),
+        "check-features" => verify::features(),
         "check-rustdoc" => verify::documentation(),
         "check-systems" => harness::cross::check(),
         "shared-tests" => interop::shared_tests(),

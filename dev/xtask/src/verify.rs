@@ -15,11 +15,19 @@ pub(crate) fn run() -> Result<()> {
         ("lints of scripts", lint_scripts::run),
         ("dependencies", deny),
         ("unified features", || unify::run(true)),
-        // `unify` gives the dependencies the same features in these three steps, so they are checked
-        // once.
         ("lints", || {
             clippy(&["--workspace", "--all-targets", "--all-features"])
         }),
+        ("fuzz targets", fuzz_targets),
+    ])?;
+    println!("verify: passed");
+    Ok(())
+}
+
+/// Lints the builds without default features. `unify` keeps the features of the dependencies the
+/// same, so that those are not checked again.
+pub(crate) fn features() -> Result<()> {
+    steps::all(&[
         ("lints without default features", || {
             clippy(&["--no-default-features", "-pmainstem", "-pmainstem-unify"])
         }),
@@ -30,10 +38,7 @@ pub(crate) fn run() -> Result<()> {
                 "-pmainstem-unify",
             ])
         }),
-        ("fuzz targets", fuzz_targets),
-    ])?;
-    println!("verify: passed");
-    Ok(())
+    ])
 }
 
 fn format() -> Result<()> {
