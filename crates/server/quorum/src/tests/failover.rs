@@ -133,8 +133,8 @@ async fn a_suspected_leader_is_replaced_only_if_its_heartbeats_stop() {
     sleep(Duration::from_secs(5)).await;
     assert_eq!(cluster.leader(&all).await, leader);
 
-    // Just over three heartbeats. After a second, openraft's own election timer is due as well.
-    // It fires at a random moment that no seed controls, and can then split the vote.
+    // Just over three heartbeats. A suspicion drops the lease, so after a longer silence openraft's
+    // own election timer is due too. No seed controls that timer, and it can split the vote.
     cluster.members.lock().frozen.insert(NodeId(leader));
     sleep(755 * MILLISECOND).await;
     suspect();
