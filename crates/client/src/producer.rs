@@ -362,8 +362,24 @@ impl Producer {
 impl Drop for Producer {
     fn drop(&mut self) {
         let limit = self.shared.cluster.config().request_timeout.min(FOREVER);
-        self.shared.lock().close(Instant::now() + limit);
+        let (has_undelivered, bytes) = {
+            let mut accumulator = self.shared.lock();
+            let pending = (!accumulator.is_idle(), accumulator.stats().buffered);
+            accumulator.close(Instant::now() + limit);
+            pending
+        };
         self.shared.wake.notify_one();
+
+        // Dropping is the usual way to give up a transaction or the work of a group member.
+        let is_repeated_by_others =
+            self.shared.config.transactional_id.is_some() || self.shared.session().is_some();
+        if has_undelivered && !is_repeated_by_others {
+            tracing::warn!(
+                bytes,
+                "a producer was dropped with undelivered records, which may be lost; await \
+                 `flush` or `close` first"
+            );
+        }
     }
 }
 

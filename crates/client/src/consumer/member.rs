@@ -136,6 +136,8 @@ pub(super) struct Member {
     requested: Option<OpenRequest>,
     refresh: RefreshClock,
     refreshing: bool,
+    /// The subscribed topics that were reported as missing.
+    missing_topics: Vec<Arc<str>>,
     /// How often in a row a topic was missing, and when to look for it again.
     misses: u32,
     look_again_at: Option<Instant>,
@@ -184,6 +186,7 @@ impl Member {
             jobs: JoinSet::new(),
             requested: None,
             refreshing: false,
+            missing_topics: Vec::new(),
             misses: 0,
             look_again_at: None,
         }
@@ -434,7 +437,30 @@ impl Member {
         }
     }
 
+    /// Warns once of each subscribed topic that does not exist, because its name may be mistyped.
+    fn warn_of_missing_topics(&mut self, responses: &[TopicAnswer]) {
+        let TopicSelection::Topics(subscribed) = &self.reads else {
+            return;
+        };
+        for (topic, response) in responses {
+            let is_missing = matches!(response, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+            if response.is_ok() {
+                self.missing_topics.retain(|missing| missing != topic);
+            } else if is_missing
+                && subscribed.contains(topic)
+                && !self.missing_topics.contains(topic)
+            {
+                self.missing_topics.push(topic.clone());
+                tracing::warn!(
+                    group = %self.coordinator.terms().group, %topic,
+                    "the subscribed topic does not exist yet; check its name if no records come"
+                );
+            }
+        }
+    }
+
     fn take_topics(&mut self, now: Instant, responses: &[TopicAnswer]) {
+        self.warn_of_missing_topics(responses);
         match &mut self.membership {
             // The responses themselves count: the client may have begun anew since, and know no
             // topic.
