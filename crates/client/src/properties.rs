@@ -22,6 +22,7 @@
 //!
 //! Values have Kafka's form: times in milliseconds, sizes in bytes, lists with commas. Files that a
 //! setting names, such as certificates, are read by [`Cluster::connect`](crate::Cluster::connect).
+mod clients;
 mod policy;
 
 use crate::{
@@ -31,9 +32,12 @@ use crate::{
 };
 use ::config::policy::{Notice, Policy};
 use base::{ColdSort, CollectOrdered};
+pub use clients::CreateError;
 pub use policy::{admin_policy, consumer_policy, producer_policy, share_consumer_policy};
 use std::{collections::BTreeMap, fmt};
 pub use transport::settings::{Error, oauth_locations};
+
+const AUTO_OFFSET_STORE: &str = "enable.auto.offset.store";
 
 /// Settings as text, by the names that Kafka's Java clients and librdkafka use.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -200,6 +204,11 @@ impl Properties {
         Ok(warnings)
     }
 
+    fn stores_offsets_manually(&self) -> bool {
+        self.get(AUTO_OFFSET_STORE)
+            .is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
+    }
+
     fn check_consumer(&self, consumer: &consumer::Config) -> Result<(), Error> {
         if consumer.group_protocol == consumer::GroupProtocol::Consumer {
             let of_broker = [
@@ -235,14 +244,14 @@ impl Properties {
             return conflict("heartbeat.interval.ms", "session.timeout.ms", reason);
         }
 
-        let stores_by_hand = self
-            .get("enable.auto.offset.store")
-            .is_some_and(|value| value.trim().eq_ignore_ascii_case("false"));
-        if stores_by_hand && consumer.group_id.is_some() && consumer.auto_commit_interval.is_some()
+        if self.stores_offsets_manually()
+            && consumer.group_id.is_some()
+            && consumer.auto_commit_interval.is_some()
         {
             let reason = "automatic commits include all records of earlier polls; set \
-                 `enable.auto.commit=false` and commit offsets in your program";
-            return conflict("enable.auto.offset.store", "enable.auto.commit", reason);
+                 `enable.auto.commit=false` and commit offsets in your program, or create the \
+                 consumer with `Properties::consumer`";
+            return conflict(AUTO_OFFSET_STORE, "enable.auto.commit", reason);
         }
         Ok(())
     }

@@ -5,6 +5,7 @@
 use super::{
     Config,
     batch::{FetchedBatch, open, position_after},
+    committer::Offsets,
     fetcher::{EpochRequest, Event, Fetcher, Target},
     group::{Group, GroupDone},
     idle::IdleFetches,
@@ -42,6 +43,8 @@ pub(super) struct State {
     pub(super) errors: VecDeque<Error>,
     /// Whether a position that is not in the log is an error, whatever `auto.offset.reset` says.
     pub(super) reports_gaps: bool,
+    /// What commits send in place of the positions, if the program stores offsets itself.
+    pub(super) stored: Option<Offsets>,
     pub(super) stats: Stats,
     pub(super) refresh: RefreshClock,
     /// Batches whose records are returned one by one, at most one for each partition.
@@ -114,6 +117,7 @@ impl State {
             unreadable: UnreadableBatches::default(),
             errors: VecDeque::new(),
             reports_gaps: false,
+            stored: None,
             stats: Stats::default(),
             refreshing: false,
             paused_at: None,
@@ -169,6 +173,9 @@ impl State {
     pub(super) fn forget(&mut self, at: &TopicPartition) {
         self.drop_fetched(at);
         self.unreadable.forget(at);
+        if let Some(stored) = &mut self.stored {
+            stored.remove(at);
+        }
     }
 
     fn drop_fetched(&mut self, at: &TopicPartition) {

@@ -58,6 +58,9 @@ impl State {
     fn consumed(&self) -> Offsets {
         let metadata = self.cluster.metadata();
         let consumed = |at: &TopicPartition| {
+            if let Some(stored) = &self.stored {
+                return Some((at.clone(), stored.get(at)?.clone()));
+            }
             let Position {
                 offset,
                 leader_epoch,
@@ -97,6 +100,10 @@ impl State {
     }
 
     pub(in crate::consumer) fn commit(&mut self, offsets: Offsets) -> Result<Commit, Error> {
+        // Otherwise the next automatic commit would take these offsets back.
+        if let Some(stored) = &mut self.stored {
+            stored.extend(offsets.clone());
+        }
         self.commit_unless(offsets, &[])
     }
 
@@ -291,6 +298,9 @@ impl State {
             }
             if let Some(committed) = found.get(&at) {
                 self.seek_from(&at, number, position_of(committed));
+                if let Some(stored) = &mut self.stored {
+                    stored.insert(at.clone(), committed.clone());
+                }
                 if let Some(group) = self.group.as_ref().filter(|group| group.is_subscribed) {
                     group.order.learn(now, at, committed.clone());
                 }
