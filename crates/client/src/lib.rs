@@ -63,6 +63,7 @@ mod retry;
 pub mod share;
 mod silence;
 mod staleness;
+mod trace;
 
 pub use self::config::{Config, Recovery};
 pub use admin::Admin;
@@ -84,6 +85,7 @@ pub use properties::Properties;
 pub use protocol;
 pub use protocol::ErrorCode;
 pub use share::ShareConsumer;
+pub use trace::TraceContext;
 pub use transport::{Address, Backoff, InvalidAddress, OfferedApi, Sasl, Tls, sasl, tls};
 pub(crate) use transport::{Chain, FOREVER, settings::table as setting};
 /// The types of fields in the messages of [`protocol`].

@@ -32,7 +32,7 @@ mod transactions;
 pub(crate) use self::config::SETTINGS;
 pub use self::config::{Acks, Config};
 use crate::{
-    Cluster, Error, FOREVER, OnUnknownTopic, Partitioner, PartitionerInput,
+    Cluster, Error, FOREVER, OnUnknownTopic, Partitioner, PartitionerInput, TraceContext,
     future::{BoxFuture, boxed},
     group::Session,
 };
@@ -123,6 +123,15 @@ impl Producer {
     /// It waits for the metadata of the topic, and for memory if [`Config::buffer_memory`] is used
     /// up, at most for [`Config::max_block`]. If this call is dropped, the record is not sent.
     pub async fn send(&self, record: Record<'_>) -> Result<Delivery, Error> {
+        let trace = TraceContext::current();
+        let with_trace = trace
+            .as_ref()
+            .and_then(|trace| trace.added_to(record.headers));
+        let record = Record {
+            headers: with_trace.as_deref().unwrap_or(record.headers),
+            ..record
+        };
+
         let mut addressed = addressed(&record);
         let mut waited = Duration::ZERO;
 

@@ -3,11 +3,12 @@
 //! The position moves with each record, so offsets can be committed in the middle of a batch. The
 //! rest of a batch is kept here, and a poll returns it.
 use super::{Consumer, FetchedBatch, Position, TimestampType, WaitCondition, state::State};
-use crate::{Error, TopicPartition};
+use crate::{Error, TopicPartition, TraceContext};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream::unfold};
 use records::{Cursor, Header, Record, Records};
 use std::time::Duration;
+use tracing::Instrument as _;
 
 /// A record that owns its memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +41,30 @@ pub struct ConsumedHeader {
 }
 
 impl ConsumedRecord {
+    /// Returns the value of the last header with this name.
+    pub fn header(&self, name: &str) -> Option<&[u8]> {
+        let header = self
+            .headers
+            .iter()
+            .rfind(|header| header.key == name.as_bytes())?;
+        header.value.as_deref()
+    }
+
+    /// Runs the work on this record in a span of `tracing`, and in the record's
+    /// [trace](TraceContext::scope). The span names the record, its trace and its parent span.
+    pub fn traced<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        let trace = TraceContext::from_headers(|name| self.header(name));
+        let span = tracing::info_span!(
+            "process",
+            messaging.destination.name = &*self.at.topic,
+            messaging.destination.partition.id = self.at.partition,
+            messaging.kafka.offset = self.offset,
+            trace_id = trace.as_ref().map(TraceContext::trace_id),
+            parent_span_id = trace.as_ref().map(TraceContext::parent_span_id),
+        );
+        TraceContext::scope(trace, work.instrument(span))
+    }
+
     fn new(batch: &FetchedBatch, record: &Record<'_>) -> Self {
         let records = &batch.records;
         let share = |part: &[u8]| records.share(part);
