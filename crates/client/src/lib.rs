@@ -42,6 +42,7 @@
 #![warn(unnameable_types)]
 
 pub mod admin;
+pub mod attempts;
 mod cluster;
 mod config;
 mod connection;
@@ -67,6 +68,7 @@ mod trace;
 
 pub use self::config::{Config, Recovery};
 pub use admin::Admin;
+pub use attempts::{BoxError, Unavailable};
 pub use base::{
     ByteCount, InvalidTopicId, LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicId,
 };

@@ -153,6 +153,10 @@ impl Group {
         self.commits_under_way > 0
     }
 
+    pub(super) fn has_listener(&self) -> bool {
+        self.listener.is_some()
+    }
+
     pub(super) fn listen(&mut self, listener: Listener) {
         self.listener = Some(listener);
     }

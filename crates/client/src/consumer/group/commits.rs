@@ -116,6 +116,11 @@ impl State {
         {
             return Commit::default();
         }
+        self.commit_changed()
+    }
+
+    /// Commits the offsets that the group does not have yet. Without a group, it does nothing.
+    pub(in crate::consumer) fn commit_changed(&mut self) -> Commit {
         self.commit_unless(self.consumed_since(Instant::now()), GONE)
             .unwrap_or_default()
     }
