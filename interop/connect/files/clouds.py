@@ -56,6 +56,14 @@ def policy(**statement: object) -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", **statement}]})
 
 
+def sts_response(keys: Settings) -> str:
+    xml = "".join(f"<{name}>{value}</{name}>" for name, value in keys.items())
+    action = "AssumeRoleWithWebIdentity"
+    for element in ("Credentials", f"{action}Result", f"{action}Response"):
+        xml = f"<{element}>{xml}</{element}>"
+    return xml
+
+
 class Clouds:
     """A bucket that only a role may use, a user who may only assume that role, and the services that issue credentials."""
 
@@ -140,6 +148,7 @@ class Clouds:
     def login(self, request: Request) -> tuple[bool, object]:
         header, form = request.headers.get, request.form.get
         keys = self.session | {
+            "Code": "Success",
             "Token": self.session["SessionToken"],
             "Expiration": after(self.lifetime_s),
         }
@@ -150,10 +159,7 @@ class Clouds:
             "/latest/meta-data/iam/security-credentials/": (has_session, "writer"),
             "/latest/meta-data/iam/security-credentials/writer": (has_session, keys),
             "/container": (header("Authorization") == POD_TOKEN, keys),
-            "/sts": (
-                form("WebIdentityToken") == POD_TOKEN,
-                "".join(f"<{k}>{v}</{k}>" for k, v in keys.items()),
-            ),
+            "/sts/": (form("WebIdentityToken") == POD_TOKEN, sts_response(keys)),
             "/computeMetadata/v1/instance/service-accounts/default/token": (
                 header("Metadata-Flavor") == "Google",
                 token,

@@ -2,9 +2,11 @@
 
 mod chain;
 mod profiles;
+mod remote;
 mod signer;
 mod source;
 
+pub use remote::{RemoteSigner, RequestHead};
 pub use signer::Signer;
 
 use crate::{
@@ -71,7 +73,21 @@ pub struct Role {
 impl Config {
     /// Creates the client of a bucket. It sends no request yet.
     pub fn open(&self, name: &str, environment: Environment<'_>) -> Result<Bucket> {
-        Bucket::new(format!("s3://{name}"), self.backend(name, environment))
+        Bucket::new(
+            format!("s3://{name}"),
+            self.backend(name, environment, None),
+        )
+    }
+
+    /// Like [`Config::open`], with a signer in place of the login.
+    pub fn open_with_signer(&self, name: &str, signer: Arc<dyn RemoteSigner>) -> Result<Bucket> {
+        let anonymous = Self {
+            providers: vec![Provider::Anonymous],
+            role: None,
+            ..self.clone()
+        };
+        let backend = anonymous.backend(name, &|_| None, Some(signer));
+        Bucket::new(format!("s3://{name}"), backend)
     }
 
     /// Returns what this configuration uses of the machine.
@@ -117,7 +133,12 @@ impl Config {
         endpoint.replacen("://", &host, 1)
     }
 
-    fn backend(&self, name: &str, environment: Environment<'_>) -> Result<Arc<dyn Backend>> {
+    fn backend(
+        &self,
+        name: &str,
+        environment: Environment<'_>,
+        signer: Option<Arc<dyn RemoteSigner>>,
+    ) -> Result<Arc<dyn Backend>> {
         let refused = |error: object_store::Error| Error::refused(error.to_string());
         if !self
             .region
@@ -148,6 +169,9 @@ impl Config {
                 .with_secret_access_key(""),
         };
 
+        if let Some(signer) = signer {
+            builder = builder.with_http_connector(remote::Connector(signer));
+        }
         if let Some(url) = &self.connection.endpoint {
             builder = builder.with_endpoint(self.bucket_url(url, name));
         }

@@ -40,6 +40,11 @@ impl Error {
         Self::new(ErrorKind::Refused, message.into())
     }
 
+    /// Returns an error of the kind [`ErrorKind::Unavailable`].
+    pub fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Unavailable, message.into())
+    }
+
     /// Puts `context` before the message.
     pub(crate) fn within(self, context: &str) -> Self {
         Self::new(self.kind, format!("{context}: {self}"))

@@ -25,6 +25,7 @@ mod guard;
 mod listing;
 mod login;
 mod objects;
+mod providers;
 mod retries;
 mod store;
 mod usage;

@@ -6,7 +6,7 @@ use crate::{
 };
 use serde_json::Value;
 use std::{fs::File, io::Read, time::Duration};
-use transport::http::{self, Client, Method, Request, Url};
+use transport::http::{self, Client, Method, Request, Response, Url};
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
@@ -27,22 +27,30 @@ pub(crate) fn request(client: &Client, method: Method, url: &str) -> Result<Requ
 
 /// Returns the body of a successful response.
 pub(crate) async fn send(request: Request) -> Result<String> {
-    let kind = |is_outage| {
-        if is_outage {
-            ErrorKind::Unavailable
-        } else {
-            ErrorKind::Refused
-        }
-    };
+    body_of(&exchange(request).await?)
+}
 
-    let response = request.send().await.map_err(|error| {
+fn kind(is_outage: bool) -> ErrorKind {
+    if is_outage {
+        ErrorKind::Unavailable
+    } else {
+        ErrorKind::Refused
+    }
+}
+
+/// Returns the response, whatever its status.
+pub(crate) async fn exchange(request: Request) -> Result<Response> {
+    request.send().await.map_err(|error| {
         use http::ErrorKind::{Connect, NoResponse, Timeout};
         Error::new(
             kind(matches!(error.kind(), Connect | NoResponse | Timeout)),
             error.to_string(),
         )
-    })?;
+    })
+}
 
+/// Fails with the service's reason unless the response is a success.
+pub(crate) fn body_of(response: &Response) -> Result<String> {
     let status = response.status.as_u16();
     let text = response.text();
     if response.status.is_success() {

@@ -117,6 +117,8 @@ pub const ICEBERG: Names = Names {
 pub struct Settings {
     pub endpoint: Option<String>,
     config: aws::Config,
+    /// Takes the place of the login.
+    pub signer: Option<Arc<dyn aws::RemoteSigner>>,
     pub part_size: usize,
     pub has_conditional_writes: bool,
     /// Options of the client, by the names that it gives them.
@@ -249,6 +251,7 @@ impl Settings {
                 sts_endpoint: endpoint(config, &[names.role[3]])?,
                 encryption: Vec::new(),
             },
+            signer: None,
             part_size: DEFAULT_PART_SIZE,
             has_conditional_writes: true,
             encryption: Vec::new(),
@@ -265,10 +268,11 @@ impl Settings {
     }
 
     pub(super) fn connect(&self, name: &str) -> Result<Arc<dyn Store>> {
-        let mut store = Objects::new(
-            self.config().open(name, &process_environment)?,
-            self.part_size,
-        );
+        let bucket = match &self.signer {
+            Some(signer) => self.config().open_with_signer(name, signer.clone())?,
+            None => self.config().open(name, &process_environment)?,
+        };
+        let mut store = Objects::new(bucket, self.part_size);
         store.has_conditional_writes = self.has_conditional_writes;
         Ok(Arc::new(store))
     }

@@ -2,22 +2,34 @@
 
 use super::{Config, Role};
 use crate::{
-    Environment, Error, ErrorKind, Pending, Result,
+    Environment, Error, Pending, Result,
     error::element,
-    login::{expiry_ms, header_text, json, local_client, read_file, request, send},
+    login::{expiry_ms, header_text, local_client, request, send},
+    providers::ProviderHost,
 };
 use object_store::{
     CredentialProvider,
     aws::{AwsAuthorizer, AwsCredential},
     client::HttpRequest,
 };
+use reqsign_aws_v4::{
+    AssumeRoleWithWebIdentityCredentialProvider, ECSCredentialProvider, IMDSv2CredentialProvider,
+};
+use reqsign_core::ProvideCredential;
 use std::{fmt, sync::Arc};
 use transport::{
     http::{Client, Method, url::form_encode},
     oauth::{AccessToken, TokenCache},
 };
 
-type Credentials = AccessToken<Arc<AwsCredential>>;
+const SESSION_NAME: &str = "mainstem";
+const NEVER_MS: i64 = i64::MAX / 2;
+
+#[derive(Clone)]
+pub(super) struct Credentials {
+    pub(super) keys: Arc<AwsCredential>,
+    pub(super) expires_ms: i64,
+}
 
 pub(super) enum Source {
     Keys {
@@ -45,7 +57,7 @@ pub(super) struct Login {
     client: Client,
     sts_url: String,
     sts_region: String,
-    cache: TokenCache<Arc<AwsCredential>, Error>,
+    cache: TokenCache<Credentials, Error>,
 }
 
 impl Login {
@@ -81,81 +93,100 @@ impl Login {
         }
     }
 
+    /// Returns credentials that are valid now.
+    pub(super) async fn current(&self) -> Result<Credentials> {
+        let fetch = async {
+            let credentials = self.fetch(&self.source).await?;
+            let expires_ms = credentials.expires_ms;
+            Ok(AccessToken::until(credentials, expires_ms))
+        };
+        self.cache.get(Box::pin(fetch)).await
+    }
+
     fn fetch<'a>(&'a self, source: &'a Source) -> Pending<'a, Result<Credentials>> {
         Box::pin(async move {
             match source {
                 Source::Keys { id, secret, token } => credentials(
                     [Some(id), Some(secret), token.as_ref()].map(|part| part.map(String::as_str)),
-                    i64::MAX / 2,
+                    NEVER_MS,
                 ),
                 Source::WebIdentity { token_file, role } => {
-                    let token = read_file(token_file)?;
-                    self.assume(
-                        role,
-                        vec![
-                            ("Action", "AssumeRoleWithWebIdentity"),
-                            ("WebIdentityToken", &token),
-                        ],
-                        None,
-                    )
-                    .await
+                    let session = role.session_name.as_deref().unwrap_or(SESSION_NAME);
+                    let provider = AssumeRoleWithWebIdentityCredentialProvider::new()
+                        .with_role_arn(&role.arn)
+                        .with_role_session_name(session.to_owned())
+                        .with_web_identity_token_file(token_file)
+                        .with_sts_endpoint(&self.sts_url);
+                    let failure = format!("cannot assume the role {}", role.arn);
+                    self.ask(provider, &failure).await
                 }
                 Source::AssumedRole(source, role) => {
-                    let caller = self.fetch(source).await?.value;
-                    let mut fields = vec![("Action", "AssumeRole")];
-                    fields.extend(role.external_id.as_deref().map(|id| ("ExternalId", id)));
-                    self.assume(role, fields, Some(&caller)).await
+                    let caller = self.fetch(source).await?.keys;
+                    self.assume(role, &caller).await
                 }
                 Source::Container {
                     url,
                     token,
                     token_file,
                 } => {
-                    let mut request = request(&local_client(), Method::GET, url)?;
-                    if let Some(token) = token_file
-                        .as_deref()
-                        .map(read_file)
-                        .transpose()?
-                        .or_else(|| token.clone())
-                    {
-                        request = request.header("Authorization", &token);
-                    }
-                    send(request)
+                    let provider = ECSCredentialProvider::new().with_endpoint(url);
+                    let provider = match (token_file, token) {
+                        (Some(file), _) => provider.with_auth_token_file(file),
+                        (None, Some(token)) => provider.with_auth_token(token),
+                        (None, None) => provider,
+                    };
+                    self.ask(provider, "cannot get the role of the container")
                         .await
-                        .and_then(|text| from_json(&text))
-                        .map_err(|error| error.within("cannot get the role of the container"))
                 }
-                Source::Instance { url } => instance(url).await.map_err(|error| {
-                    error.within("there are no keys, and the machine gives no role")
-                }),
+                Source::Instance { url } => {
+                    let provider = IMDSv2CredentialProvider::new()
+                        .with_endpoint(url)
+                        .with_imdsv1_fallback();
+                    self.ask(provider, "there are no keys, and the machine gives no role")
+                        .await
+                }
             }
         })
     }
 
-    async fn assume<'a>(
+    async fn ask(
         &self,
-        role: &'a Role,
-        mut fields: Vec<(&'a str, &'a str)>,
-        caller: Option<&AwsCredential>,
+        provider: impl ProvideCredential<Credential = reqsign_aws_v4::Credential>,
+        failure: &str,
     ) -> Result<Credentials> {
-        let session = role.session_name.as_deref().unwrap_or("mainstem");
-        fields.extend([
+        let host = ProviderHost::new(&self.client, local_client());
+        let found = host
+            .run(provider)
+            .await
+            .map_err(|error| error.within(failure))?;
+        credentials(
+            [
+                Some(found.access_key_id.as_str()),
+                Some(found.secret_access_key.as_str()),
+                found.session_token.as_deref(),
+            ],
+            found
+                .expires_in
+                .map_or(NEVER_MS, |time| time.as_second() * 1000),
+        )
+    }
+
+    /// The library's provider refuses an ARN without an account of AWS, as other stores have them.
+    async fn assume(&self, role: &Role, caller: &AwsCredential) -> Result<Credentials> {
+        let session = role.session_name.as_deref().unwrap_or(SESSION_NAME);
+        let mut fields = vec![
+            ("Action", "AssumeRole"),
             ("Version", "2011-06-15"),
-            ("RoleArn", &role.arn),
+            ("RoleArn", role.arn.as_str()),
             ("RoleSessionName", session),
-        ]);
+        ];
+        fields.extend(role.external_id.as_deref().map(|id| ("ExternalId", id)));
 
         let mut request = request(&self.client, Method::POST, &self.sts_url)?.form(&fields);
-        if let Some(caller) = caller {
-            let authorizer = AwsAuthorizer::new(caller, "sts", &self.sts_region);
-            for (name, value) in sign(
-                &authorizer,
-                Method::POST,
-                &self.sts_url,
-                &form_encode(&fields),
-            )? {
-                request = request.header(&name, &value);
-            }
+        let authorizer = AwsAuthorizer::new(caller, "sts", &self.sts_region);
+        let body = form_encode(&fields);
+        for (name, value) in sign(&authorizer, Method::POST, &self.sts_url, &body)? {
+            request = request.header(&name, &value);
         }
 
         let read = |xml: String| {
@@ -197,37 +228,6 @@ pub(super) fn sign(
         .collect())
 }
 
-/// Asks the instance metadata service, in its version 2 unless it has only version 1.
-async fn instance(url: &str) -> Result<Credentials> {
-    let client = local_client();
-    let session = request(&client, Method::PUT, &format!("{url}/latest/api/token"))?;
-    let token = match send(session.header("X-aws-ec2-metadata-token-ttl-seconds", "60")).await {
-        Err(error) if error.kind == ErrorKind::Refused => None,
-        token => Some(token?),
-    };
-    let get = |role: &str| {
-        let request = request(
-            &client,
-            Method::GET,
-            &format!("{url}/latest/meta-data/iam/security-credentials/{role}"),
-        )?;
-        Ok::<_, Error>(token.iter().fold(request, |request, token| {
-            request.header("X-aws-ec2-metadata-token", token.trim())
-        }))
-    };
-
-    let roles = send(get("")?).await?;
-    from_json(&send(get(roles.lines().next().unwrap_or_default())?).await?)
-}
-
-fn from_json(text: &str) -> Result<Credentials> {
-    let body = json(text);
-    credentials(
-        ["AccessKeyId", "SecretAccessKey", "Token"].map(|name| body[name].as_str()),
-        expiry_ms(body["Expiration"].as_str())?,
-    )
-}
-
 fn credentials([id, secret, token]: [Option<&str>; 3], expires_ms: i64) -> Result<Credentials> {
     let credential = AwsCredential {
         key_id: header_text("AccessKeyId", id)?,
@@ -236,7 +236,10 @@ fn credentials([id, secret, token]: [Option<&str>; 3], expires_ms: i64) -> Resul
             .map(|token| header_text("SessionToken", Some(token)))
             .transpose()?,
     };
-    Ok(AccessToken::until(Arc::new(credential), expires_ms))
+    Ok(Credentials {
+        keys: Arc::new(credential),
+        expires_ms,
+    })
 }
 
 impl CredentialProvider for Login {
@@ -247,12 +250,7 @@ impl CredentialProvider for Login {
         'a: 'b,
         Self: 'b,
     {
-        Box::pin(async {
-            self.cache
-                .get(self.fetch(&self.source))
-                .await
-                .map_err(Error::into_library)
-        })
+        Box::pin(async { Ok(self.current().await.map_err(Error::into_library)?.keys) })
     }
 }
 

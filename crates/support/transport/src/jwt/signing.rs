@@ -75,15 +75,21 @@ impl SigningKey {
         claims["exp"] = now.saturating_add_unsigned(lifetime.as_secs()).into();
         let header = URL_SAFE_NO_PAD.encode(r#"{"alg":"RS256","typ":"JWT"}"#);
         let message = format!("{header}.{}", URL_SAFE_NO_PAD.encode(claims.to_string()));
+        let signature = self.sign_bytes(message.as_bytes())?;
+        Ok(format!("{message}.{}", URL_SAFE_NO_PAD.encode(signature)))
+    }
+
+    /// Returns the signature of a message, with PKCS #1 v1.5 and SHA-256.
+    pub fn sign_bytes(&self, message: &[u8]) -> Result<Vec<u8>, KeyError> {
         let mut signature = vec![0; self.0.public().modulus_len()];
         // This padding takes no random bytes.
         let signed = self.0.sign(
             &RSA_PKCS1_SHA256,
             &SystemRandom::new(),
-            message.as_bytes(),
+            message,
             &mut signature,
         );
         signed.map_err(|_| KeyError::Inconsistent)?;
-        Ok(format!("{message}.{}", URL_SAFE_NO_PAD.encode(signature)))
+        Ok(signature)
     }
 }
