@@ -17,6 +17,7 @@ pub mod conformance;
 pub mod connector;
 mod error;
 pub mod loss;
+pub mod memory;
 pub mod payload;
 pub mod placeholder;
 pub mod plugin;

@@ -24,7 +24,8 @@ use crate::{
         dead_letters::{DeadLetter, DeadLetters},
         offsets::changes,
         source::{
-            self, EMPTY_POLL_BACKOFF, OVERHEAD, Source, header, not_sent, place,
+            self, EMPTY_POLL_BACKOFF, MAX_PREPARED_BYTES, OVERHEAD, Source, header, not_sent,
+            place,
             preparation::{self, Preparation},
         },
         task::{Command, Context, stop_requested},
@@ -443,6 +444,9 @@ impl Sender {
             Preparation::Dropped => None,
             Preparation::Refused(letter) => {
                 self.refused.extend(letter);
+                if self.refused.iter().map(DeadLetter::size).sum::<usize>() >= MAX_PREPARED_BYTES {
+                    self.send_dead_letters().await?;
+                }
                 None
             }
         };

@@ -14,11 +14,16 @@ use crate::{
 };
 use bytes::Bytes;
 use client::consumer::ConsumedRecord;
+use connect_api::memory;
 use schema::{
     KEY_SCHEMA_ID_HEADER, VALUE_SCHEMA_ID_HEADER,
     data::{Data, Text},
 };
 use std::ops::BitOr;
+
+/// Transformations may make a record this large, or [`MAX_GROWTH`] times as large as it was.
+const MAX_RECORD_MEMORY: usize = 128 << 20;
+const MAX_GROWTH: usize = 4;
 
 /// The transformations and converters of a task.
 pub(crate) struct Chain {
@@ -340,6 +345,11 @@ impl Chain {
 
     /// Applies the transformations. `None` if one of them dropped the record.
     pub(crate) fn transform(&mut self, mut record: Record) -> Result<Option<Record>, Failure> {
+        if self.steps.is_empty() {
+            return Ok(Some(record));
+        }
+
+        let limit = MAX_RECORD_MEMORY.max(MAX_GROWTH * memory::of_record(&record));
         for step in &mut self.steps {
             if let Some((predicate, expected)) = &step.predicate {
                 let holds = predicate
@@ -356,6 +366,7 @@ impl Chain {
             self.lost.extend(step.hidden.lost(&record, part));
             let transformation = &mut step.transformation;
             let applied = transformation.plugin.apply(record);
+            let applied = applied.and_then(|record| within_limit(record, limit));
             match applied.map_err(transformation.failed(Stage::Transformation))? {
                 Some(changed) => record = changed,
                 None => return Ok(None),
@@ -495,6 +506,17 @@ impl Chain {
             headers: headers.collect::<Result<_, Failure>>()?,
         })
     }
+}
+
+fn within_limit(record: Option<Record>, limit: usize) -> Result<Option<Record>> {
+    let size = record.as_ref().map_or(0, memory::of_record);
+    if size > limit {
+        return Err(crate::Error::new(format!(
+            "the record has grown to {size} bytes, and the limit is {limit}; let the \
+             transformations add less"
+        )));
+    }
+    Ok(record)
 }
 
 /// Returns the class of a converter and its settings. A connector that names a converter of its own

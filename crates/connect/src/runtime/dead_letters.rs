@@ -62,6 +62,16 @@ pub(crate) struct DeadLetter {
 }
 
 impl DeadLetter {
+    /// Returns the bytes of its key, value and headers.
+    pub(crate) fn size(&self) -> usize {
+        let headers = self.headers.iter().map(|(_, value)| value);
+        headers
+            .chain([&self.key, &self.value])
+            .flatten()
+            .map(Bytes::len)
+            .sum()
+    }
+
     /// Leaves out the largest part that is still there. Returns whether there was one.
     fn shorten(&mut self) -> bool {
         let is_context = |key: &Bytes| {

@@ -35,6 +35,9 @@ const MAX_CHECKED_RECORDS: usize = 100;
 /// How many records are named that cannot be processed.
 const MAX_ERRORS: usize = 10;
 
+/// A preview ends early when its records take so much memory.
+const MAX_PREVIEW_MEMORY: usize = 32 << 20;
+
 pub use PreviewResult as Previewed;
 
 /// The first records that a connector would move.
@@ -71,6 +74,7 @@ pub(crate) async fn preview(
     let is_source = lookup::connector(&shared.catalogue, settings)?.kind() == Kind::Source;
     let mut chain = Chain::new(&shared.catalogue, &shared.config, settings)?;
     let mut records = Vec::new();
+    let mut memory = 0;
     let guard = shared.authorizer.guard(settings)?;
     let mut take = |chain: &Chain, record: Option<Record>| {
         if let Some(record) = record {
@@ -78,13 +82,14 @@ pub(crate) async fn preview(
                 // A converter can register a schema for the topic.
                 guard.require(web::Operation::Write.on_topic(&*record.topic))?;
             }
+            memory += connect_api::memory::of_record(&record);
             records.push(if is_source {
                 sent(chain, &record)?
             } else {
                 shown(&record)
             });
         }
-        Ok(records.len() >= count)
+        Ok(records.len() >= count || memory >= MAX_PREVIEW_MEMORY)
     };
 
     let errors = if count > 0 {

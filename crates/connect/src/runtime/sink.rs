@@ -32,7 +32,7 @@ use client::{
     Consumer, TopicPartition,
     consumer::{ConsumedRecord, Event, FetchedBatch, Position, Start},
 };
-use connect_api::resets::OffsetResets;
+use connect_api::{memory, resets::OffsetResets};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     convert::Infallible,
@@ -59,9 +59,10 @@ const JOINS: &str = "its consumer group, which after a crash first waits until t
 
 /// What a record takes in memory beside its key and value.
 const OVERHEAD: usize = 100;
-/// A batch ends after so many bytes. Converted records need a multiple of that, which the budget
-/// does not count.
+/// A batch ends after so many bytes of the topic.
 const MAX_BATCH_BYTES: u64 = 16 << 20;
+/// It also ends when its records take so much memory, after converters and transformations.
+const MAX_BATCH_MEMORY: usize = 32 << 20;
 
 /// A record as it was read, with the memory of its batch.
 struct ConsumedEntry {
@@ -99,6 +100,8 @@ pub(crate) struct Sink {
     read: VecDeque<ConsumedEntry>,
     /// Records for the next call of the task.
     batch: Vec<SinkRecord>,
+    /// What they take beyond their bytes in the topic.
+    batch_memory: Option<Permit>,
     /// The same records as they were read. They may become dead letters.
     raw: Vec<ConsumedEntry>,
     /// Dead letters, which are sent when the task has taken the records around them. Until then,
@@ -145,6 +148,7 @@ impl Sink {
             max_batch_records,
             read,
             batch,
+            batch_memory: None,
             raw,
             refused,
             deferred: None,
@@ -415,6 +419,7 @@ impl Sink {
         }
 
         self.batch.clear();
+        self.batch_memory = None;
         self.raw.clear();
         for (at, offset) in reply.rewind {
             if matches!(&self.deferred, Some(Ok(Event::Lost(lost))) if lost.contains(&at)) {
@@ -431,11 +436,15 @@ impl Sink {
             .read
             .partition_point(|entry| bytes_up_to(&self.read, entry) < MAX_BATCH_BYTES);
         let count = fitting.min(self.max_batch_records);
-        let raw: Vec<_> = self.read.drain(..count).collect();
+        let mut used = 0;
+        let mut counted = 0;
 
         // Each batch names its topics again, because a user may have reset the list.
         let mut topics = BTreeSet::new();
-        for mut read in raw {
+        for _ in 0..count {
+            let Some(mut read) = self.read.pop_front_if(|_| used < MAX_BATCH_MEMORY) else {
+                break;
+            };
             let raw = &read.record;
             let looks_at = self.looks_at;
             let decoded = match read.decoded.take() {
@@ -453,6 +462,8 @@ impl Sink {
                         self.context.report_topic(&raw.at.topic);
                         topics.insert(raw.at.topic.clone());
                     }
+                    used += memory::of_record(&record);
+                    counted += size(raw);
                     self.batch.push(SinkRecord {
                         record,
                         at: raw.at.clone(),
@@ -464,6 +475,9 @@ impl Sink {
                 Err(failure) => self.reject(Some(raw), failure)?,
             }
         }
+
+        let growth = (used as u64).saturating_sub(counted);
+        self.batch_memory = Some(self.context.budget.take(growth));
         Ok(())
     }
 
@@ -689,9 +703,7 @@ fn add(
     batch: FetchedBatch,
 ) -> Result<(), client::Error> {
     let records = batch.into_records().collect::<Result<Vec<_>, _>>()?;
-    let length = |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, bytes::Bytes::len);
-    let size =
-        |record: &ConsumedRecord| (length(&record.key) + length(&record.value) + OVERHEAD) as u64;
+
     let memory = Arc::new(context.budget.take(records.iter().map(size).sum()));
     context.metrics.read.add(records.len() as u64);
 
@@ -706,6 +718,16 @@ fn add(
         }
     }));
     Ok(())
+}
+
+/// Returns the memory of a record that is not converted yet.
+fn size(record: &ConsumedRecord) -> u64 {
+    let length = |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, bytes::Bytes::len);
+    let headers = record.headers.iter();
+    let headers: usize = headers
+        .map(|it| size_of_val(it) + it.key.len() + length(&it.value))
+        .sum();
+    (length(&record.key) + length(&record.value) + headers + OVERHEAD) as u64
 }
 
 /// Does not count the first record, so that one of any size fits into a batch.
@@ -725,6 +747,7 @@ async fn read_ahead(
     (looks_at, count): (Parts, usize),
     deferred: &mut Option<Result<Event, client::Error>>,
 ) -> Infallible {
+    let mut used = 0;
     for place in 0..count {
         if place % DECODED_AT_ONCE == 0 {
             yield_now().await;
@@ -744,7 +767,7 @@ async fn read_ahead(
             }
         }
 
-        if bytes_up_to(read, &read[place]) >= MAX_BATCH_BYTES {
+        if bytes_up_to(read, &read[place]) >= MAX_BATCH_BYTES || used >= MAX_BATCH_MEMORY {
             break;
         }
         let entry = &mut read[place];
@@ -754,6 +777,7 @@ async fn read_ahead(
             };
             entry.decoded = Some(record.into());
         }
+        used += entry.decoded.as_deref().map_or(0, memory::of_record);
     }
     pending().await
 }

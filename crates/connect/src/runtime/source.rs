@@ -53,6 +53,10 @@ const MAX_UNCOMMITTED_POSITIONS: usize = 4000;
 /// What a record takes in memory beside its keys and values.
 pub(crate) const OVERHEAD: usize = 100;
 
+/// Converted records are sent when they have so many bytes, because transformations can make a poll
+/// many times larger.
+pub(crate) const MAX_PREPARED_BYTES: usize = 8 << 20;
+
 /// A source task before its start.
 pub(crate) struct Source {
     pub(crate) context: Context,
@@ -289,12 +293,9 @@ impl Sender {
         Ok(())
     }
 
-    async fn send_all(
-        &mut self,
-        records: Vec<SourceRecord>,
-        positions: SourceOffsets,
-    ) -> Result<()> {
-        let mut prepared = Vec::with_capacity(records.len());
+    /// Converts and sends the next records of a poll. The producer takes them only when it has room.
+    async fn send_part(&mut self, records: &mut std::vec::IntoIter<SourceRecord>) -> Result<()> {
+        let mut prepared = Vec::new();
         let mut size = 0;
         for SourceRecord {
             record,
@@ -305,13 +306,16 @@ impl Sender {
             let letters = self.dead_letters.as_ref();
             let from = (&partition, offset.as_ref());
             let done = preparation::prepare(&mut self.context, letters, record, from).await?;
-            let own = if let Preparation::Ready(record) = &done {
-                record.encoded.size()
-            } else {
-                0
-            };
-            size += OVERHEAD + own;
+            size += OVERHEAD
+                + match &done {
+                    Preparation::Ready(record) => record.encoded.size(),
+                    Preparation::Refused(Some(letter)) => letter.size(),
+                    Preparation::Refused(None) | Preparation::Dropped => 0,
+                };
             prepared.push((done, partition, offset));
+            if size >= MAX_PREPARED_BYTES {
+                break;
+            }
         }
 
         let memory = Arc::new(self.context.budget.take(size as u64));
@@ -336,6 +340,20 @@ impl Sender {
             }
         }
 
+        self.pass(&mut passed).await?;
+        self.advance()
+    }
+
+    async fn send_all(
+        &mut self,
+        records: Vec<SourceRecord>,
+        positions: SourceOffsets,
+    ) -> Result<()> {
+        let mut records = records.into_iter();
+        while !records.as_slice().is_empty() {
+            self.send_part(&mut records).await?;
+        }
+
         if !positions.is_empty() {
             let delay = position_commit_delay(
                 self.deliveries.finished(),
@@ -344,11 +362,10 @@ impl Sender {
             self.commit_at = self.commit_at.min(Instant::now() + delay);
         }
 
-        passed.extend(
-            positions
-                .into_iter()
-                .map(|(partition, offset)| (partition, Some(offset))),
-        );
+        let mut passed = positions
+            .into_iter()
+            .map(|(partition, offset)| (partition, Some(offset)))
+            .collect();
         self.pass(&mut passed).await?;
         self.advance()
     }

@@ -15,7 +15,7 @@ use super::{
     },
     table::Table,
 };
-use connect_api::{Error, Result, loss::AcceptedLosses};
+use connect_api::{Error, Result, loss::AcceptedLosses, memory};
 use schema::data::Value;
 use std::{
     collections::{BTreeMap, HashMap},
@@ -183,8 +183,8 @@ impl Upserts {
         key_change: Option<LogPosition>,
         is_repeated: bool,
     ) {
-        self.memory +=
-            2 * (key.len() + size_of::<PartialRow>()) + row.values.iter().map(size).sum::<usize>();
+        self.memory += 2 * (key.len() + size_of::<PartialRow>())
+            + row.values.iter().map(memory::of_value).sum::<usize>();
         let row = Row {
             values: row.values.iter().map(detached).collect(),
             unchanged: row.unchanged,
@@ -360,18 +360,4 @@ fn fill(row: &mut Row, earlier: &mut [Value]) {
     for &index in &row.unchanged {
         row.values[index] = std::mem::take(&mut earlier[index]);
     }
-}
-
-fn size(value: &Value) -> usize {
-    let content: usize = match value {
-        Value::String(text) => text.as_utf8().len(),
-        Value::Bytes(bytes) => bytes.len(),
-        Value::Struct(values) | Value::Array(values) => values.iter().map(size).sum(),
-        Value::Map(entries) => entries
-            .iter()
-            .map(|(key, value)| size(key) + size(value))
-            .sum(),
-        _ => 0,
-    };
-    size_of::<Value>() + content
 }

@@ -20,6 +20,7 @@ use connect_api::{
     config_def::{Config, Settings},
     connector::{Connector, Finding, SourceTask, Step},
     loss::AcceptedLosses,
+    memory,
     progress::Progress,
     record::{Document, Record, SourceOffsets, SourcePartition, SourceRecord, document},
 };
@@ -60,9 +61,11 @@ pub(super) struct Task {
     paging: Paging,
     field_types: Option<FieldTypes>,
     entities: Vec<Entity>,
-    /// The records of the last page that were not returned yet, each with its share of the page's
-    /// bytes.
-    queue: VecDeque<(SourceRecord, usize)>,
+    /// The items of the last page that were not returned yet. As records, they would take many times
+    /// their memory.
+    queue: VecDeque<Value>,
+    /// The index of their entity.
+    queued_entity: usize,
     /// Positions behind pages without records.
     positions: SourceOffsets,
     accepted: AcceptedLosses,
@@ -93,31 +96,27 @@ impl Entity {
         format!("at the offset `{}`{of}{}", self.position.offset, self.name)
     }
 
-    fn with_inferred_types(&mut self, items: Vec<Value>) -> Vec<Data> {
-        if let Some(shared) = &mut self.shared_schema {
-            shared.learn(&items);
-            return items.into_iter().map(|item| shared.apply(item)).collect();
+    fn learn_types(&mut self, items: &[Value]) {
+        match &mut self.shared_schema {
+            Some(shared) => shared.learn(items),
+            None => self.schemas.learn(items),
         }
-        self.schemas.learn(&items);
-        items
-            .into_iter()
-            .map(|item| self.schemas.apply(item))
-            .collect()
+    }
+
+    fn with_inferred_types(&mut self, item: Value) -> Data {
+        match &mut self.shared_schema {
+            Some(shared) => shared.apply(item),
+            None => self.schemas.apply(item),
+        }
     }
 
     /// A record that does not fit keeps its values, with a schema of its own.
-    fn with_named_types(&mut self, items: Vec<Value>, types: &FieldTypes) -> Vec<Data> {
-        let texts = items.iter().map(|item| types.as_texts(item, "")).collect();
-        let inferred = self.with_inferred_types(texts);
-
-        let mut records = Vec::new();
-        for (data, item) in inferred.into_iter().zip(items) {
-            records.push(types.apply(data).unwrap_or_else(|misfit| {
-                self.misfits.get_or_insert((0, misfit)).0 += 1;
-                json::Schemas::default().apply(item)
-            }));
-        }
-        records
+    fn with_named_types(&mut self, item: Value, types: &FieldTypes) -> Data {
+        let inferred = self.with_inferred_types(types.as_texts(&item, ""));
+        types.apply(inferred).unwrap_or_else(|misfit| {
+            self.misfits.get_or_insert((0, misfit)).0 += 1;
+            json::Schemas::default().apply(item)
+        })
     }
 
     fn warn(&mut self, text: &'static str) {
@@ -173,6 +172,7 @@ impl Task {
             paging,
             field_types,
             queue: VecDeque::new(),
+            queued_entity: 0,
             positions: SourceOffsets::new(),
             accepted: AcceptedLosses::default(),
             last_contact: None,
@@ -230,7 +230,7 @@ impl Task {
 
         // The check comes second, so that it also covers this page.
         let Some(earlier) = self.check_history(index, &page).await? else {
-            return self.enqueue(index, page, response.body.len());
+            return self.enqueue(index, page);
         };
 
         self.positions
@@ -330,9 +330,7 @@ impl Task {
         }
     }
 
-    /// Only the last record of a page has a position, because a service may order the page
-    /// differently the next time.
-    fn enqueue(&mut self, index: usize, page: Page, bytes: usize) -> Result<()> {
+    fn enqueue(&mut self, index: usize, page: Page) -> Result<()> {
         let batch = self.paging.advance(&self.entities[index].position, page)?;
         let pause = if batch.has_more {
             self.page_interval()
@@ -353,31 +351,49 @@ impl Task {
             entity.warn(warning);
         }
 
+        if let Some(types) = &self.field_types {
+            let texts = batch.items.iter().map(|item| types.as_texts(item, ""));
+            entity.learn_types(&texts.collect::<Vec<_>>());
+        } else if !choice::is(&self.config, VALUE_TYPE, "map") {
+            entity.learn_types(&batch.items);
+        }
+        (self.queue, self.queued_entity) = (batch.items.into(), index);
+        Ok(())
+    }
+
+    /// Only the last record of a page has a position, because a service may order the page
+    /// differently the next time.
+    fn dequeue(&mut self, room: usize) -> Vec<SourceRecord> {
+        let entity = &mut self.entities[self.queued_entity];
         let topic = self
             .config
             .string("topic.name.pattern")
             .replace(ENTITY, &entity.name);
-        let values = if choice::is(&self.config, VALUE_TYPE, "map") {
-            batch.items.into_iter().map(Data::schemaless).collect()
-        } else if let Some(types) = &self.field_types {
-            entity.with_named_types(batch.items, types)
-        } else {
-            entity.with_inferred_types(batch.items)
-        };
+        let is_schemaless = choice::is(&self.config, VALUE_TYPE, "map");
 
-        for (number, value) in (1..).zip(values) {
+        let mut records = Vec::new();
+        let mut used = 0;
+        while used <= room
+            && let Some(item) = self.queue.pop_front()
+        {
+            let value = match &self.field_types {
+                Some(types) => entity.with_named_types(item, types),
+                None if is_schemaless => Data::schemaless(item),
+                None => entity.with_inferred_types(item),
+            };
             let record = Record::new(topic.as_str(), value);
-            let offset = (number == count).then(|| entity.position.to_offset());
-            self.queue.push_back((
-                SourceRecord {
-                    record,
-                    partition: entity.partition.clone(),
-                    offset,
-                },
-                bytes / count,
-            ));
+            used += memory::of_record(&record);
+            records.push(SourceRecord {
+                record,
+                partition: entity.partition.clone(),
+                offset: self.queue.is_empty().then(|| entity.position.to_offset()),
+            });
         }
-        Ok(())
+
+        if self.queue.is_empty() {
+            self.queue.shrink_to_fit();
+        }
+        records
     }
 }
 
@@ -419,15 +435,7 @@ impl SourceTask for Task {
                 }
             }
 
-            let count = connector_support::service::leading(
-                self.queue.iter().map(|(_, bytes)| *bytes),
-                room.as_usize(),
-            );
-            Ok(self
-                .queue
-                .drain(..count)
-                .map(|(record, _)| record)
-                .collect())
+            Ok(self.dequeue(room.as_usize()))
         })
     }
 

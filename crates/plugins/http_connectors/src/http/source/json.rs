@@ -9,12 +9,16 @@ use schema::{
 /// Maximum nesting of arrays and objects.
 const MAX_DEPTH: usize = 100;
 
+/// Maximum number of values in a response, each of which takes memory. No response of the default
+/// size has more.
+const MAX_VALUES: usize = 5_000_000;
+
 pub(super) fn parse(body: &[u8]) -> Result<Value> {
     let mut reader = Reader::new(
         body.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(body),
         &Dialect::CONNECT,
     );
-    let value = read(&mut reader, 0)?;
+    let value = read(&mut reader, 0, &mut 0)?;
     reader.finish().map_err(invalid)?;
     Ok(value)
 }
@@ -23,7 +27,13 @@ fn invalid(error: json::Error) -> Error {
     Error::new("the response is not JSON; check the URL").because(error)
 }
 
-fn read(reader: &mut Reader<'_>, depth: usize) -> Result<Value> {
+fn read(reader: &mut Reader<'_>, depth: usize, count: &mut usize) -> Result<Value> {
+    *count += 1;
+    if *count > MAX_VALUES {
+        return Err(Error::new(format!(
+            "the response has more than {MAX_VALUES} values; ask for smaller pages"
+        )));
+    }
     if depth > MAX_DEPTH {
         return Err(Error::new(format!(
             "the response has more than {MAX_DEPTH} levels"
@@ -39,14 +49,14 @@ fn read(reader: &mut Reader<'_>, depth: usize) -> Result<Value> {
         Token::Array => {
             let mut items = Vec::new();
             while reader.element(&mut first).map_err(invalid)? {
-                items.push(read(reader, depth + 1)?);
+                items.push(read(reader, depth + 1, count)?);
             }
             Value::Array(items.into())
         }
         Token::Object => {
             let mut entries = Vec::new();
             while let Some(name) = reader.key(&mut first).map_err(invalid)? {
-                entries.push((Value::string(name), read(reader, depth + 1)?));
+                entries.push((Value::string(name), read(reader, depth + 1, count)?));
             }
             Value::unique_map(entries.into())
         }
@@ -82,6 +92,26 @@ pub(super) fn find<'a>(value: &'a Value, pointer: &str) -> Option<&'a Value> {
         .try_fold(value, |parent, step| match parent {
             Value::Array(items) => items.get(step.parse::<usize>().ok()?),
             _ => parent.entry(&step.replace("~1", "/").replace("~0", "~")),
+        })
+}
+
+/// Like [`find`], but frees the rest of the value.
+pub(super) fn extract(value: Value, pointer: &str) -> Option<Value> {
+    pointer
+        .split('/')
+        .skip(1)
+        .try_fold(value, |parent, step| match parent {
+            Value::Array(items) => items.into_iter().nth(step.parse().ok()?),
+            Value::Map(entries) => {
+                let name = step.replace("~1", "/").replace("~0", "~");
+                let mut entries = entries.into_iter();
+                Some(
+                    entries
+                        .rfind(|(key, _)| key.as_str() == Some(name.as_str()))?
+                        .1,
+                )
+            }
+            _ => None,
         })
 }
 

@@ -177,12 +177,6 @@ impl Paging {
             return Ok(Page::default());
         }
         let response = json::parse(body)?;
-        let data = json::find(&response, &self.data_pointer);
-        let items = match data {
-            None | Some(Value::Null) => Vec::new(),
-            Some(Value::Array(items)) => items.to_vec(),
-            Some(single) => vec![single.clone()],
-        };
         let (next, lacks_cursor) = match &self.mode {
             Mode::Cursor(pointer) if pointer.is_empty() => {
                 (links.and_then(next_link), links.is_none())
@@ -192,6 +186,14 @@ impl Paging {
                 json::find(&response, pointer).is_none(),
             ),
             _ => (None, false),
+        };
+
+        let data = json::extract(response, &self.data_pointer);
+        let lacks_data = data.is_none();
+        let items = match data {
+            None | Some(Value::Null) => Vec::new(),
+            Some(Value::Array(items)) => items.into_vec(),
+            Some(single) => vec![single],
         };
 
         let missing = |key: &str, pointer: &str| {
@@ -224,7 +226,7 @@ impl Paging {
             checksums,
             offsets,
             next,
-            lacks_data: data.is_none(),
+            lacks_data,
             lacks_cursor,
             is_repeated: false,
             is_following_refused: false,
