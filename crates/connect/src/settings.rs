@@ -3,6 +3,7 @@
 
 pub(crate) mod clients;
 pub(crate) mod connector;
+pub(crate) mod defaults;
 pub(crate) mod exactly_once;
 pub(crate) mod group;
 pub(crate) mod java;

@@ -33,6 +33,8 @@ pub(crate) struct Health {
     missing_topics: Vec<String>,
     /// Those that did not exist at its start. Subscribing usually creates them, also after a typo.
     pub(crate) new_topics: Vec<String>,
+    /// Warnings about settings whose default may have changed.
+    pub(crate) doubtful_defaults: Vec<String>,
     /// How many offsets a sink is behind.
     pub(crate) consumer_lag: Option<u64>,
     /// When a call has last moved records.
@@ -147,6 +149,7 @@ impl Health {
             .iter()
             .map(|warning| &warning.text)
             .chain(&self.progress.warnings)
+            .chain(&self.doubtful_defaults)
             .collect()
     }
 

@@ -1,5 +1,6 @@
 //! Keeps the losses of a connector, so that they outlive restarts of tasks and workers. For a sink,
-//! it also keeps the ids of its topics, and the resets of its offsets.
+//! it also keeps the ids of its topics, and the resets of its offsets. For each connector, it keeps
+//! the generation of its defaults.
 //!
 //! They are in the worker's store of source offsets, under a name that no connector has. Kafka
 //! Connect ignores them there.
@@ -9,6 +10,7 @@ use crate::{
     Error, Result,
     loss::{AcceptedLosses, TopicIdentity},
     record::{Document, SourceOffsets, document},
+    settings::defaults::Generation,
 };
 use base::ColdSort;
 use client::TopicPartition;
@@ -17,6 +19,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 /// The member of a key that names the topic of a reset. It is null for a reset of all topics.
 const RESET: &str = "reset";
+const DEFAULTS: &str = "defaults";
 const MAX_ATTEMPTS: u32 = 10;
 const BACKOFF: Duration = Duration::from_secs(1);
 
@@ -102,11 +105,23 @@ impl<'a> Losses<'a> {
             self.entries()
                 .await?
                 .into_keys()
-                .filter(|key| !key.contains_key(RESET))
+                .filter(|key| !key.contains_key(RESET) && !key.contains_key(DEFAULTS))
                 .map(|key| (key, None))
                 .collect(),
         )
         .await
+    }
+
+    pub(crate) async fn generation(&self) -> Result<Option<Generation>> {
+        let entries = self.entries().await?;
+        let found = entries.iter().find(|(key, _)| key.contains_key(DEFAULTS));
+        Ok(found.and_then(|(_, value)| integer(value, "generation")))
+    }
+
+    pub(crate) async fn store_generation(&self, generation: Generation) -> Result<()> {
+        let key = document([(DEFAULTS, true.into())]);
+        let value = document([("generation", generation.into())]);
+        self.change(vec![(key.into(), Some(value))]).await
     }
 
     pub(crate) async fn resets(&self) -> Result<OffsetResets> {

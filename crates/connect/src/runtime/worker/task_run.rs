@@ -1,7 +1,7 @@
 //! One start of a task: it makes what the loop of a source or sink needs, and reports how that loop
 //! ends.
 
-use super::SourceRunner;
+use super::{SourceRunner, generation};
 use crate::{
     Error, Result,
     config_def::{Config, Settings},
@@ -23,6 +23,7 @@ use crate::{
         topics::Topics,
     },
     settings::{
+        defaults,
         exactly_once::{self, SourceSupport},
         review,
         secrets::Secrets,
@@ -131,7 +132,7 @@ impl TaskRun {
 
     async fn work(
         &self,
-        settings: Settings,
+        mut settings: Settings,
         secrets: Secrets,
         accepted: &AcceptedLosses,
     ) -> Result<()> {
@@ -139,10 +140,19 @@ impl TaskRun {
         // In distributed mode, tasks start from stored settings, also if their connector has
         // failed.
         review::stored(&shared.catalogue, &shared.defaults, &settings)?;
-        let config = shared.parse(&settings)?;
         let guard = admit(shared, &self.written).await?;
+        let mut own = shared.resolve_for(&guard, &self.own).await?;
+
+        let generation = Box::pin(generation::find(shared, &self.id.connector, &settings)).await?;
+        let kept = defaults::kept(generation, &settings);
+        own.extend(kept.clone());
+        settings.extend(kept);
+
+        let config = shared.parse(&settings)?;
         let context = self.context(&config, secrets, guard.clone())?;
-        let task = shared.task(&settings, &shared.resolve_for(&guard, &self.own).await?)?;
+        let task = shared.task(&settings, &own)?;
+        context.metrics.health().doubtful_defaults =
+            defaults::doubts(generation, &settings, shared.config.settings());
         context.metrics.health().step(Instant::now(), false);
 
         let (mut run, cluster): (Step<'_, Result<()>>, _) = match task {
