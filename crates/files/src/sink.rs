@@ -11,6 +11,7 @@ mod partition;
 mod partitioner;
 mod plan;
 mod projection;
+mod reset;
 mod target;
 
 pub(crate) use plan::unknown_format;
@@ -27,6 +28,7 @@ use connect_api::{
     plugin::ConnectorPlugin,
     progress::Progress,
     record::SinkRecord,
+    resets::OffsetResets,
 };
 use file_io::{
     blocking::Blocking,
@@ -75,6 +77,7 @@ struct Task {
     settings: Settings,
     identities: BTreeMap<String, TopicIdentity>,
     committed: BTreeMap<TopicPartition, CommittedPosition>,
+    resets: OffsetResets,
     /// Of the records of the next `put`.
     fingerprints: Vec<Fingerprint>,
 }
@@ -92,6 +95,7 @@ impl Task {
             settings: config.settings().clone(),
             identities: BTreeMap::new(),
             committed: BTreeMap::new(),
+            resets: OffsetResets::default(),
             fingerprints: Vec::new(),
         })
     }
@@ -137,6 +141,10 @@ impl Connector for Task {
 }
 
 impl SinkTask for Task {
+    fn obey_resets(&mut self, resets: &OffsetResets) {
+        self.resets = resets.clone();
+    }
+
     fn looks_at(&self) -> Parts {
         Parts::VALUE
     }
@@ -190,6 +198,7 @@ impl SinkTask for Task {
                 .cloned()
                 .unwrap_or_default(),
             committed: self.committed.get(&run[0].at).cloned(),
+            reset: self.resets.last(&run[0].at),
         };
         let origins: Vec<_> = records.chunk_by(|a, b| a.at == b.at).map(origin).collect();
         let records = records.to_vec();

@@ -14,7 +14,7 @@
 //! A commit names its cluster, its topic and its `topics.dir`, since connectors of one name can
 //! share a store.
 
-use super::{content::Content, plan::Plan};
+use super::{content::Content, plan::Plan, reset::Reset};
 use connect_api::{
     Error, Result,
     loss::{Fingerprint, TopicChange, TopicIdentity},
@@ -40,6 +40,7 @@ pub(super) struct CommitLog {
     pub(super) max_timestamp: Option<i64>,
     /// The worker compares it with the topic before it skips records.
     pub(super) last_record: Option<Fingerprint>,
+    pub(super) reset: Option<Reset>,
 }
 
 /// How far a commit has written its partition.
@@ -123,6 +124,7 @@ impl CommitLog {
             next_offset: None,
             max_timestamp: None,
             last_record: None,
+            reset: None,
         };
 
         if !plan.has_commit_log {
@@ -149,6 +151,30 @@ impl CommitLog {
 
     pub(super) fn folder(&self) -> &str {
         &self.folder
+    }
+
+    /// Moves the log to an offset that a person has chosen, with a commit that has no files.
+    pub(super) fn obey(
+        &mut self,
+        store: &dyn Store,
+        plan: &Plan,
+        reset: Reset,
+        next_offset: i64,
+    ) -> Result<()> {
+        let end = End {
+            next_offset,
+            max_timestamp: reset.max_timestamp.unwrap_or(0),
+            last_record: None,
+        };
+        self.reset = Some(reset);
+
+        match self.commit(store, plan, &mut [], end)? {
+            Outcome::Committed | Outcome::CommittedToEmptyLog => Ok(()),
+            Outcome::Overtaken | Outcome::RolledBack => Err(Error::retriable(format!(
+                "the commit log {} has changed while its offset was set",
+                self.folder
+            ))),
+        }
     }
 
     /// Makes files visible. After an error, it must be called again with the same files.
@@ -207,6 +233,7 @@ impl CommitLog {
             "next_offset": next_offset,
             "max_timestamp": max_timestamp,
             "last_record": last_record,
+            "reset": self.reset.map(Reset::to_json),
             "files": moves,
         });
 
@@ -324,6 +351,7 @@ impl CommitLog {
 
         (self.sequence, self.next_offset) = (sequence + 1, Some(next_offset));
         (self.max_timestamp, self.last_record) = (max_timestamp, last_record);
+        self.reset = Reset::parse(&commit["reset"]);
         Ok(commit)
     }
 }

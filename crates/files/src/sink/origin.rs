@@ -8,6 +8,8 @@ use file_io::format::crc32;
 pub(super) struct Origin {
     pub(super) identity: TopicIdentity,
     pub(super) committed: Option<CommittedPosition>,
+    /// The number of the last reset of the offset.
+    pub(super) reset: Option<i64>,
 }
 
 impl Origin {
@@ -20,6 +22,13 @@ impl Origin {
             .strip_prefix(&prefix(log))?
             .parse()
             .ok()
+    }
+
+    /// Returns the number of a reset that no task has obeyed yet.
+    pub(super) fn new_reset(&self, log: &CommitLog) -> Option<i64> {
+        let obeyed = log.reset.map(|reset| reset.number);
+        self.reset
+            .filter(|_| self.reset > obeyed && self.known_end(log).is_none())
     }
 
     /// Whether the topic has lost records whose offsets new ones have taken.

@@ -8,6 +8,7 @@ use super::{
     partitioner::escape,
     plan::Plan,
     projection,
+    reset::Reset,
 };
 use client::TopicPartition;
 use connect_api::{Error, Result, loss::Fingerprint, record::SinkRecord};
@@ -75,8 +76,8 @@ impl Partition {
         origin: &Origin,
     ) -> Result<Self> {
         let at = first.at.clone();
-        let log = CommitLog::open(store, plan, first, origin.identity.clone())?;
-        let (floor, max_timestamp) = match log.next_offset {
+        let mut log = CommitLog::open(store, plan, first, origin.identity.clone())?;
+        let (mut floor, max_timestamp) = match log.next_offset {
             None if plan.target == Target::Hdfs => offset_in_names(store, plan, first)?,
             offset => (offset.unwrap_or(0), log.max_timestamp),
         };
@@ -87,6 +88,15 @@ impl Partition {
             || max_timestamp.is_some_and(|max| first.record.timestamp > Some(max));
         if rewind.is_some() && is_new {
             return Err(created_anew(&log, floor, first));
+        } else if let Some(number) = origin.new_reset(&log).filter(|_| plan.has_commit_log) {
+            let old_end = floor.max(log.reset.map_or(0, |reset| reset.old_end));
+            let reset = Reset {
+                number,
+                old_end,
+                max_timestamp,
+            };
+            log.obey(store, plan, reset, first.offset)?;
+            (floor, rewind) = (first.offset, None);
         } else if rewind.is_some() {
             tracing::info!(partition = %at, from = first.offset, to = floor, log = log.folder(), "skipping records that are written already");
         }
@@ -133,6 +143,8 @@ impl Partition {
             return Ok(None);
         } else if record.offset < self.floor {
             return Err(created_anew(&self.log, self.floor, record));
+        } else if let Some(reset) = self.log.reset.filter(|it| it.would_replace_another(record)) {
+            return Err(created_anew(&self.log, reset.old_end, record));
         } else if data.value.is_null() {
             return Ok(Some(Error::new(
                 "the value is null; behavior.on.null.values=ignore skips tombstones",

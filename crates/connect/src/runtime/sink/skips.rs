@@ -44,8 +44,8 @@ impl Sink {
             match is_in_log(&self.logs.cluster, at, last).await? {
                 Some(true) if self.moved.contains(at) => self.warn(format!(
                     "the offset of {at} was moved back, but the sink skips the offsets {resume} \
-                     to {}, which it has written before; a connector with another name and \
-                     target writes them again",
+                     to {}, which it has written before; to write them again, set the offsets \
+                     with `mainstem connect offsets`, or use another name and target",
                     last.offset
                 )),
                 Some(true) => {}

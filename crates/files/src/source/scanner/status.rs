@@ -28,6 +28,13 @@ impl Scanner {
     pub(crate) fn report(&self) -> Report {
         let mut report = Report::default();
         report.warnings = self.notes.warnings();
+        let stuck = self.problems.len();
+        if stuck > 0 {
+            report
+                .warnings
+                .push(format!("files or folders that cannot be read: {stuck}"));
+        }
+
         if let Some(last_contact) = self.last_contact {
             let open = self
                 .open
@@ -35,7 +42,8 @@ impl Scanner {
                 .map_or(0, |(_, file)| file.progress.unread_bytes(&file.entry));
             report.last_contact = Some(last_contact);
             report.contact_interval = self.scan_at.saturating_duration_since(last_contact);
-            report.lag_bytes = Some(self.queued_bytes + open);
+            // The rest of a file that cannot be read is in neither number.
+            report.lag_bytes = (stuck == 0).then_some(self.queued_bytes + open);
         }
         report
     }

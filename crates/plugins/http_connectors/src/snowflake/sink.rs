@@ -23,6 +23,7 @@ use connect_api::{
     loss::{AcceptedLosses, CommittedPosition, Fingerprint, TopicChange, TopicIdentity},
     progress::Progress,
     record::SinkRecord,
+    resets::OffsetResets,
 };
 use connector_support::service::refusal;
 use serde_json::json;
@@ -59,6 +60,7 @@ pub(super) struct Task {
     topics: BTreeMap<String, TopicIdentity>,
     /// Partitions whose channels have offsets of records that Kafka has lost.
     truncated: BTreeSet<TopicPartition>,
+    resets: OffsetResets,
     /// `OFFSET:TABLE` of the last row that an earlier task has seen committed.
     bookmarks: BTreeMap<TopicPartition, String>,
     /// Those of the records of the next `put`.
@@ -98,6 +100,7 @@ impl Task {
             describe_at: Instant::now(),
             topics: BTreeMap::new(),
             truncated: BTreeSet::new(),
+            resets: OffsetResets::default(),
             bookmarks: BTreeMap::new(),
             fingerprints: Vec::new(),
             migration: (config.lowercase(MIGRATION) != "skip").then_some(migration),
@@ -190,7 +193,14 @@ impl Task {
             self.refusals
                 .check(channel, &status, self.known.get(&channel.table))?;
             let mut committed = channel.own_offset(status.committed.as_ref());
-            if self.truncated.contains(at) {
+
+            // A task that has seen a commit since the reset has obeyed it.
+            let obeyed = status.committed.as_ref().and_then(|token| token.reset);
+            channel.reset = self.resets.last(at).max(obeyed);
+            let is_reset = channel.reset > obeyed
+                && channel.last_committed.is_none()
+                && !self.bookmarks.contains_key(at);
+            if is_reset || self.truncated.contains(at) {
                 let options = json!({"offset_token": channel.token(channel.durable_offset() - 1)});
                 (continuation, committed) = (self.api.open(channel, &options).await?.0, None);
                 self.truncated.remove(at);
@@ -407,6 +417,10 @@ fn without_error_logging(table: &str) -> String {
 impl SinkTask for Task {
     fn accept_losses(&mut self, accepted: &AcceptedLosses) {
         self.refusals.accepted = accepted.clone();
+    }
+
+    fn obey_resets(&mut self, resets: &OffsetResets) {
+        self.resets = resets.clone();
     }
 
     fn identify_topic(&mut self, topic: &str, identity: &TopicIdentity) {

@@ -1,10 +1,12 @@
 //! Pure: the offset token, which Snowflake commits together with the rows of a channel.
 //!
 //! It is `OFFSET:REFUSED:CHECKSUM:TOPIC_ID:CLUSTER_ID`. Snowflake's connector and earlier releases
-//! write only the offset.
+//! write only the offset. After a person has set the offsets, it ends with `#reset=NUMBER`.
 
 use connect_api::loss::{Fingerprint, TopicIdentity};
 use std::fmt;
+
+const RESET: &str = "#reset=";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct OffsetToken {
@@ -16,10 +18,17 @@ pub(super) struct OffsetToken {
     /// From the fingerprint of the last row's record.
     pub checksum: Option<u32>,
     pub topic: TopicIdentity,
+    /// The number of the last reset that the channel has obeyed.
+    pub reset: Option<i64>,
 }
 
 impl OffsetToken {
     pub(super) fn parse(text: &str) -> Option<Self> {
+        let (text, reset) = match text.rsplit_once(RESET) {
+            Some((rest, number)) => (rest, Some(number.parse().ok()?)),
+            None => (text, None),
+        };
+
         let mut parts = text.splitn(5, ':');
         let offset = parts.next()?.parse().ok()?;
         let refused_rows = parts.next().map(str::parse).transpose().ok()?;
@@ -32,6 +41,7 @@ impl OffsetToken {
         let mut id = || parts.next().filter(|id| !id.is_empty()).map(str::to_owned);
         Some(Self {
             offset,
+            reset,
             refused_rows,
             checksum,
             topic: TopicIdentity {
@@ -62,6 +72,8 @@ impl fmt::Display for OffsetToken {
             "{}:{}:{checksum}:{topic}:{cluster}",
             self.offset,
             self.refused_rows.unwrap_or(0)
-        )
+        )?;
+        self.reset
+            .map_or(Ok(()), |number| write!(f, "{RESET}{number}"))
     }
 }
