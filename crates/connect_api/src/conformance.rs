@@ -8,6 +8,9 @@
 //! [`check_source_disruption`] and [`check_sink_disruption`] change the other side. The result must
 //! be right, or the task must say why not.
 //!
+//! [`check_source_as_guest`] and [`check_sink_as_guest`] do what people do: they share the other
+//! system, give it another name, and set the offsets.
+//!
 //! ```no_run
 //! # async fn test(plugin: mainstem_connect_api::plugin::ConnectorPlugin, settings: mainstem_connect_api::config_def::Settings) {
 //! // The source has 1000 records.
@@ -26,8 +29,8 @@ use crate::{
     plugin::{ConnectorPlugin, Task},
 };
 pub use disruption::{
-    Disruption, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink_disruption,
-    check_source_disruption,
+    Disruption, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink_as_guest,
+    check_sink_disruption, check_source_as_guest, check_source_disruption,
 };
 pub use relay::Relay;
 pub use sink::{check_sink, check_sink_exactly_once};

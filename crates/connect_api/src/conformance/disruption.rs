@@ -4,8 +4,8 @@ mod sink;
 mod source;
 
 use crate::{Error, config_def::Settings, loss::AcceptedLosses};
-pub use sink::{SinkSystem, check_sink_disruption};
-pub use source::{SourceSystem, check_source_disruption};
+pub use sink::{SinkSystem, check_sink_as_guest, check_sink_disruption};
+pub use source::{SourceSystem, check_source_as_guest, check_source_disruption};
 use std::{ops::Range, time::Duration};
 
 /// The numbers of the records that a backup has.
@@ -16,6 +16,9 @@ const AFTER_BACKUP: Range<u64> = 5..10;
 const AFTER_DISRUPTION: Range<u64> = 10..40;
 /// Those after a loss was accepted.
 const AFTER_ACCEPTANCE: Range<u64> = 40..45;
+
+/// Those of another connector.
+const OF_NEIGHBOUR: Range<u64> = 100..105;
 
 /// The result must be right, or the status must say why not, within this time.
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -92,6 +95,16 @@ impl Supervisor {
         self.failures += 1;
         (self.failures >= MAX_FAILURES || !error.allows_restart())
             .then(|| Outcome::Stopped(error.trace()))
+    }
+}
+
+/// Gives each server on this machine its other name.
+fn rename_hosts(settings: &mut Settings) {
+    for value in settings.values_mut() {
+        *value = value.replace("127.0.0.1:", "localhost:");
+        if *value == "127.0.0.1" {
+            "localhost".clone_into(value);
+        }
     }
 }
 

@@ -1,8 +1,8 @@
 //! Checks that a sink skips nothing in silence when its topic or its other system changes.
 
 use super::{
-    AFTER_BACKUP, AFTER_DISRUPTION, BACKOFF, DEADLINE, Disruption, IN_BACKUP, Moment, Outcome,
-    Supervisor, System, silent,
+    AFTER_BACKUP, AFTER_DISRUPTION, BACKOFF, DEADLINE, Disruption, IN_BACKUP, Moment, OF_NEIGHBOUR,
+    Outcome, Supervisor, System, rename_hosts, silent,
 };
 use crate::{
     Result,
@@ -13,6 +13,7 @@ use crate::{
     plugin::ConnectorPlugin,
     progress::SILENCE_TIMEOUT,
     record::{Record, SinkRecord},
+    resets::OffsetResets,
 };
 use client::TopicPartition;
 use std::ops::Range;
@@ -93,7 +94,62 @@ pub async fn check_sink_disruption(
     outcome
 }
 
+/// Lets a sink write beside another connector, gives its server another name, and loads the topic
+/// again. `empty` deletes all records as a person would, so it leaves stored offsets where it can.
+///
+/// # Panics
+/// - if the sink removes records that it has not written;
+/// - if records are missing or doubled after the change of the address;
+/// - if it does not write all records after a reset, which is also the advice of each loss.
+pub async fn check_sink_as_guest<S: SinkSystem>(
+    plugin: &ConnectorPlugin,
+    system: &mut S,
+    empty: impl AsyncFnOnce(&mut S),
+) {
+    let mut neighbour = Run::new(plugin, "first-cluster", "first-topic");
+    neighbour.at.partition = 1;
+    neighbour.edit = |settings| _ = settings.insert("name".to_owned(), "neighbour".to_owned());
+    neighbour
+        .complete(system, OF_NEIGHBOUR, "as the neighbour")
+        .await;
+    neighbour.task = None;
+
+    let mut run = Run::new(plugin, "first-cluster", "first-topic");
+    run.complete(system, 0..AFTER_BACKUP.end, "beside a neighbour")
+        .await;
+    run.task = None;
+    run.edit = rename_hosts;
+    run.complete(system, AFTER_DISRUPTION, "at another address")
+        .await;
+    let all = 0..AFTER_DISRUPTION.end;
+    let with_neighbour = Vec::from_iter(all.clone().chain(OF_NEIGHBOUR));
+    assert_eq!(
+        sorted(system.stored().await),
+        with_neighbour,
+        "before the reset"
+    );
+
+    run.task = None;
+    empty(system).await;
+    run.resets.insert(None, 1);
+    (run.committed, run.bookmark) = (0, None);
+    run.complete(system, 0..0, "after the reset").await;
+    assert_eq!(
+        sorted(system.stored().await),
+        Vec::from_iter(all),
+        "after the reset"
+    );
+}
+
+fn sorted(mut numbers: Vec<u64>) -> Vec<u64> {
+    numbers.sort_unstable();
+    numbers
+}
+
 struct Run<'a> {
+    /// Changes the settings of the system.
+    edit: fn(&mut Settings),
+    resets: OffsetResets,
     plugin: &'a ConnectorPlugin,
     at: TopicPartition,
     identity: TopicIdentity,
@@ -115,6 +171,8 @@ impl<'a> Run<'a> {
         let supervisor = Supervisor::default();
         Self {
             plugin,
+            edit: |_| {},
+            resets: OffsetResets::default(),
             at,
             identity,
             log: Vec::new(),
@@ -128,6 +186,11 @@ impl<'a> Run<'a> {
 
     fn end(&self) -> i64 {
         self.log.last().map_or(0, |record| record.offset + 1)
+    }
+
+    async fn complete(&mut self, system: &impl SinkSystem, numbers: Range<u64>, when: &str) {
+        let outcome = Box::pin(self.write(system, numbers)).await;
+        assert_eq!(outcome, Outcome::Complete, "{when}");
     }
 
     /// Appends records to the topic, and runs tasks until all are durable.
@@ -170,7 +233,10 @@ impl<'a> Run<'a> {
         let task = match &mut self.task {
             Some(task) => task,
             None => {
-                let mut task = sink_task(self.plugin, settings).await;
+                let mut settings = settings.clone();
+                (self.edit)(&mut settings);
+                let mut task = sink_task(self.plugin, &settings).await;
+                task.obey_resets(&self.resets);
                 task.accept_losses(&self.supervisor.accepted);
                 task.start().await?;
                 task.identify_topic(&self.at.topic, &self.identity);

@@ -2,7 +2,7 @@
 
 use super::{
     AFTER_ACCEPTANCE, AFTER_BACKUP, AFTER_DISRUPTION, BACKOFF, DEADLINE, Disruption, IN_BACKUP,
-    Moment, Outcome, Supervisor, System, silent,
+    Moment, Outcome, Supervisor, System, rename_hosts, silent,
 };
 use crate::{
     Result,
@@ -37,14 +37,7 @@ pub async fn check_source_disruption(
     disruption: Disruption,
     moment: Moment,
 ) -> Outcome {
-    let (supervisor, committed, seen) = Default::default();
-    let mut run = Run {
-        plugin,
-        task: None,
-        supervisor,
-        committed,
-        seen,
-    };
+    let mut run = Run::new(plugin);
     system.write(IN_BACKUP).await;
     assert_eq!(
         run.read(system, IN_BACKUP).await,
@@ -85,7 +78,48 @@ pub async fn check_source_disruption(
     outcome
 }
 
+/// Gives the server of a source another name, sets its offsets back, and resets them. The source
+/// must be one that begins with the records that are there.
+///
+/// # Panics
+/// - if the source loses its position with the address;
+/// - if it skips records behind offsets that were set, without reporting a loss;
+/// - if records are missing after a reset, which is also the advice of each loss. So the source
+///   must have removed none.
+pub async fn check_source_as_guest(plugin: &ConnectorPlugin, system: &mut impl SourceSystem) {
+    let mut run = Run::new(plugin);
+    system.write(IN_BACKUP).await;
+    run.complete(system, IN_BACKUP, "at first").await;
+    let earlier = run.committed.clone();
+    system.write(AFTER_BACKUP).await;
+    run.complete(system, AFTER_BACKUP, "at first").await;
+
+    run.stop_at(run.committed.clone());
+    run.edit = rename_hosts;
+    system.write(AFTER_DISRUPTION).await;
+    run.complete(system, AFTER_DISRUPTION, "at another address")
+        .await;
+    assert!(
+        !run.seen.contains(&0),
+        "another address has made it begin again"
+    );
+
+    // The other system may have released its log, which is a loss.
+    run.stop_at(earlier);
+    let outcome = run.read(system, AFTER_BACKUP).await;
+    assert!(
+        !matches!(outcome, Outcome::Stopped(_)),
+        "at earlier offsets: {outcome:?}"
+    );
+
+    run.stop_at(SourceOffsets::new());
+    run.complete(system, 0..AFTER_DISRUPTION.end, "after the reset")
+        .await;
+}
+
 struct Run<'a> {
+    /// Changes the settings of the system.
+    edit: fn(&mut Settings),
     plugin: &'a ConnectorPlugin,
     task: Option<Box<dyn SourceTask>>,
     supervisor: Supervisor,
@@ -93,7 +127,32 @@ struct Run<'a> {
     seen: BTreeSet<u64>,
 }
 
-impl Run<'_> {
+impl<'a> Run<'a> {
+    fn new(plugin: &'a ConnectorPlugin) -> Self {
+        Self {
+            edit: |_| {},
+            plugin,
+            task: None,
+            supervisor: Supervisor::default(),
+            committed: SourceOffsets::new(),
+            seen: BTreeSet::new(),
+        }
+    }
+
+    /// Ends the task, and forgets all but these offsets.
+    fn stop_at(&mut self, committed: SourceOffsets) {
+        *self = Self {
+            edit: self.edit,
+            committed,
+            ..Self::new(self.plugin)
+        };
+    }
+
+    async fn complete(&mut self, system: &impl SourceSystem, numbers: Range<u64>, when: &str) {
+        let outcome = Box::pin(self.read(system, numbers)).await;
+        assert_eq!(outcome, Outcome::Complete, "{when}");
+    }
+
     async fn read(&mut self, system: &impl SourceSystem, numbers: Range<u64>) -> Outcome {
         let deadline = Instant::now() + DEADLINE;
         loop {
@@ -149,7 +208,9 @@ impl Run<'_> {
         let task = match &mut self.task {
             Some(task) => task,
             None => {
-                let mut task = source_task(self.plugin, settings).await;
+                let mut settings = settings.clone();
+                (self.edit)(&mut settings);
+                let mut task = source_task(self.plugin, &settings).await;
                 task.accept_losses(&self.supervisor.accepted);
                 let from = if task.restore(&self.committed)? {
                     SourceOffsets::new()
