@@ -7,7 +7,7 @@
 //! What is not the record's fault never reaches the policy: an outage of a service, or state that
 //! cannot be read.
 
-use super::{record::InputRecord, serde::Unavailable};
+use super::record::InputRecord;
 use client::TopicPartition;
 use std::{
     any::Any,
@@ -78,7 +78,8 @@ impl Error {
     /// Whether a service is away that a serde or a function needs, so that the same record may
     /// succeed later.
     ///
-    /// These are the errors marked as [`Unavailable`], and async calls that have timed out.
+    /// These are the errors marked as [`Unavailable`](crate::serde::Unavailable), and async calls
+    /// that have timed out.
     pub fn is_outage(&self) -> bool {
         is_outage(self)
     }
@@ -86,8 +87,7 @@ impl Error {
 
 /// Whether an error or one of its causes is marked as an outage.
 pub(crate) fn is_outage(error: &(dyn std::error::Error + 'static)) -> bool {
-    std::iter::successors(Some(error), |error| error.source())
-        .any(|error| error.is::<Unavailable>())
+    client::Unavailable::marks(error)
 }
 
 /// What could not be done with a record.

@@ -27,16 +27,16 @@ pub type SerdeError = Box<dyn std::error::Error + Send + Sync>;
 /// The error of a serde that has failed for a reason outside the record, such as a schema registry
 /// that is down.
 ///
-/// Return it as the [`SerdeError`] itself, not as the cause of another error. It never reaches the
+/// It is also recognised inside other errors, such as those of `anyhow`. It never reaches the
 /// [`ErrorPolicy`](crate::ErrorPolicy), so the record is neither skipped nor committed.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
-pub struct Unavailable(SerdeError);
+pub struct Unavailable(client::Unavailable);
 
 impl Unavailable {
     /// Marks an error as not being the fault of the record.
     pub fn new(cause: impl Into<SerdeError>) -> Self {
-        Self(cause.into())
+        Self(client::Unavailable::new(cause))
     }
 }
 
