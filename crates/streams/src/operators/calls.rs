@@ -10,12 +10,14 @@ use crate::{
     },
     processing::engine::{Context, NodeFactory, Operator, batch_of, factory},
 };
+use client::TraceContext;
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
     marker::PhantomData,
     sync::Arc,
 };
 use tokio::sync::OnceCell;
+use tracing::{Instrument as _, Span};
 
 /// An operator that awaits something for each record, such as the response of a service.
 ///
@@ -131,17 +133,34 @@ impl<K: Datum + Hash, V: Datum, P: AsyncProcessor<K, V>> Operator for Calls<P, K
         };
         let key = call(|| record.key.as_ref().map(hash))?;
         let instance = Arc::clone(&self.instance);
-        let work = async move {
-            instance
-                .started
-                .get_or_try_init(|| instance.processor.init())
-                .await
-                .map_err(Unavailable::new)?;
-            let records = instance.processor.process(record).await?;
-            // Each goes all the way down before the next.
-            Ok(records.into_iter().map(batch_of).collect())
+        let trace = TraceContext::from_headers(|name| record.headers.last(name).map(AsRef::as_ref));
+        let span = trace.as_ref().map_or_else(Span::none, |trace| {
+            tracing::info_span!(
+                "call",
+                trace_id = trace.trace_id(),
+                parent_span_id = trace.parent_span_id()
+            )
+        });
+
+        let attempt = move || -> BoxFuture<Result<Vec<_>, BoxError>> {
+            let instance = Arc::clone(&instance);
+            let record = record.clone();
+            let work = async move {
+                instance
+                    .started
+                    .get_or_try_init(|| instance.processor.init())
+                    .await
+                    .map_err(Unavailable::new)?;
+                let records = instance.processor.process(record).await?;
+                // Each goes all the way down before the next.
+                Ok(records.into_iter().map(batch_of).collect())
+            };
+            Box::pin(TraceContext::scope(
+                trace.clone(),
+                work.instrument(span.clone()),
+            ))
         };
-        context.engine.start_call(key, Box::pin(work))
+        context.engine.start_call(key, Box::new(attempt))
     }
 
     fn close(&mut self) -> Option<BoxFuture<()>> {

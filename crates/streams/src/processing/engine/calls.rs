@@ -3,9 +3,13 @@
 
 use super::{Batch, TaskHost};
 use crate::model::{
-    error::{BoxError, ErrorKind, Failure, guard},
+    error::{BoxError, ErrorKind, Failure, guard, is_outage},
     serde::Unavailable,
     sync::BoxFuture,
+};
+use client::{
+    Backoff,
+    attempts::{Attempts, RetryPolicy},
 };
 use std::{
     collections::HashMap,
@@ -29,6 +33,9 @@ const MAX_KEY_BACKLOG_MICROS: u64 = 500_000;
 /// The records that a call has made, each as a batch.
 pub(super) type Results = Vec<Box<dyn Batch>>;
 
+/// Begins one attempt of the call for a record.
+pub(super) type Attempt = Box<dyn FnMut() -> BoxFuture<Result<Results, BoxError>> + Send>;
+
 /// How much an async operator may have in progress. The limits hold for each task, that is for each
 /// partition.
 ///
@@ -45,6 +52,7 @@ pub struct Concurrency {
     pub(crate) max_bytes: usize,
     pub(crate) timeout: Duration,
     pub(crate) is_ordered_by_key: bool,
+    retries: RetryPolicy,
 }
 
 impl Concurrency {
@@ -56,6 +64,7 @@ impl Concurrency {
             max_bytes: 16 << 20,
             timeout: Duration::from_secs(60),
             is_ordered_by_key: true,
+            retries: RetryPolicy::default(),
         }
     }
 
@@ -80,6 +89,28 @@ impl Concurrency {
     #[must_use]
     pub fn timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
+    }
+
+    /// Repeats a call after an error, a panic or a timeout. After so many failed attempts, its
+    /// record goes to the [`ErrorPolicy`](crate::ErrorPolicy), which can choose a dead letter queue.
+    /// Errors that are marked as [`Unavailable`] do not count.
+    ///
+    /// By default, an error goes to the policy at once, and a timeout is an outage.
+    #[must_use]
+    pub fn max_attempts(mut self, max_attempts: u32) -> Self {
+        self.retries.max_attempts = Some(max_attempts);
+        self
+    }
+
+    /// Sets the first and the longest pause between attempts. The defaults are 50 milliseconds and
+    /// 5 seconds.
+    #[must_use]
+    pub fn backoff(mut self, initial: Duration, max: Duration) -> Self {
+        self.retries.backoff = Backoff {
+            initial,
+            max: max.min(transport::FOREVER),
+        };
+        self
     }
 
     /// Lets calls with the same key run at once. Their results still go on in the order of the
@@ -110,6 +141,8 @@ struct Shared {
     unfinished: AtomicUsize,
     /// How long the slower calls have taken lately; 0 before the first has ended.
     micros: AtomicU64,
+    /// How many attempts were repeated.
+    retries: AtomicU64,
 }
 
 #[derive(Default)]
@@ -167,6 +200,7 @@ impl Caller {
             permits,
             unfinished: 0.into(),
             micros: 0.into(),
+            retries: 0.into(),
         });
         Self {
             node,
@@ -193,7 +227,7 @@ impl Caller {
         caller: usize,
         host: &TaskHost,
         key: Option<u64>,
-        work: BoxFuture<Result<Results, BoxError>>,
+        attempt: Attempt,
     ) -> Result<Call, Failure> {
         let runtime = host.runtime()?;
         let key = key.filter(|_| self.limits.is_ordered_by_key);
@@ -214,14 +248,15 @@ impl Caller {
             shared,
             wake,
         };
-        let timeout = self.limits.timeout;
+        let limits = self.limits;
+        let max_outage = host.max_outage;
         let task = runtime.spawn(async move {
             if let Some(turn) = turn
                 && turn.await.is_err()
             {
                 return;
             }
-            let result = ending.shared.run(work, timeout).await;
+            let result = ending.shared.retry(attempt, limits, max_outage).await;
             let next = match result {
                 Ok(_) => {
                     let _ = next.send(());
@@ -266,11 +301,55 @@ impl Caller {
 }
 
 impl Shared {
+    /// Repeats a call until it succeeds, its attempts are used up, or an outage has lasted for
+    /// `max_outage`.
+    async fn retry(
+        &self,
+        mut attempt: Attempt,
+        limits: Concurrency,
+        max_outage: Duration,
+    ) -> Result<Results, Failure> {
+        let mut policy = limits.retries;
+        policy.max_attempts.get_or_insert(1);
+        let mut attempts = Attempts::default();
+        let mut outage_began = None;
+
+        loop {
+            let (kind, error) = match self
+                .run(guard(ErrorKind::Process, &mut attempt)?, limits)
+                .await
+            {
+                Err(Failure::Record(kind, error)) => (kind, error),
+                result => return result,
+            };
+            let Some(pause) = attempts.fail(&policy, &*error, rand::random()) else {
+                return Err(Failure::Record(kind, error));
+            };
+            if is_outage(&*error)
+                && outage_began.get_or_insert_with(Instant::now).elapsed() + pause >= max_outage
+            {
+                return Err(Failure::Record(kind, error));
+            }
+
+            // An outage fails many calls at once, so the warnings thin out.
+            let retries = self.retries.fetch_add(1, Ordering::Relaxed) + 1;
+            if retries.is_power_of_two() || retries.is_multiple_of(1000) {
+                tracing::warn!(
+                    retries,
+                    "repeating an async call: {}",
+                    transport::Chain(&*error)
+                );
+            }
+            tokio::time::sleep(pause).await;
+        }
+    }
+
     async fn run(
         &self,
         mut work: BoxFuture<Result<Results, BoxError>>,
-        timeout: Duration,
+        limits: Concurrency,
     ) -> Result<Results, Failure> {
+        let timeout = limits.timeout;
         let _permit = self
             .permits
             .acquire()
@@ -292,7 +371,10 @@ impl Shared {
             let error = format!(
                 "the call took longer than {timeout:?}; `Concurrency::timeout` allows more"
             );
-            Err(Failure::process(Unavailable::new(error)))
+            Err(match limits.retries.max_attempts {
+                Some(_) => Failure::process(error),
+                None => Failure::process(Unavailable::new(error)),
+            })
         })
     }
 }

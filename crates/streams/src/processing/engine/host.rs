@@ -10,6 +10,7 @@ use std::{
     },
     task::{Context, Wake, Waker},
     thread::{self, Thread},
+    time::Duration,
 };
 use tokio::{
     runtime::{Builder, Handle, Runtime},
@@ -25,6 +26,8 @@ pub struct TaskHost {
     pub(super) wake: Arc<Notify>,
     partition_counts: Option<PartitionCounts>,
     interrupt: Option<Arc<AtomicBool>>,
+    /// How long a call is repeated in an outage before the task fails.
+    pub(crate) max_outage: Duration,
 }
 
 impl TaskHost {
@@ -68,6 +71,7 @@ impl TaskHost {
             wake: Arc::default(),
             partition_counts: None,
             interrupt: None,
+            max_outage: Duration::ZERO,
         }
     }
 

@@ -7,15 +7,11 @@
 
 use super::{
     Callback, Engine,
-    calls::{Call, Caller, Concurrency, Results},
+    calls::{Attempt, Call, Caller, Concurrency},
     context::Batch,
 };
 use crate::{
-    model::{
-        error::{BoxError, Failure},
-        record::Origin,
-        sync::{BoxFuture, boxed},
-    },
+    model::{error::Failure, record::Origin, sync::boxed},
     processing::punctuation::Clock,
 };
 use std::collections::VecDeque;
@@ -167,18 +163,14 @@ impl Stages {
 
 impl Engine {
     /// Starts a call of the current operator. Calls with the same `key` run one after the other.
-    pub(crate) fn start_call(
-        &mut self,
-        key: Option<u64>,
-        work: BoxFuture<Result<Results, BoxError>>,
-    ) -> Result<(), Failure> {
+    pub(crate) fn start_call(&mut self, key: Option<u64>, attempt: Attempt) -> Result<(), Failure> {
         let caller = self
             .stages
             .callers
             .iter()
             .position(|caller| caller.node == self.node);
         let caller = caller.expect("the plan marks every async operator");
-        let call = self.stages.callers[caller].start(caller, &self.host, key, work)?;
+        let call = self.stages.callers[caller].start(caller, &self.host, key, attempt)?;
         self.delay(Work::Call(call));
         Ok(())
     }

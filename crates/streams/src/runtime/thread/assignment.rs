@@ -226,7 +226,14 @@ impl StreamThread {
         let partitions = move |topic: &str| {
             u32::try_from(cluster.metadata().topics.get(topic)?.partitions.len()).ok()
         };
-        let host = TaskHost::new(tokio::runtime::Handle::current(), Arc::clone(&self.wake));
+        let mut host = TaskHost::new(tokio::runtime::Handle::current(), Arc::clone(&self.wake));
+        host.max_outage = super::retry::MAX_CALL_OUTAGE.min(self.shared.config.patience);
+        if self.shared.config.is_exactly_once() {
+            // The open transaction waits for the call.
+            host.max_outage = host
+                .max_outage
+                .min(self.shared.producer.config.transaction_timeout / 2);
+        }
         Ok(host
             .partition_counts(partitions)
             .interrupt(Arc::clone(&self.control.interrupt)))

@@ -4,6 +4,9 @@ use std::time::{Duration, Instant};
 
 /// Pause before a stream thread begins again after an error.
 pub(super) const RESTART_PAUSE: Duration = Duration::from_secs(1);
+/// How long one async call is repeated in an outage. Commits and rebalances wait for it, so after
+/// this time the stream thread reports the outage and begins again.
+pub(super) const MAX_CALL_OUTAGE: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RetryState {
