@@ -24,6 +24,7 @@ mod losses;
 mod offset_metadata;
 mod step;
 mod watermarks;
+mod worker;
 
 pub use commit::Commit;
 pub use globals::GlobalTables;
@@ -109,6 +110,7 @@ pub struct Task {
     cut: cut::CutState,
     /// When input was last found to be deleted unread, unless somebody has accepted that.
     last_loss: Option<i64>,
+    worker: Option<worker::WorkerSlot>,
 }
 
 impl Task {
@@ -135,6 +137,7 @@ impl Task {
         });
         let indexes: HashMap<usize, usize> = members.iter().copied().zip(0..).collect();
         let specs = plan.stores_of(&members);
+        let caches = caches || plan.workers.is_some();
         let stores = Stores::open(state.clone(), &application_id, partition, &specs, caches)?;
         let globals = GlobalTables::open(topology, &state)?.globals;
         let mut engine = Engine::new(stores, globals);
@@ -174,6 +177,10 @@ impl Task {
             watermarks: watermarks::Watermarks::default(),
             cut: cut::CutState::None,
             last_loss: None,
+            worker: plan
+                .workers
+                .as_ref()
+                .map(|it| worker::WorkerSlot::new(&it.make)),
         };
         task.read_positions()?;
         Ok(task)
@@ -274,6 +281,10 @@ impl Task {
 
     /// Returns the metadata to commit with the offset of a partition.
     pub(crate) fn offset_metadata(&self, at: &TopicPartition) -> String {
+        if let Some(worker) = &self.worker {
+            return worker.report.clone();
+        }
+
         let closed = self.engine.stores.closed();
         let marks = [
             self.is_before_cut().then_some((TimeEntry::BeforeCut, 0)),
@@ -301,6 +312,10 @@ impl Task {
         offset: Option<i64>,
         metadata: &str,
     ) -> Result<(), Error> {
+        if let (Some(worker), Some(_)) = (&mut self.worker, offset) {
+            worker.committed_reports.push(metadata.to_owned());
+        }
+
         let metadata = OffsetMetadata::decode(metadata);
         self.engine.stores.set_closed(&metadata.closed);
         self.restore_times(at, &metadata);
@@ -477,6 +492,13 @@ fn add_operator(
         stage,
     });
 
+    let is_sink_or_processor = matches!(
+        node.kind,
+        PlanKind::Sink(_) | PlanKind::Processor { sees_time: true }
+    );
+    if is_sink_or_processor || !node.stores.is_empty() {
+        engine.stages.first_stage_with_effects = engine.stages.first_stage_with_effects.min(stage);
+    }
     if let Role::Async(limits) = node.role {
         engine.stages.add_caller(index, stage, limits);
     }

@@ -280,6 +280,9 @@ impl Engine {
         position: Option<(TopicPartition, i64)>,
         record: Option<&InputRecord>,
     ) -> Result<(), Failure> {
+        if let Some((partition, offset)) = &position {
+            self.stages.note_effect(partition, *offset);
+        }
         let (partition, offset) = position.unzip();
         let node = &self.nodes[at].name;
         let timestamp = self.current.timestamp;

@@ -14,7 +14,8 @@ use crate::{
     model::{error::Failure, record::Origin, sync::boxed},
     processing::punctuation::Clock,
 };
-use std::collections::VecDeque;
+use client::TopicPartition;
+use std::collections::{BTreeMap, VecDeque};
 
 /// The async operators of a task, and the queues behind them.
 pub(crate) struct Stages {
@@ -29,6 +30,12 @@ pub(crate) struct Stages {
     pub(crate) result_limit: Option<i64>,
     /// The last stage that has a user's processor, which may look at stream time.
     pub(crate) last_timed_stage: usize,
+    /// The first stage that has state, timers or a sink.
+    pub(crate) first_stage_with_effects: usize,
+    /// The last offset of each input that has reached the last stage or the error policy.
+    last_effects: BTreeMap<TopicPartition, i64>,
+    /// Whether [`Stages::cancel`] has dropped records.
+    pub(crate) is_cancelled: bool,
 }
 
 /// What waits between a stage and the next.
@@ -76,6 +83,9 @@ impl Stages {
             callers: Vec::new(),
             result_limit: None,
             last_timed_stage: 0,
+            first_stage_with_effects: usize::MAX,
+            last_effects: BTreeMap::new(),
+            is_cancelled: false,
         }
     }
 
@@ -108,6 +118,45 @@ impl Stages {
 
     pub(crate) fn has_callers(&self) -> bool {
         !self.queues.is_empty()
+    }
+
+    /// Notes that an input record may have changed state or written something.
+    pub(super) fn note_effect(&mut self, partition: &TopicPartition, offset: i64) {
+        let last = self.last_effects.entry(partition.clone()).or_default();
+        *last = offset.max(*last);
+    }
+
+    /// Cancels the calls, as if the records that wait for them had never been read. Returns the
+    /// first such offset of each input, and the stream time before them.
+    ///
+    /// Does nothing and returns `None` if those records have already had an effect.
+    pub(crate) fn cancel(&mut self) -> Option<(BTreeMap<TopicPartition, i64>, i64)> {
+        let stream_time = self.queues.last()?.stream_time;
+        if self.first_stage_with_effects < self.queues.len() {
+            return None;
+        }
+
+        let mut unread = BTreeMap::new();
+        let oldest_first = self.queues.iter().rev().flat_map(|queue| &queue.entries);
+        for delayed in oldest_first.filter(|delayed| !matches!(delayed.work, Work::Tick)) {
+            let origin = delayed.origin.as_ref()?;
+            if self.last_effects.get(&origin.partition) >= Some(&origin.offset) {
+                return None;
+            }
+            unread
+                .entry(origin.partition.clone())
+                .or_insert(origin.offset);
+        }
+
+        for queue in &mut self.queues {
+            *queue = Queue {
+                stream_time,
+                ..Queue::default()
+            };
+        }
+        self.stream_time = stream_time;
+        self.is_cancelled = true;
+        Some((unread, stream_time))
     }
 
     /// How many entries wait between stages.
@@ -277,6 +326,11 @@ impl Engine {
 
         queue.bytes -= size;
         queue.stream_time = queue.stream_time.max(stream_time);
+        if let Some(origin) = &origin
+            && stage + 1 == self.stages.queues.len()
+        {
+            self.stages.note_effect(&origin.partition, origin.offset);
+        }
         self.current.carry(origin, size);
         self.current.timestamp = timestamp;
         match (work, outcome) {

@@ -43,6 +43,30 @@ impl Task {
         self.engine.stores.uncommitted_bytes() + self.engine.held.bytes
     }
 
+    /// Cancels the async calls, so that the last commit can end before their records. The task must
+    /// take no more input. Returns `false` if those records cannot be taken back.
+    pub(crate) fn cancel_calls(&mut self) -> bool {
+        // A watermark may already count on them, and close their windows with the commit.
+        if self.has_clocks() {
+            return false;
+        }
+        let Some((unread, stream_time)) = self.engine.stages.cancel() else {
+            return false;
+        };
+        for input in &mut self.inputs.partitions {
+            if let Some(offset) = unread.get(&input.at) {
+                input.position = Some(*offset);
+            }
+            input.processed_time = input.processed_time.min(stream_time);
+            input.time = input.processed_time;
+        }
+        true
+    }
+
+    pub(crate) fn has_cancelled_calls(&self) -> bool {
+        self.engine.stages.is_cancelled
+    }
+
     /// Sends on what caches hold back, and gives everything that belongs to the commit. The task
     /// rests until [`committed`](Self::committed) gets it back.
     ///

@@ -183,7 +183,7 @@ impl ActiveTask {
     /// The offset before which an input is processed, if no record of it waits. It passes the last
     /// record where the log ends with transaction markers or removed records.
     pub(super) fn drained_to(&self, at: &TopicPartition, consumer: &Consumer) -> Option<i64> {
-        if self.task.waiting_in(at) > 0 {
+        if self.task.waiting_in(at) > 0 || self.task.has_cancelled_calls() {
             None
         } else {
             let limit = self.inputs.get(at).and_then(|buffer| buffer.limit);

@@ -54,6 +54,8 @@ pub(super) struct CommitSchedule {
     not_before: Option<Instant>,
     /// Whether the last step has processed records.
     pub(super) has_progress: bool,
+    /// Whether a worker wants the next commit as soon as no task has anything to do.
+    pub(super) is_urgent: bool,
     /// A commit that is sent, but not confirmed by the group. The tasks rest until it is.
     pub(super) pending: Option<PendingCommit>,
 }
@@ -71,7 +73,15 @@ impl CommitSchedule {
             catch_up,
             not_before: None,
             has_progress: false,
+            is_urgent: false,
             pending: None,
+        }
+    }
+
+    pub(super) fn hasten_if_urgent(&mut self) {
+        if std::mem::take(&mut self.is_urgent) {
+            self.due_at = Instant::now();
+            self.not_before = None;
         }
     }
 }
@@ -247,6 +257,7 @@ impl StreamThread {
 
     /// Waits for the async calls of some tasks, and flushes their caches.
     async fn drain(&mut self, mut ids: Vec<TaskId>) -> Result<(), Error> {
+        let mut stop_began = None;
         while !ids.is_empty() {
             let mut left = Vec::new();
             let mut has_more = false;
@@ -275,11 +286,34 @@ impl StreamThread {
                 // A stop that has run out of time ends the commit here.
                 tokio::task::yield_now().await;
             } else if !left.is_empty() {
+                // The rest of the stop's time is for the commit.
+                let grace = self.shared.tuning.stop_timeout / 3;
+                if self.is_stopping()
+                    && stop_began.get_or_insert_with(Instant::now).elapsed() > grace
+                {
+                    self.cancel_calls(&left);
+                }
                 let _ = timeout(PAUSE, self.wake.notified()).await;
             }
             ids = left;
         }
         Ok(())
+    }
+
+    /// Gives up slow calls, so that a stop can commit the records before them.
+    fn cancel_calls(&mut self, ids: &[TaskId]) {
+        for id in ids {
+            let task = &mut self.tasks.active.get_mut(id).expect("the task runs").task;
+            let records = task.pending_calls();
+            if task.cancel_calls() {
+                tracing::warn!(
+                    records,
+                    "{}: the stop has cancelled async calls of task {id}; the next start repeats them",
+                    self.name
+                );
+                self.wake.notify_one();
+            }
+        }
     }
 
     /// Commits the offsets of the pending commit, and writes the state.
