@@ -387,7 +387,10 @@ impl Codec {
 
                 // Values of each mapping can be fitted to the default one.
                 let mapping = if key.is_for_writing {
-                    Mapping::default()
+                    Mapping {
+                        exact_timestamps: self.mapping.exact_timestamps,
+                        ..Mapping::default()
+                    }
                 } else {
                     self.mapping
                 };

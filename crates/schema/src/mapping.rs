@@ -13,6 +13,8 @@ use std::fmt::Write;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Mapping {
+    /// Whether a timestamp of Protobuf is a struct of seconds and nanoseconds, which loses nothing.
+    pub(crate) exact_timestamps: bool,
     /// Whether names that Avro or Protobuf do not allow are changed, so that `unit price` becomes
     /// `unit_price` (`scrub.invalid.names`). Otherwise they are an error.
     pub scrub_invalid_names: bool,
@@ -78,6 +80,7 @@ pub enum NullDefaults {
 impl Default for Mapping {
     fn default() -> Self {
         Self {
+            exact_timestamps: false,
             scrub_invalid_names: false,
             ignore_default_for_nullables: false,
             optional_for_nonrequired: false,

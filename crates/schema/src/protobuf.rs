@@ -49,7 +49,8 @@ pub(crate) const UNION: &str = "io.confluent.connect.protobuf.Union";
 /// integer.
 pub(crate) const TAG: &str = "io.confluent.connect.protobuf.Tag";
 pub(crate) const ENUM: &str = "io.confluent.connect.protobuf.Enum";
-const INTEGER_TYPE: &str = "io.confluent.connect.protobuf.Type";
+pub(crate) const INTEGER_TYPE: &str = "io.confluent.connect.protobuf.Type";
+pub(crate) const TIMESTAMP: &str = "google.protobuf.Timestamp";
 /// Marks a member of a `oneof` that is a wrapper.
 const WRAPPER: &str = "io.confluent.connect.protobuf.Wrapper";
 /// The file with Confluent's options.

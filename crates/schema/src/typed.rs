@@ -4,18 +4,20 @@
 //! |---|---|
 //! | record, message | a struct whose fields have the same names |
 //! | optional value | `Option` |
-//! | enum | an enum of unit variants with the same names, or a `String` |
+//! | enum | an enum of unit variants with the same names, or a `String`; with Protobuf also an `i32` |
 //! | union, `oneof` | an enum with a variant for each member, in any case; or an untagged enum |
 //! | a type inside itself | the same type in a `Box` or a `Vec`, as `serde_json` maps it |
 //! | bytes | `Vec<u8>`, or a type that serializes as bytes |
-//! | date, time, timestamp | the days or milliseconds, as an integer |
+//! | date, time, timestamp | the days or milliseconds, as an integer; or a type that serializes as ISO 8601 |
 //! | decimal | a type that serializes as text, or `f64` |
 //!
 //! Nothing is rounded or left out when a value is written: what the schema cannot hold is an error.
+//! The exception is a time as text, which is cut to the unit of its schema, as in Java.
 
 mod conform;
 mod de;
 mod ser;
+pub(crate) mod shapes;
 #[cfg(test)]
 mod tests;
 

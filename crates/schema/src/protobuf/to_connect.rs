@@ -2,7 +2,7 @@
 //! are read.
 use super::{
     DEFAULT_NAME, ENUM, Enum, Field, INTEGER_TYPE, JsonMessage, META, Message, MessageSelector,
-    Nulls, PRECISION, Protobuf, Shape, TAG, Type, UNION, WRAPPER, json,
+    Nulls, PRECISION, Protobuf, Shape, TAG, TIMESTAMP, Type, UNION, WRAPPER, json,
     syntax::{MAX_DEPTH, qualified, snake_case},
     tree::{self, File, Scalar},
 };
@@ -150,7 +150,9 @@ impl<'a> Converter<'a> {
 
         fields.cold_sort_by_key(|field| field.number);
         let mut schema = structure.build()?;
-        if !message.syntax.name.starts_with(DEFAULT_NAME) {
+        if self.mapping.exact_timestamps && message.full_name() == TIMESTAMP {
+            schema = schema.with_name(TIMESTAMP);
+        } else if !message.syntax.name.starts_with(DEFAULT_NAME) {
             schema =
                 schema.with_name(self.name(scope_of(message.full_name()), &message.syntax.name));
         }
@@ -270,7 +272,7 @@ impl<'a> Converter<'a> {
         };
         let message = &self.file.messages[index];
         Ok(match message.full_name() {
-            "google.protobuf.Timestamp" => Type::Timestamp,
+            TIMESTAMP if !self.mapping.exact_timestamps => Type::Timestamp,
             "google.type.Date" => Type::Date,
             "google.type.TimeOfDay" => Type::Time,
             "confluent.type.Decimal" => {

@@ -1,5 +1,5 @@
 //! Gives a value of [`ser`](super::ser) the types of a schema.
-use super::{field_name, is_union, names_member};
+use super::{field_name, is_union, names_member, shapes};
 use crate::{
     Error,
     data::{Decimal, Field, Fields, Kind, Logical, Schema, Value},
@@ -9,6 +9,8 @@ use crate::{
 type Result<T> = std::result::Result<T, Error>;
 
 pub(super) fn conform(value: &Value, schema: &Schema) -> Result<Value> {
+    let native = shapes::to_native(value, schema);
+    let value = native.as_ref().unwrap_or(value);
     let converted = match (value, schema.kind()) {
         (Value::Null, _) if schema.is_optional() => Some(Value::Null),
         (Value::Null, _) => {
@@ -164,9 +166,15 @@ fn union(value: &Value, members: &Fields) -> Result<Value> {
                 .map(|member| conform(content, &member.schema).map(|value| (member, value)))
                 .transpose()?
         }
-        _ => members
-            .iter()
-            .find_map(|member| Some((member, conform(value, &member.schema).ok()?))),
+        _ => {
+            // Text that looks like a time stays text if the union has a member for that.
+            let of_same_shape = members
+                .iter()
+                .filter(|member| shapes::to_native(value, &member.schema).is_none());
+            of_same_shape
+                .chain(members)
+                .find_map(|member| Some((member, conform(value, &member.schema).ok()?)))
+        }
     };
 
     let Some((member, chosen)) = chosen else {

@@ -1,5 +1,5 @@
 //! From a value with its schema to a Rust value.
-use super::{field_name, is_union, names_member};
+use super::{field_name, is_union, names_member, shapes};
 use crate::{
     Error,
     data::{Field, Fields, Kind, Schema, Value},
@@ -88,6 +88,9 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_> {
         }
         if let Some(json) = self.json()? {
             return json.deserialize_any(visitor).map_err(de::Error::custom);
+        }
+        if let Some(millis) = shapes::timestamp_millis(self.value, self.writer) {
+            return visitor.visit_i64(millis);
         }
 
         match (
@@ -213,13 +216,57 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_> {
         }
     }
 
+    fn deserialize_i32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        match shapes::enum_number(self.value, self.writer) {
+            Some(number) => visitor.visit_i32(number),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_u64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        match self.value {
+            Value::Int64(bits) if shapes::is_unsigned(self.writer) => {
+                visitor.visit_u64(bits.cast_unsigned())
+            }
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        match shapes::time_text(self.value, self.writer) {
+            Some(text) => visitor.visit_string(text),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.deserialize_str(visitor)
+    }
+
+    /// A timestamp of Protobuf stays a struct for a type that asks for one.
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _name: &str,
+        _fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value> {
+        match (self.value, self.writer.kind()) {
+            (Value::Struct(values), Kind::Struct(fields)) if !is_union(self.writer) => visitor
+                .visit_map(Record {
+                    fields: self.fields(fields, values),
+                    next: None,
+                }),
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         visitor.visit_unit()
     }
 
     serde::forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 char str string bytes byte_buf unit unit_struct tuple_struct map
-        struct identifier
+        bool i8 i16 i64 i128 u8 u16 u32 u128 f32 char bytes byte_buf unit unit_struct tuple_struct
+        map identifier
     }
 }
 
