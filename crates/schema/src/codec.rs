@@ -11,9 +11,12 @@ mod converter_tests;
 mod defaults;
 mod earlier;
 mod fields;
+mod renames;
 mod topics;
+mod typed;
 
 pub use fields::FieldReader;
+pub use typed::{TypedCodec, TypedWriter};
 
 use crate::{
     Error, SchemaId,

@@ -11,6 +11,7 @@
 //! - [`registry`] keeps schemas: in another server, or in memory.
 //! - [`Codec`] puts both together. It reads and writes keys and values with the id of their schema
 //!   in front.
+//! - [`TypedCodec`] does so for Rust types.
 //! - [`ParsedSchema`] is a whole schema of any format: its stored text, its compatibility, and its
 //!   records as JSON.
 //! - [`RecordDecoder`] shows any record that names its schema as JSON.
@@ -50,7 +51,9 @@ mod tests;
 mod time_text;
 pub mod typed;
 
-pub use codec::{Codec, FieldReader, Options, SchemaSource, SubjectNameStrategy};
+pub use codec::{
+    Codec, FieldReader, Options, SchemaSource, SubjectNameStrategy, TypedCodec, TypedWriter,
+};
 pub use decoder::{Decoded, RecordDecoder, resolve};
 pub use error::Error;
 pub use mapping::{Mapping, NullDefaults};

@@ -3,14 +3,17 @@
 //! [`Client`] speaks the REST API of Confluent's Schema Registry. [`Memory`] keeps schemas in this
 //! process, for tests. The calls are blocking, because a schema is fetched once and then cached.
 
+mod cache_only;
 mod client;
 mod config;
 mod memory;
+mod of_serdes;
 pub mod subject;
 #[cfg(test)]
 mod tests;
 
 pub use self::config::Config;
+pub use cache_only::without_requests;
 pub use client::Client;
 pub use memory::Memory;
 

@@ -4,8 +4,10 @@ use super::{Config, Definition, Format, Reference, Registry, Version};
 use crate::{Error, Guid, SchemaId, cache::Cache};
 use serde_json::{Value as Json, json};
 use std::{fmt, sync::Arc, thread, time::Instant};
-use transport::oauth::TokenSource;
-use web::{ErrorKind, Method, Response, Url, percent_encode};
+use transport::{
+    http::{ErrorKind, Method, Response, Url, url::percent_encode},
+    oauth::TokenSource,
+};
 
 const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const ACCEPT: &str = "application/vnd.schemaregistry.v1+json, application/json";
@@ -194,6 +196,7 @@ impl Client {
         body: Option<&Json>,
         what: &dyn Fn() -> String,
     ) -> Result<Json, Error> {
+        super::cache_only::check_may_request(path)?;
         blocking(|| {
             let mut retries = 0;
             let mut backoff = self.config.retry_backoff;

@@ -4,12 +4,12 @@ use crate::Error;
 use ::config::policy::{Notice, Policy};
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+use transport::http::{self, Url, url::without_credentials};
 use transport::{
     Tls,
     http::Proxy,
     oauth::{self, TokenSource},
 };
-use web::Url;
 
 const PREFIX: &str = "schema.registry.";
 const ISSUER_URL: &str = "bearer.auth.issuer.endpoint.url";
@@ -22,7 +22,7 @@ pub struct Config {
     pub(super) headers: Vec<(String, String)>,
     /// Provides the bearer tokens, if they come from an identity provider.
     pub(super) tokens: Option<Arc<TokenSource>>,
-    pub(super) http: web::Client,
+    pub(super) http: http::Client,
     /// How often all URLs are tried again when none responds.
     pub(super) max_retries: u32,
     /// The pause before the first retry. It doubles each time.
@@ -205,7 +205,7 @@ impl<'a> Settings<'a> {
             .map(|(name, (_, value))| (name, value));
         let (tls, tls_notices) = Tls::from_settings(tls)
             .map_err(|error| Error::Setting(format!("schema.registry: {error}")))?;
-        let mut http = web::Client::new();
+        let mut http = http::Client::new();
         if let Some(proxy) = self.proxy()? {
             other_urls.push(proxy.reveal().to_owned());
             http = http.through(Some(proxy));
@@ -290,7 +290,7 @@ impl<'a> Settings<'a> {
         // With a `file:` URL, whoever writes the settings of a connector could have any file sent
         // to them.
         if let Err(reason) = Url::parse_resource(url) {
-            let shown = web::without_credentials(url);
+            let shown = without_credentials(url);
             return Err(Error::Setting(format!(
                 "`{ISSUER_URL}` is `{shown}`; expected an HTTP URL: {reason}"
             )));
@@ -405,7 +405,7 @@ impl<'a> Settings<'a> {
 
 fn parse_url(text: &str) -> Result<Url, Error> {
     Url::parse(text).map_err(|reason| {
-        let shown = web::without_credentials(text);
+        let shown = without_credentials(text);
         Error::Setting(format!(
             "`{shown}` is not the address of a schema registry, such as http://localhost:8081: \
              {reason}"

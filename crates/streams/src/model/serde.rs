@@ -6,6 +6,8 @@
 mod registry;
 pub(crate) mod waiting;
 
+#[cfg(feature = "prost")]
+pub use registry::generated::ProstSerde;
 #[cfg(feature = "registry")]
 pub use {
     registry::{SchemaError, SchemaRegistry, SchemaSerde},

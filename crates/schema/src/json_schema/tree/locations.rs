@@ -2,7 +2,7 @@
 
 use crate::document::{Content, Json};
 use std::{collections::HashMap, rc::Rc};
-use web::percent_decode;
+use transport::http::url::percent_decode;
 
 /// Maximum length of an id. Each schema inside one carries a copy of it.
 const MAX_URI_BYTES: usize = 2_000;
