@@ -66,6 +66,8 @@ mod signal;
 mod silence;
 mod staleness;
 mod trace;
+#[cfg(feature = "registry")]
+pub mod typed;
 
 pub use self::config::{Config, Recovery};
 pub use admin::Admin;

@@ -59,7 +59,7 @@ const PLACES: &[Place] = &[
     place("backup", 8, Kind::Shell),
     place("broker", 9, Kind::Shell),
     place("client", 7, Kind::Part),
-    place("schema", 8, Kind::Part),
+    place("schema", 6, Kind::Part),
     place("registry", 9, Kind::Part),
     place("streams", 9, Kind::Part),
     place("connect_api", 9, Kind::Part),
