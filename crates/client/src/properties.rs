@@ -23,6 +23,7 @@
 //! Values have Kafka's form: times in milliseconds, sizes in bytes, lists with commas. Files that a
 //! setting names, such as certificates, are read by [`Cluster::connect`](crate::Cluster::connect).
 mod clients;
+mod msk;
 mod policy;
 
 use crate::{
@@ -35,7 +36,9 @@ use base::{ColdSort, CollectOrdered};
 pub use clients::CreateError;
 pub use policy::{admin_policy, consumer_policy, producer_policy, share_consumer_policy};
 use std::{collections::BTreeMap, fmt};
-pub use transport::settings::{Error, oauth_locations};
+pub use transport::settings::Error;
+#[cfg(feature = "oauth")]
+pub use transport::settings::oauth_locations;
 
 const AUTO_OFFSET_STORE: &str = "enable.auto.offset.store";
 
@@ -282,8 +285,9 @@ impl Properties {
         }
 
         fill(config::SETTINGS, &self.0, client)?;
+        let security = msk::translate(&self.0, &mut client.sasl)?;
         notices.extend(transport::settings::apply(
-            &self.0,
+            &security,
             &mut client.tls,
             &mut client.sasl,
         )?);

@@ -25,6 +25,12 @@ pub(crate) fn check(worker: &Config, settings: &Settings) -> Result<()> {
         .iter()
         .filter(|(key, _)| !key.starts_with(['_', '#', '/']));
     match active.find(|(key, value)| !oauth_locations(key, value).iter().all(is_allowed)) {
+        Some((key, value)) if transport::settings::selects_msk_login(key, value) => {
+            Err(Error::new(format!(
+                "`{key}` would use the worker's own login to AWS; to allow that, add `aws-msk-iam` to the \
+             worker's `{KEY}`"
+            )))
+        }
         // The value can come from a provider of secrets.
         Some((key, _)) => Err(Error::new(format!(
             "`{key}` names a URL or a file that connectors may not use; add it to the worker's \

@@ -106,6 +106,12 @@ pub trait TokenProvider: fmt::Debug + Send + Sync {
     /// Returns a token that is valid now.
     fn token(&self) -> TokenFuture<'_>;
 
+    /// Returns a token for the broker at `HOST:PORT`. By default, all brokers get the same.
+    fn token_for<'a>(&'a self, address: &'a str) -> TokenFuture<'a> {
+        let _ = address;
+        self.token()
+    }
+
     /// Whether the provider keeps its tokens, and limits the time of a fetch itself. It is then
     /// also called before a connection is opened, so that a fetch does not count towards the
     /// timeout for connecting.
@@ -295,7 +301,7 @@ async fn fetch_token(
     provider: &dyn TokenProvider,
     address: &Arc<str>,
 ) -> Result<Token, crate::Error> {
-    provider.token().await.map_err(|error| {
+    provider.token_for(address).await.map_err(|error| {
         let address = address.clone();
         let reason = Chain(error.as_ref()).to_string();
         match error.downcast_ref::<oauth::Error>() {

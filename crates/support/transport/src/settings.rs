@@ -5,6 +5,8 @@
 //! settings are obeyed, have no effect, or are refused.
 //!
 //! [`table`] has what other settings of a client are declared with.
+mod msk;
+#[cfg(feature = "http")]
 mod oauth;
 mod security;
 pub mod table;
@@ -12,7 +14,10 @@ pub mod table;
 use crate::{Sasl, Tls, oauth::ENDPOINT_URL};
 use ::config::policy::{Notice, Policy, Refusals, nearest};
 use base::CollectOrdered;
+pub use msk::selects_msk_login;
+#[cfg(feature = "http")]
 use oauth::OAUTH_SETTINGS;
+#[cfg(feature = "http")]
 pub use oauth::oauth_locations;
 use security::{Draft, SASL_SETTINGS, TLS_SETTINGS};
 use std::{collections::BTreeMap, sync::LazyLock};
@@ -83,8 +88,9 @@ const ONLY_CLIENT_GRANT: &str =
 const OTHER_LOGIN: &str = "Java classes cannot be loaded; remove it, and set `sasl.oauthbearer.token.endpoint.url` \
      with a client id and a secret, or with a `file:` URL";
 
-// Kafka's classes whose work is built in.
+// The classes whose work is built in.
 const LOGIN_HANDLERS: &[&str] = &[
+    msk::OAUTH_HANDLER,
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
     "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerLoginCallbackHandler",
 ];
@@ -152,14 +158,12 @@ pub fn policy() -> &'static Policy {
             .clone()
             .obey(keys(SASL_SETTINGS))
             .obey(keys(OAUTH_SETTINGS))
-            .refuse(
-                [
-                    "sasl.client.callback.handler.class",
-                    "sasl.login.class",
-                    "security.providers",
-                ],
+            .refuse_unless(
+                "sasl.client.callback.handler.class",
+                &[msk::CLIENT_HANDLER, msk::OAUTH_HANDLER],
                 JAVA_CLASS,
             )
+            .refuse(["sasl.login.class", "security.providers"], JAVA_CLASS)
             .refuse_unless(
                 "sasl.login.callback.handler.class",
                 LOGIN_HANDLERS,

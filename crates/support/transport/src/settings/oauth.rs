@@ -84,7 +84,7 @@ fn fraction(field: &mut f64, value: Value<'_>, range: RangeInclusive<f64>) -> Re
 }
 
 /// Returns the URLs and paths that a setting makes a client open to get a token. The key can have
-/// any prefix.
+/// any prefix. The login to Amazon MSK, which uses the machine's role, counts as `aws-msk-iam`.
 ///
 /// A server that takes client settings from its callers must refuse those that its operator has not
 /// allowed. Otherwise a caller could have any file sent to a broker as a token, or the server's
@@ -102,6 +102,9 @@ pub fn oauth_locations(key: &str, value: &str) -> Vec<String> {
             .iter()
             .filter(|(name, _)| name.starts_with("ssl.") && name.ends_with(".location"));
         locations.extend(stores.map(|(_, path)| path.trim().to_owned()));
+    }
+    if super::selects_msk_login(key, value) {
+        locations.push("aws-msk-iam".to_owned());
     }
     locations.retain(|location| !location.is_empty());
     locations
