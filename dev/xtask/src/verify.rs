@@ -32,6 +32,9 @@ pub(crate) fn features() -> Result<()> {
         ("lints without default features", || {
             clippy(&["--no-default-features", "-pmainstem", "-pmainstem-unify"])
         }),
+        ("lints of the client without default features", || {
+            clippy(&["--no-default-features", "-pmainstem-client"])
+        }),
         ("lints of streams without its disk", || {
             clippy(&[
                 "--no-default-features",

@@ -34,10 +34,13 @@ mod error;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
 mod frames;
+#[cfg(feature = "http")]
 pub mod http;
 mod identity;
+#[cfg(feature = "http")]
 pub mod jwt;
 mod login;
+#[cfg(feature = "http")]
 pub mod oauth;
 mod peers;
 pub mod sasl;

@@ -20,7 +20,7 @@ pub use cache::{Fetch, TokenCache};
 pub use endpoint::Endpoint;
 pub use host::clock::now_ms;
 use serde_json::Value;
-pub(crate) use source::{CLIENT_ID, CLIENT_SECRET, ENDPOINT_URL};
+pub(crate) use source::{CLIENT_ID, CLIENT_SECRET};
 pub use source::{Settings, TokenSource};
 use std::fmt;
 

@@ -3,7 +3,7 @@
 mod jaas;
 mod java_options;
 
-use crate::{Chain, oauth};
+use crate::Chain;
 pub use jaas::Jaas;
 pub use java_options::JavaOptions;
 use protocol::ErrorCode;
@@ -304,23 +304,27 @@ async fn fetch_token(
     provider.token_for(address).await.map_err(|error| {
         let address = address.clone();
         let reason = Chain(error.as_ref()).to_string();
-        match error.downcast_ref::<oauth::Error>() {
-            Some(error) if error.is_outage() => {
+        #[cfg(feature = "http")]
+        if let Some(error) = error.downcast_ref::<crate::oauth::Error>() {
+            if error.is_outage() {
                 let source = std::io::Error::other(format!(
                     "the identity provider gives no token: {reason}"
                 ));
-                crate::Error::Connect {
+                return crate::Error::Connect {
                     address,
                     source: Arc::new(source),
+                };
+            }
+            if error.is_refusal() {
+                let address = "the identity provider".into();
+                return Error::Refused {
+                    address,
+                    mechanism: Mechanism::OauthBearer,
+                    message: reason,
                 }
+                .into();
             }
-            Some(error) if error.is_refusal() => Error::Refused {
-                address: "the identity provider".into(),
-                mechanism: Mechanism::OauthBearer,
-                message: reason,
-            }
-            .into(),
-            _ => Error::Token { address, reason }.into(),
         }
+        Error::Token { address, reason }.into()
     })
 }

@@ -11,7 +11,7 @@ mod oauth;
 mod security;
 pub mod table;
 
-use crate::{Sasl, Tls, oauth::ENDPOINT_URL};
+use crate::{Sasl, Tls};
 use ::config::policy::{Notice, Policy, Refusals, nearest};
 use base::CollectOrdered;
 pub use msk::selects_msk_login;
@@ -22,6 +22,14 @@ pub use oauth::oauth_locations;
 use security::{Draft, SASL_SETTINGS, TLS_SETTINGS};
 use std::{collections::BTreeMap, sync::LazyLock};
 use table::{fill, keys};
+
+pub(crate) const ENDPOINT_URL: &str = "sasl.oauthbearer.token.endpoint.url";
+
+/// Without an HTTP client, no token can be fetched.
+#[cfg(not(feature = "http"))]
+const OAUTH_SETTINGS: &[table::Setting<()>] = &[table::setting(ENDPOINT_URL, &[], |(), _| {
+    Err("no value, or a client that is built with the feature `oauth`".to_owned())
+})];
 
 /// Why settings cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -269,7 +277,7 @@ pub fn apply(
         fill(
             OAUTH_SETTINGS,
             settings,
-            draft.token_endpoint.insert(<_>::default()),
+            draft.token_endpoint.get_or_insert_default(),
         )?;
     }
 

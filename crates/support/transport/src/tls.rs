@@ -13,6 +13,7 @@ mod der;
 mod error;
 mod pem;
 mod server;
+#[cfg(feature = "extra-signatures")]
 mod signatures;
 mod store;
 mod trust;
@@ -300,8 +301,9 @@ impl Roots {
                 certificates,
                 is_private: matches!(self, Self::Pem(_)),
                 algorithms: match self {
+                    #[cfg(feature = "extra-signatures")]
                     Self::Pem(_) => *signatures::EXTENDED,
-                    Self::System => provider.signature_verification_algorithms,
+                    _ => provider.signature_verification_algorithms,
                 },
             }),
         }

@@ -4,6 +4,7 @@ use super::{
     AccessToken, Authentication, Client, Endpoint, Error, TokenCache, cache::RefreshSchedule,
     client_grant, now_ms,
 };
+use crate::settings::ENDPOINT_URL;
 use crate::{
     Backoff,
     sasl::{Extensions, Token, TokenFuture, TokenProvider},
@@ -13,7 +14,6 @@ use crate::{
 use std::{collections::BTreeMap, fmt, time::Duration};
 use tokio::time::{Instant, sleep_until};
 
-pub(crate) const ENDPOINT_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 pub(crate) const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
 pub(crate) const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";
 

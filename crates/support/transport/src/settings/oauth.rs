@@ -1,10 +1,11 @@
 //! The settings with which a client fetches its tokens. They are read only beside a token endpoint.
 use super::{
+    ENDPOINT_URL,
     security::{file, text},
     table::{INT, Setting, Value, secret, setting},
 };
 use crate::{
-    oauth::{Authentication, CLIENT_ID, CLIENT_SECRET, ENDPOINT_URL, Settings},
+    oauth::{Authentication, CLIENT_ID, CLIENT_SECRET, Settings},
     sasl::Jaas,
 };
 use std::{ops::RangeInclusive, time::Duration};

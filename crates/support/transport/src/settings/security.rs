@@ -4,8 +4,9 @@ use super::{
     Error,
     table::{Setting, Value, secret, setting},
 };
+#[cfg(feature = "http")]
+use crate::oauth::{self, TokenSource};
 use crate::{
-    oauth::{self, TokenSource},
     sasl::{Claim, Extensions, Jaas, Sasl, Scram, TokenProvider, UnsecuredTokens},
     tls::{Form, Identity, Pem, Roots, StoreOptions, Tls},
 };
@@ -23,7 +24,10 @@ pub(super) struct Draft {
     password: Option<String>,
     jaas: Option<Jaas>,
     oauth: Option<BTreeMap<String, String>>,
+    #[cfg(feature = "http")]
     pub(super) token_endpoint: Option<oauth::Settings>,
+    #[cfg(not(feature = "http"))]
+    pub(super) token_endpoint: Option<()>,
     is_unsecured: bool,
     extensions: Extensions,
     roots: Option<Pem>,
@@ -258,7 +262,7 @@ impl Draft {
             ("sasl.jaas.config", !has_sasl && self.jaas.is_some()),
             ("sasl.username", !has_sasl && self.username.is_some()),
             (
-                oauth::ENDPOINT_URL,
+                super::ENDPOINT_URL,
                 !has_sasl && self.token_endpoint.is_some(),
             ),
             ("ssl.ca.location", !is_encrypted && self.roots.is_some()),
@@ -354,7 +358,7 @@ impl Draft {
                         " for OAUTHBEARER, or your program must provide signed tokens itself"
                             .to_owned();
                     Error::Missing {
-                        key: oauth::ENDPOINT_URL,
+                        key: super::ENDPOINT_URL,
                         because,
                     }
                 }),
@@ -438,6 +442,7 @@ impl Draft {
 
     fn token_provider(&self) -> Result<Option<Arc<dyn TokenProvider>>, Error> {
         let jaas = self.jaas_of("OAuthBearerLoginModule")?;
+        #[cfg(feature = "http")]
         if let Some(settings) = self.token_endpoint.clone() {
             let settings = oauth::Settings {
                 extensions: self.extensions.clone(),
