@@ -8,10 +8,14 @@ use crate::{
     config_def::Settings,
     plugins::lookup,
     runtime::{clients::group, context::WorkerContext, losses::Losses},
-    settings::defaults::{CURRENT, Generation, UNKNOWN},
+    settings::defaults::{self, CURRENT, Generation, UNKNOWN},
 };
 use client::Admin;
 use connect_api::plugin::Kind;
+use std::time::Duration;
+use tokio::time::timeout;
+
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn find(
     shared: &WorkerContext,
@@ -23,7 +27,9 @@ pub(super) async fn find(
         return Ok(stored);
     }
 
-    let is_old = has_offsets(shared, name, settings).await?;
+    let age_matters = !defaults::kept(UNKNOWN, settings).is_empty()
+        || !defaults::doubts(UNKNOWN, settings, shared.config.settings()).is_empty();
+    let is_old = age_matters && has_offsets(shared, name, settings).await?;
     // These can be the offsets of another new task, which has stored the generation before them.
     if is_old && let Some(stored) = store.generation().await? {
         return Ok(stored);
@@ -44,8 +50,11 @@ pub(super) async fn find(
 
 async fn has_offsets(shared: &WorkerContext, name: &str, settings: &Settings) -> Result<bool> {
     if lookup::connector(&shared.catalogue, settings)?.kind() == Kind::Source {
-        // The transaction of an earlier task is still open, so this must not wait for it.
-        return Ok(!shared.offsets.read_losses(name).await?.0.is_empty());
+        // The read waits for open transactions, which an earlier task can have left.
+        return match timeout(READ_TIMEOUT, shared.offsets.read(name)).await {
+            Ok(offsets) => Ok(!offsets?.0.is_empty()),
+            Err(_) => Ok(true),
+        };
     }
 
     let (cluster, own) = shared.clients.consumer_config(name, settings).await?;
