@@ -1,6 +1,7 @@
 //! Copies collections and follows a change stream. A [`Plan`] says what to read, and a [`Format`]
 //! makes the records.
 
+mod copy;
 mod position;
 mod requests;
 mod task;
@@ -66,6 +67,12 @@ pub(super) trait Format: Send + Sync {
     /// Returns the stages that copy a collection, or `None` to leave it out. `signal` is that of
     /// [`Effect::Copy`], or empty.
     fn copy_pipeline(&self, namespace: &Namespace, signal: &str) -> Option<Vec<Bson>>;
+
+    /// Returns where the results of such a pipeline have their document's `_id`. `None` if it has
+    /// stages of the user, which can change the id or need another index.
+    fn id_path(&self, pipeline: &[Bson]) -> Option<&'static str> {
+        pipeline.is_empty().then_some("_id")
+    }
 
     /// Appends the records for an event, or for a document that is `copied` from a collection.
     /// After an error, it has appended none.

@@ -321,7 +321,7 @@ impl Client {
     async fn connect(&mut self) -> Result<Connection> {
         let mut uri = self.uri.clone();
         if uri.is_srv {
-            seed_list::resolve(&mut uri, &seed_list::name_servers()).await?;
+            Box::pin(seed_list::resolve(&mut uri, &seed_list::system_resolver()?)).await?;
         }
 
         let mut connection = self.select_server(&uri).await?;

@@ -1,6 +1,7 @@
 //! Pure: a position in a change stream, as a source offset of either original. Keys that begin with
 //! `mainstem_` are ours.
 
+use super::copy::CopyPosition;
 use crate::bson::{Bson, Document, read_json, write_json::JsonStyle};
 use base::hex::from_hex;
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -14,6 +15,7 @@ const GENERATION: &str = "mainstem_generation";
 const REPLICA_SET: &str = "mainstem_replica_set";
 const LAST_EVENT: &str = "mainstem_last_event";
 const OPLOG_ENTRY: &str = "mainstem_oplog_entry";
+const COPIED: &str = "mainstem_copied";
 const SIGNAL: &str = "mainstem_signal";
 
 /// How a stream is told to go on behind a token.
@@ -42,6 +44,8 @@ pub(crate) struct Position {
     /// A copy must end before the stream goes on. The text is the signal that asked for it, or
     /// empty.
     pub(super) copy: Option<String>,
+    /// How far that copy is.
+    pub(super) copied: Option<CopyPosition>,
     /// Changes with each fresh start. It is the id of a loss, so that accepting one accepts no
     /// later one.
     pub(super) generation: String,
@@ -125,6 +129,7 @@ impl OffsetFormat {
                 .filter(|seconds| *seconds > 0)
                 .map(|seconds| (seconds << 32) | number("ord").unwrap_or(0)),
             copy: text(SIGNAL).or(is_copying.then_some("")).map(str::to_owned),
+            copied: text(COPIED).and_then(CopyPosition::parse),
             generation: String::new(),
             replica_set: text(REPLICA_SET).map(str::to_owned),
             oplog_entry: text(OPLOG_ENTRY).and_then(|time| time.parse().ok()),
@@ -164,6 +169,12 @@ impl OffsetFormat {
             (Some(""), Self::MongoDb) => fields.push(("copy", "true".into())),
             (Some(""), Self::Debezium) => fields.push(("initsync", true.into())),
             (Some(signal), _) => fields.push((SIGNAL, signal.into())),
+        }
+
+        if position.copy.is_some()
+            && let Some(text) = position.copied.as_ref().and_then(CopyPosition::to_text)
+        {
+            fields.push((COPIED, text.into()));
         }
 
         fields.push((GENERATION, position.generation.as_str().into()));

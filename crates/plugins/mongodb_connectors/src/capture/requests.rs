@@ -3,11 +3,12 @@
 
 use super::{
     Plan,
+    copy::CopyPart,
     position::{Position, TokenOption, time_of},
 };
 use crate::{
     bson::{Bson, Document},
-    client::{Client, Cursor, Namespace, OplogEntry, Request, describe},
+    client::{Client, Cursor, Namespace, OplogEntry, Request, check, describe},
 };
 use base::hex::to_hex;
 use connect_api::{Error, Result};
@@ -228,13 +229,29 @@ pub(super) async fn collections(client: &mut Client, scope: &Namespace) -> Resul
     Ok(found)
 }
 
-/// Reads a collection. The read sees all changes before the stream's position, and none that an
-/// election can undo.
+/// Reads the rest of a collection.
 pub(super) async fn copy(
     client: &mut Client,
     plan: &Plan,
     position: &Position,
-    (from, pipeline): &(Namespace, Vec<Bson>),
+    part: &mut CopyPart,
+) -> Result<Document> {
+    let response = read(client, plan, position, part).await?;
+    // Views and time series have no index of ids, and other servers may lack `$expr`.
+    let is_refused = response.int("code").is_some()
+        && check(response.clone()).is_err_and(|error| !error.is_retriable());
+    if is_refused && part.id_path.take().is_some() {
+        return read(client, plan, position, part).await;
+    }
+    Ok(response)
+}
+
+/// The read sees all changes before the stream's position, and none that an election can undo.
+async fn read(
+    client: &mut Client,
+    plan: &Plan,
+    position: &Position,
+    part: &CopyPart,
 ) -> Result<Document> {
     let mut concern = Document::of("level", "majority");
     let applied = client
@@ -250,11 +267,16 @@ pub(super) async fn copy(
         concern.set("afterClusterTime", Bson::Timestamp(time));
     }
 
-    let command = Document::of("aggregate", from.collection.as_str())
-        .with("pipeline", pipeline.clone())
+    let from = &part.from;
+    let mut command = Document::of("aggregate", from.collection.as_str())
+        .with("pipeline", part.stages(position.copied.as_ref()))
         .with("cursor", Document::default())
         .with("allowDiskUse", plan.allows_disk_use)
         .with("readConcern", concern);
+    if part.id_path.is_some() {
+        command.set("hint", Document::of("_id", 1).into());
+    }
+
     let response = client.send(Request::new(&from.database, command)).await?;
     let is_behind = applied < before_stream && response.int("code") == Some(INVALID_OPTIONS);
     if is_behind {

@@ -3,12 +3,13 @@
 
 use super::{
     CopyMode, Effect, Format, Plan,
+    copy::CopyPart,
     position::{Position, at_other_addresses, time_of},
     requests,
 };
 use crate::{
     bson::{Bson, Document, write_json::JsonStyle},
-    client::{Client, Cursor, Namespace},
+    client::{Client, Cursor},
     report,
 };
 use base::ColdSort;
@@ -42,8 +43,8 @@ enum Phase {
     AwaitingFirstCommit,
     /// The position decides what comes next.
     Resuming,
-    /// The collections that remain, each with its pipeline. The cursor reads the first.
-    Copying(VecDeque<(Namespace, Vec<Bson>)>),
+    /// The collections that remain. The cursor reads the first.
+    Copying(VecDeque<CopyPart>),
     /// With the fragments of a split event that have come so far.
     Streaming(Document),
     Finished,
@@ -127,6 +128,10 @@ impl Task {
         if self.plan.copy == CopyMode::Never {
             position.copy.take_if(|signal| signal.is_empty());
         } else if is_new || self.plan.copy == CopyMode::Always {
+            // The copy that a signal has asked for has other collections.
+            position
+                .copied
+                .take_if(|_| position.copy.as_deref() != Some(""));
             position.copy = Some(String::new());
         }
 
@@ -144,8 +149,7 @@ impl Task {
             self.apply(effect);
         }
 
-        // After an error the cursor is gone. The copy of the collection begins again, or the stream
-        // at its position.
+        // After an error the cursor is gone. The copy or the stream goes on at its position.
         let cursor = self.cursor.take();
         let response = match (&mut self.phase, cursor) {
             (Phase::Fresh, _) => return self.begin().await,
@@ -168,10 +172,11 @@ impl Task {
                 if finished.is_some() {
                     remaining.pop_front();
                 }
-                let Some(next) = remaining.front() else {
+                let Some(next) = remaining.front_mut() else {
                     if let Some(last) = &mut self.last_copied {
                         self.format.end_copy(last);
                     }
+                    self.position.copied = None;
                     (self.position.copy, self.phase) = (None, Phase::Resuming);
                     return Ok(());
                 };
@@ -248,12 +253,22 @@ impl Task {
             let mut all = requests::collections(&mut self.client, &self.plan.scope).await?;
             all.cold_sort();
             self.format.begin_copy(signal);
-            let chosen = all.into_iter().filter_map(|from| {
-                self.format
-                    .copy_pipeline(&from, signal)
-                    .map(|stages| (from, stages))
-            });
-            self.phase = Phase::Copying(chosen.collect());
+            let mut parts = VecDeque::new();
+            for from in all {
+                if let Some(pipeline) = self.format.copy_pipeline(&from, signal) {
+                    parts.push_back(CopyPart {
+                        index: parts.len(),
+                        id_path: self.format.id_path(&pipeline),
+                        from,
+                        pipeline,
+                    });
+                }
+            }
+
+            if let Some(copied) = &self.position.copied {
+                copied.skip_finished(&mut parts);
+            }
+            self.phase = Phase::Copying(parts);
             return Ok(());
         }
 
@@ -323,13 +338,20 @@ impl Task {
                 continue;
             };
 
-            let copied = if let Phase::Copying(remaining) = &self.phase {
-                remaining.front().map(|it| &it.0)
-            } else {
-                None
+            let part = match &self.phase {
+                Phase::Copying(remaining) => remaining.front(),
+                _ => None,
             };
-            match self.format.convert(&mut document, copied, &mut records) {
+            let reached = part.map(|part| part.position_of(&document));
+            let before = records.len();
+            match self
+                .format
+                .convert(&mut document, part.map(|it| &it.from), &mut records)
+            {
                 Ok(effect) => {
+                    if records.len() > before {
+                        self.position.copied = reached;
+                    }
                     self.pass(document);
                     self.apply(effect);
                 }
@@ -357,6 +379,7 @@ impl Task {
             Effect::None => {}
             Effect::Dropped(reason) => report::count_dropped(&mut self.progress, reason),
             Effect::Copy(signal) => {
+                self.position.copied = None;
                 (self.position.copy, self.phase, self.cursor) =
                     (Some(signal), Phase::Resuming, None);
             }

@@ -3,43 +3,29 @@
 
 use super::Uri;
 use connect_api::{Error, Result};
-use std::{
-    io,
-    net::{IpAddr, SocketAddr},
-    time::Duration,
-};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpStream, UdpSocket},
-    time::timeout,
+use hickory_resolver::{
+    TokioResolver,
+    proto::rr::{Name, RData, RecordType},
 };
 
-const TXT: u8 = 16;
-const SRV: u8 = 33;
-const TIMEOUT: Duration = Duration::from_secs(3);
-
-pub(super) fn name_servers() -> Vec<SocketAddr> {
-    let text = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-    let address = |line: &str| {
-        line.strip_prefix("nameserver")?
-            .split_whitespace()
-            .next()?
-            .parse::<IpAddr>()
-            .ok()
-    };
-    text.lines()
-        .filter_map(address)
-        .map(|ip| SocketAddr::new(ip, 53))
-        .collect()
+/// Reads the name servers of the operating system.
+pub(super) fn system_resolver() -> Result<TokioResolver> {
+    TokioResolver::builder_tokio()
+        .and_then(|builder| builder.build())
+        .map_err(|error| {
+            Error::retriable(format!(
+                "cannot find a name server: {error}; list the hosts behind mongodb://"
+            ))
+        })
 }
 
-pub(super) async fn resolve(uri: &mut Uri, servers: &[SocketAddr]) -> Result<()> {
+pub(super) async fn resolve(uri: &mut Uri, resolver: &TokioResolver) -> Result<()> {
     let name = uri.hosts[0].to_ascii_lowercase();
     let service = format!(
         "_{}._tcp.{name}",
         uri.option("srvservicename").unwrap_or("mongodb")
     );
-    uri.hosts = look_up(servers, &service, SRV).await?;
+    uri.hosts = look_up(resolver, &service, RecordType::SRV).await?;
     if uri.hosts.is_empty() {
         return Err(Error::retriable(format!("`{service}` has no SRV record")));
     }
@@ -61,7 +47,11 @@ pub(super) async fn resolve(uri: &mut Uri, servers: &[SocketAddr]) -> Result<()>
         )));
     }
 
-    for option in look_up(servers, &name, TXT).await?.join("&").split('&') {
+    for option in look_up(resolver, &name, RecordType::TXT)
+        .await?
+        .join("&")
+        .split('&')
+    {
         let (key, value) = option.split_once('=').unwrap_or_default();
         let key = key.to_ascii_lowercase();
         if matches!(key.as_str(), "authsource" | "replicaset" | "loadbalanced")
@@ -73,126 +63,85 @@ pub(super) async fn resolve(uri: &mut Uri, servers: &[SocketAddr]) -> Result<()>
     Ok(())
 }
 
-async fn look_up(servers: &[SocketAddr], name: &str, kind: u8) -> Result<Vec<String>> {
-    let mut query: Vec<u8> = vec![rand::random(), rand::random(), 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-    for label in name.split_terminator('.') {
-        query.push(label.len().try_into().unwrap_or(u8::MAX));
-        query.extend_from_slice(label.as_bytes());
-    }
-
-    query.extend_from_slice(&[0, 0, kind, 0, 1]);
-    for server in servers {
-        if let Ok(Ok(response)) = timeout(TIMEOUT, exchange(*server, &query)).await
-            && let Some(records) = records(&query, &response, kind)
-        {
-            return Ok(records);
-        }
-    }
-
-    Err(Error::retriable(format!(
-        "no name server of /etc/resolv.conf resolves `{name}`; list the hosts behind mongodb://"
-    )))
-}
-
-async fn exchange(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
-    let socket = UdpSocket::bind(if server.is_ipv4() {
-        "0.0.0.0:0"
-    } else {
-        "[::]:0"
-    })
-    .await?;
-    socket.connect(server).await?;
-    socket.send(query).await?;
-
-    let mut response = vec![0_u8; 4096];
-    let length = socket.recv(&mut response).await?;
-    let is_truncated = response[2] & 2 != 0;
-    response.truncate(length);
-    if is_truncated {
-        let mut stream = TcpStream::connect(server).await?;
-        stream
-            .write_all(&[&(query.len() as u16).to_be_bytes()[..], query].concat())
-            .await?;
-        response = vec![0; usize::from(stream.read_u16().await?)];
-        stream.read_exact(&mut response).await?;
-    }
-    Ok(response)
-}
-
 /// Returns `HOST:PORT` of each SRV record, or the text of each TXT record.
-fn records(query: &[u8], response: &[u8], kind: u8) -> Option<Vec<String>> {
-    let number = |at: usize| {
-        Some(usize::from(u16::from_be_bytes(
-            *response.get(at..)?.first_chunk()?,
-        )))
+async fn look_up(resolver: &TokioResolver, name: &str, kind: RecordType) -> Result<Vec<String>> {
+    let mut query = Name::from_ascii(name)
+        .map_err(|error| Error::new(format!("`{name}` is no name in DNS: {error}")))?;
+    // No search domain of this machine may be appended.
+    query.set_fqdn(true);
+
+    let found = match resolver.lookup(query, kind).await {
+        Ok(found) => found,
+        Err(error) if error.is_no_records_found() => return Ok(Vec::new()),
+        Err(error) => {
+            return Err(Error::retriable(format!(
+                "no name server resolves `{name}`: {error}; list the hosts behind mongodb://"
+            )));
+        }
     };
-
-    // The code 3 says that the name does not exist.
-    if !response.starts_with(&query[..2]) || !matches!(number(2)? & 15, 0 | 3) {
-        return None;
-    }
-
-    let mut at = query.len();
-    let mut found = Vec::new();
-    for _ in 0..number(6)? {
-        let header = name(response, at)?.1;
-        let data = header + 10;
-        at = data + number(header + 8)?;
-        if number(header)? == usize::from(kind) {
-            found.push(if kind == SRV {
-                format!("{}:{}", name(response, data + 6)?.0, number(data + 4)?)
-            } else {
-                text(response.get(data..at)?)?
-            });
-        }
-    }
-    Some(found)
+    Ok(found
+        .answers()
+        .iter()
+        .filter_map(|record| text_of(&record.data))
+        .collect())
 }
 
-fn text(mut data: &[u8]) -> Option<String> {
-    let mut text = Vec::new();
-    while let Some((length, rest)) = data.split_first() {
-        text.extend_from_slice(rest.get(..usize::from(*length))?);
-        data = &rest[usize::from(*length)..];
-    }
-    String::from_utf8(text).ok()
-}
-
-/// Returns a name, which may be compressed, and the position behind it.
-fn name(response: &[u8], mut at: usize) -> Option<(String, usize)> {
-    let mut labels = Vec::<&str>::new();
-    let mut end = None;
-    for _ in 0..255 {
-        match usize::from(*response.get(at)?) {
-            0 => return Some((labels.join(".").to_ascii_lowercase(), end.unwrap_or(at + 1))),
-            high @ 192.. => {
-                end = end.or(Some(at + 2));
-                at = (high - 192) * 256 + usize::from(*response.get(at + 1)?);
-            }
-            length => {
-                labels.push(std::str::from_utf8(response.get(at + 1..=at + length)?).ok()?);
-                at += length + 1;
-            }
+fn text_of(data: &RData) -> Option<String> {
+    match data {
+        RData::SRV(service) => {
+            let host = service.target.to_ascii().to_ascii_lowercase();
+            Some(format!("{}:{}", host.trim_end_matches('.'), service.port))
         }
+        RData::TXT(text) => String::from_utf8(text.txt_data.concat()).ok(),
+        _ => None,
     }
-    None
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hickory_resolver::config::{NameServerConfig, ResolverConfig};
+    use tokio::net::UdpSocket;
 
-    #[test]
-    fn compressed_names_are_read_and_loops_end() {
-        let query = b"id\x01\0\0\x01\0\0\0\0\0\0\x02db\x04test\0\0\x21\0\x01";
-        let mut response = [
-            &query[..],
-            &b"\xc0\x0c\0\x21\0\x01\0\0\0\0\0\x0a\0\0\0\0\x69\x89\x01a\xc0\x0c"[..],
-        ]
-        .concat();
-        response[7] = 1;
-        assert_eq!(records(query, &response, SRV).unwrap(), ["a.db.test:27017"]);
-        assert!((0..response.len()).all(|end| records(query, &response[..end], SRV).is_none()));
-        assert_eq!(name(b"\xc0\0", 0), None);
+    /// Answers with the host `a.db.test` for SRV, and with one option in two parts for TXT.
+    async fn serve(socket: UdpSocket) {
+        let mut query = [0; 512];
+        while let Ok((_, peer)) = socket.recv_from(&mut query).await {
+            let name_end = 12 + query[12..].iter().position(|byte| *byte == 0).unwrap();
+            let kind = query[name_end + 2];
+            let data: &[u8] = match kind {
+                33 => b"\0\0\0\0\x69\x89\x01A\x02db\x04test\0",
+                _ => b"\x07replica\x06Set=rs",
+            };
+
+            let mut response = query[..name_end + 5].to_vec();
+            response[2..12].copy_from_slice(&[0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0]);
+            response.extend([0xc0, 12, 0, kind, 0, 1, 0, 0, 0, 60, 0, data.len() as u8]);
+            response.extend(data);
+            socket.send_to(&response, peer).await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn hosts_and_options_come_only_from_the_own_domain() {
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let address = socket.local_addr().unwrap();
+        tokio::spawn(serve(socket));
+
+        let mut server = NameServerConfig::udp(address.ip());
+        server.connections[0].port = address.port();
+        let config = ResolverConfig::from_name_servers(vec![server]);
+        let resolver = TokioResolver::builder_with_config(config, <_>::default())
+            .build()
+            .unwrap();
+
+        let mut uri = Uri::parse("mongodb+srv://shop.db.test").unwrap();
+        Box::pin(resolve(&mut uri, &resolver)).await.unwrap();
+        assert_eq!(uri.hosts, ["a.db.test:27017"]);
+        assert_eq!(uri.option("replicaset"), Some("rs"));
+
+        let mut uri = Uri::parse("mongodb+srv://shop.other.test").unwrap();
+        let error = Box::pin(resolve(&mut uri, &resolver)).await.unwrap_err();
+        assert!(error.to_string().contains("outside"), "{error}");
     }
 }

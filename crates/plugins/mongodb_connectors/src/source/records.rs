@@ -200,6 +200,10 @@ impl Format for Records {
         Some(stages)
     }
 
+    fn id_path(&self, pipeline: &[Bson]) -> Option<&'static str> {
+        (pipeline.len() == 1).then_some("documentKey._id")
+    }
+
     fn convert(
         &mut self,
         event: &mut Document,
