@@ -37,6 +37,7 @@ pub struct Plugin<T: ?Sized> {
     pub definition: ConfigDef,
     create: Create<T>,
     declares_resources: bool,
+    needs_java: fn(&Settings) -> bool,
 }
 
 type Create<T> = Arc<dyn Fn(&Config) -> Result<Box<T>> + Send + Sync>;
@@ -49,6 +50,7 @@ impl<T: ?Sized> Clone for Plugin<T> {
             definition: self.definition.clone(),
             create: self.create.clone(),
             declares_resources: self.declares_resources,
+            needs_java: self.needs_java,
         }
     }
 }
@@ -74,6 +76,7 @@ impl<T: ?Sized> Plugin<T> {
             definition,
             create: Arc::new(create),
             declares_resources: false,
+            needs_java: |_| false,
         }
     }
 
@@ -199,6 +202,18 @@ impl ConnectorPlugin {
     /// Returns whether [`ConnectorPlugin::declaring_resources`] was called.
     pub fn declares_resources(&self) -> bool {
         self.connector.declares_resources
+    }
+
+    /// Names the configurations that only the Java class of this name can run. The worker forwards a
+    /// new connector with such a configuration, if it has a Java worker with that class.
+    pub fn leaving_to_java(mut self, is_needed: fn(&Settings) -> bool) -> Self {
+        self.connector.needs_java = is_needed;
+        self
+    }
+
+    /// Returns what the function of [`ConnectorPlugin::leaving_to_java`] says.
+    pub fn needs_java(&self, settings: &Settings) -> bool {
+        (self.connector.needs_java)(settings)
     }
 
     /// Creates the [`Connector`] as a worker does. It finds `clients` in [`Config::clients`].

@@ -23,8 +23,8 @@ pub(crate) fn is_chosen(settings: &Settings) -> bool {
         .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
-/// Whether a configuration asks for the Java worker, or names a class or a JDBC driver that this
-/// worker lacks.
+/// Whether a configuration asks for the Java worker, or names a class, a JDBC driver or a feature
+/// that this worker lacks.
 pub(crate) fn is_needed(catalogue: &Catalogue, settings: &Settings) -> bool {
     let driver = settings
         .get("connection.url")
@@ -32,6 +32,7 @@ pub(crate) fn is_needed(catalogue: &Catalogue, settings: &Settings) -> bool {
     is_chosen(settings)
         || driver.is_some_and(|driver| !driver.contains("${") && !DRIVERS.contains(&driver))
         || !missing_classes(catalogue, settings).is_empty()
+        || lookup::connector(catalogue, settings).is_ok_and(|plugin| plugin.needs_java(settings))
 }
 
 /// Returns the classes of the connector, its converters, transformations and predicates, each

@@ -20,5 +20,6 @@
 pub mod cdc;
 mod database;
 pub mod jdbc;
+pub mod session;
 #[cfg(test)]
 mod tests;

@@ -84,9 +84,11 @@ impl CaptureChecks {
             }
             let message = format!(
                 "the column {column} of {topic} {cause}, and the database sends no events for \
-                 the rows that {} already has; accept the loss, and send those rows again with an \
-                 incremental snapshot or an UPDATE",
-                table.name
+                 the rows that {} already has; to send them again and go on, run `mainstem \
+                 connect snapshot {} --accept-loss {}`",
+                table.name,
+                event.logical_name().as_deref().unwrap_or(topic),
+                plan.name
             );
             plan.accepted
                 .check(&format!("{}.{column} {cause}", table.name), &message)

@@ -1,17 +1,24 @@
 //! A catalog knows the current metadata of each table, and replaces it atomically.
 
 mod folder;
+mod jdbc;
+mod metadata_file;
 mod rest;
 mod session;
+mod signer;
 
 use super::{
     spec::metadata::{Definition, Metadata, Update},
     storage::Storage,
 };
-use connect_api::{Result, config_def::Config};
+use connect_api::{
+    Result,
+    config_def::{Config, Settings},
+};
 use file_io::{
     format::excerpt,
     settings::{refusal, simple_name},
+    store::Location,
 };
 use std::sync::Arc;
 
@@ -47,38 +54,79 @@ pub(super) struct Version {
     pub(super) storage: Arc<Storage>,
 }
 
-/// Creates the client of a catalog. It sends no request yet.
-pub(super) fn open(config: &Config) -> Result<Arc<dyn Catalog>> {
-    let keys = ["iceberg.catalog.catalog-impl", "iceberg.catalog.type"];
-    let default = if config.non_empty_string(URI).is_some() {
-        "rest"
-    } else {
-        "hadoop"
-    };
-    let (key, kind) = keys
-        .into_iter()
-        .find_map(|key| Some((key, config.non_empty_string(key)?)))
-        .unwrap_or((keys[1], default));
-    Ok(
+/// The catalogs that are built in.
+#[derive(Clone, Copy)]
+pub(super) enum Kind {
+    Hadoop,
+    Rest,
+    Glue,
+    Jdbc,
+}
+
+impl Kind {
+    pub(super) fn of(settings: &Settings) -> Result<Self> {
+        let get = |key: &str| {
+            settings
+                .get(key)
+                .map(|it| it.trim())
+                .filter(|it| !it.is_empty())
+        };
+        let keys = ["iceberg.catalog.catalog-impl", "iceberg.catalog.type"];
+        let Some((key, kind)) = keys.into_iter().find_map(|key| Some((key, get(key)?))) else {
+            return match get(URI) {
+                None => Ok(Self::Hadoop),
+                // Hive is the default of Apache's sink.
+                Some(uri) if uri.starts_with("thrift:") => Err(unknown(URI, "that of Hive")),
+                Some(_) => Ok(Self::Rest),
+            };
+        };
+
         match simple_name(kind)
             .to_ascii_lowercase()
             .trim_end_matches("catalog")
         {
-            "hadoop" => Arc::new(folder::FolderCatalog::new(config)?),
-            "rest" => Arc::new(rest::RestCatalog::new(config.settings().clone())?),
-            "glue" => Arc::new(rest::RestCatalog::glue(config)?),
-            _ => {
-                return Err(refusal(
-                    key,
-                    format!(
-                        "is {kind}; use rest, glue or hadoop. Hive, Nessie and BigQuery also \
-                         have REST endpoints. Or run Apache's sink on a Java worker, with \
-                         mainstem.java.worker=true"
-                    ),
-                ));
-            }
-        },
+            "hadoop" => Ok(Self::Hadoop),
+            "rest" => Ok(Self::Rest),
+            "glue" => Ok(Self::Glue),
+            "jdbc" => Ok(Self::Jdbc),
+            _ => Err(unknown(key, kind)),
+        }
+    }
+}
+
+fn unknown(key: &str, kind: &str) -> connect_api::Error {
+    refusal(
+        key,
+        format!(
+            "is {kind}; use rest, glue, jdbc or hadoop. Hive, Nessie and BigQuery also have REST \
+             endpoints. Or run Apache's sink, which has no upserts, on a Java worker, with \
+             mainstem.java.worker=true"
+        ),
     )
+}
+
+/// Creates the client of a catalog. It sends no request yet.
+pub(super) fn open(config: &Config) -> Result<Arc<dyn Catalog>> {
+    Ok(match Kind::of(config.settings())? {
+        Kind::Hadoop => Arc::new(folder::FolderCatalog::new(config)?),
+        Kind::Rest => Arc::new(rest::RestCatalog::new(config.settings().clone())?),
+        Kind::Glue => Arc::new(rest::RestCatalog::glue(config)?),
+        Kind::Jdbc => Arc::new(jdbc::JdbcCatalog::new(config)?),
+    })
+}
+
+/// Returns a warehouse as the metadata of its tables names it.
+fn warehouse_uri(given: &str, root: &Location) -> String {
+    if root.store == "file:" {
+        format!("file://{}", root.path)
+    } else {
+        given.trim_end_matches('/').to_owned()
+    }
+}
+
+/// Returns the namespace of a table, and its name there.
+fn split(name: &str) -> (&str, &str) {
+    name.rsplit_once('.').unwrap_or(("", name))
 }
 
 /// Fails unless a name is safe as a path and in a URL. A record can choose it.

@@ -3,6 +3,9 @@
 //! The index is derived data on the local disk, and belongs to a snapshot. It catches up by reading
 //! the id columns of files that it does not know. An entry for a row that somebody else has deleted
 //! is harmless: the row is deleted once more.
+//!
+//! Storing a key costs many times more than reading it. So a commit stores the keys that it needs,
+//! and only a quota of the others. The quota doubles, until the index is complete.
 
 use super::{
     scan,
@@ -20,8 +23,9 @@ use file_io::format::avro::write_bytes;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, config::PartitioningPolicy};
 use schema::data::Value;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, HashSet},
     fs::{self, File},
+    hash::{DefaultHasher, Hash, Hasher},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -38,6 +42,7 @@ const MAX_CHUNK_MEMORY: usize = 16 << 20;
 const CHUNK_ENTRY_SIZE: usize = 96;
 /// A longer call would look like a stalled task.
 const MAX_CATCH_UP_TIME: Duration = Duration::from_secs(60);
+const FIRST_QUOTA: usize = if cfg!(test) { 1 } else { 100_000 };
 /// The keys of the store are shorter than 64 KiB.
 const MAX_KEY_SIZE: usize = 60_000;
 
@@ -67,7 +72,7 @@ pub(super) fn key<'a>(ids: impl Iterator<Item = &'a Value>) -> Result<Key, Strin
 }
 
 /// A row, by the number of its file.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RowAddress {
     pub(super) file: usize,
     pub(super) position: i64,
@@ -145,6 +150,38 @@ pub(super) struct Index {
     /// Entries count only while their file is here. No number is used twice.
     files: BTreeMap<usize, Arc<ContentFile>>,
     next_file: usize,
+    /// The files of which some keys are not stored yet.
+    backlog: BTreeMap<usize, Backlog>,
+    /// How many keys the next search stores beyond the wanted ones.
+    quota: usize,
+}
+
+#[derive(Default)]
+struct Backlog {
+    /// The keys of all rows before this position are stored.
+    next_position: i64,
+    /// The id of the last search that has read the file.
+    search_id: Option<u64>,
+}
+
+/// One pass over the backlog.
+struct Search<'a> {
+    /// A hash of the wanted keys, so that another attempt goes on where this one has ended.
+    id: u64,
+    wanted: HashSet<&'a [u8]>,
+    quota: usize,
+}
+
+impl<'a> Search<'a> {
+    fn new(wanted: &[&'a [u8]], quota: usize) -> Self {
+        let mut hasher = DefaultHasher::new();
+        wanted.hash(&mut hasher);
+        Self {
+            id: hasher.finish(),
+            wanted: wanted.iter().copied().collect(),
+            quota,
+        }
+    }
 }
 
 impl Index {
@@ -155,13 +192,19 @@ impl Index {
             snapshot_id: None,
             files: BTreeMap::new(),
             next_file: 0,
+            backlog: BTreeMap::new(),
+            quota: FIRST_QUOTA,
         }
     }
 
-    /// Moves the index to the table's newest snapshot. After a retriable error, the next call goes
-    /// on.
-    pub(super) fn catch_up(&mut self, table: &mut Table, id_columns: &[Column]) -> Result<()> {
-        let started = Instant::now();
+    /// Moves the index to the table's newest snapshot, at least for the wanted keys. After a
+    /// retriable error, the next call goes on.
+    pub(super) fn catch_up(
+        &mut self,
+        table: &mut Table,
+        id_columns: &[Column],
+        wanted: &[&[u8]],
+    ) -> Result<()> {
         let head = table.head()?.map(|head| head.id);
 
         // A rollback brings deleted rows back.
@@ -183,21 +226,57 @@ impl Index {
         self.files
             .retain(|_, file| unknown.remove(file.path.as_str()));
 
-        let is_unknown = |file: &Arc<ContentFile>| unknown.contains(file.path.as_str());
-        for files in scan::by_partition(&live)
+        self.backlog
+            .retain(|number, _| self.files.contains_key(number));
+        for file in live
             .iter()
-            .filter(|files| files.iter().any(is_unknown))
+            .filter(|file| unknown.contains(file.path.as_str()))
         {
-            let deletes = scan::deletes(table, files)?;
-            for file in files.iter().filter(|file| is_unknown(file)) {
-                let number = self.add_file(file.clone());
-                self.read_keys(table, number, id_columns, &deletes)
-                    .inspect_err(|_| drop(self.files.remove(&number)))?;
-                if started.elapsed() >= MAX_CATCH_UP_TIME {
+            let number = self.add_file(file.clone());
+            self.backlog.insert(number, Backlog::default());
+        }
+
+        if self.backlog.is_empty() {
+            return Ok(());
+        }
+        let mut search = Search::new(wanted, self.quota);
+        self.search_backlog(table, &live, id_columns, &mut search)?;
+        if search.quota == 0 {
+            self.quota = self.quota.saturating_mul(2);
+        }
+        Ok(())
+    }
+
+    fn search_backlog(
+        &mut self,
+        table: &Table,
+        live: &[Arc<ContentFile>],
+        id_columns: &[Column],
+        search: &mut Search<'_>,
+    ) -> Result<()> {
+        let started = Instant::now();
+        let mut left = self
+            .backlog
+            .iter()
+            .filter(|(_, backlog)| backlog.search_id != Some(search.id))
+            .map(|(number, _)| (self.files[number].path.clone(), *number))
+            .collect_map();
+
+        for files in scan::by_partition(live) {
+            if !files.iter().any(|file| left.contains_key(&file.path)) {
+                continue;
+            }
+            let deletes = scan::deletes(table, &files)?;
+            for file in &files {
+                let Some(number) = left.remove(&file.path) else {
+                    continue;
+                };
+                self.read_keys(table, number, id_columns, &deletes, search)?;
+                if started.elapsed() >= MAX_CATCH_UP_TIME && !left.is_empty() {
                     return Err(Error::retriable(format!(
-                        "the keys of {} are being read; {} files are done",
+                        "the keys of {} are being read; {} files are left",
                         table.name,
-                        self.files.len()
+                        left.len()
                     )));
                 }
             }
@@ -205,7 +284,7 @@ impl Index {
         Ok(())
     }
 
-    /// Returns the rows with this key. A table that had plain appends can have several.
+    /// Returns the rows with a key that was wanted. A table that had plain appends can have several.
     pub(super) fn find(&self, key: &[u8]) -> Result<Vec<(&ContentFile, i64)>> {
         Ok(self
             .addresses(key)?
@@ -245,12 +324,15 @@ impl Index {
     }
 
     fn read_keys(
-        &self,
+        &mut self,
         table: &Table,
         file: usize,
         id_columns: &[Column],
         deletes: &scan::Deletes,
+        search: &mut Search<'_>,
     ) -> Result<()> {
+        let start = self.backlog[&file].next_position;
+        let mut first_skipped = None;
         let mut chunk = Vec::new();
         let mut memory = 0;
         scan::rows(
@@ -259,10 +341,20 @@ impl Index {
             id_columns,
             deletes,
             &mut |position, ids| {
+                if position < start {
+                    return Ok(());
+                }
                 // No record can name a row without an id.
                 let Ok(key) = key(ids.iter()) else {
                     return Ok(());
                 };
+                if search.quota > 0 {
+                    search.quota -= 1;
+                } else if !search.wanted.contains(key.as_slice()) {
+                    first_skipped.get_or_insert(position);
+                    return Ok(());
+                }
+
                 memory += key.len() + CHUNK_ENTRY_SIZE;
                 chunk.push((key, position));
                 if memory >= MAX_CHUNK_MEMORY {
@@ -272,7 +364,19 @@ impl Index {
                 Ok(())
             },
         )?;
-        self.add_rows(file, chunk)
+        self.add_rows(file, chunk)?;
+
+        match first_skipped {
+            Some(next_position) => self.backlog.insert(
+                file,
+                Backlog {
+                    next_position,
+                    search_id: Some(search.id),
+                },
+            ),
+            None => self.backlog.remove(&file),
+        };
+        Ok(())
     }
 
     fn add_rows(&self, file: usize, mut rows: Vec<(Key, i64)>) -> Result<()> {
@@ -284,6 +388,9 @@ impl Index {
                 file,
                 position: *position,
             }));
+            // An earlier search may have stored the row.
+            addresses.sort_unstable();
+            addresses.dedup();
             entries.push((run[0].0.as_slice(), encode(&addresses)));
         }
         self.store(&mut entries.into_iter())

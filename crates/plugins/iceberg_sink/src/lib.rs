@@ -21,6 +21,7 @@ mod compaction;
 mod creation;
 mod data_file;
 mod expiry;
+mod forwarding;
 mod index;
 mod offsets;
 mod plan;
@@ -50,5 +51,7 @@ use task::Task;
 
 /// Returns the sink.
 pub fn plugin() -> ConnectorPlugin {
-    ConnectorPlugin::sink(ICEBERG_SINK, settings::definition(), Task::new).with_connector(Task::new)
+    ConnectorPlugin::sink(ICEBERG_SINK, settings::definition(), Task::new)
+        .with_connector(Task::new)
+        .leaving_to_java(forwarding::needs_original)
 }

@@ -25,6 +25,8 @@ const SKIP_UNROUTED: &str = "iceberg.tables.skip-unrouted";
 const REPLACE_NULL: &str = "iceberg.tables.replace-null-with-default";
 
 pub(super) struct Plan {
+    /// The name of the connector.
+    pub(super) name: String,
     pub(super) catalog: Arc<dyn Catalog>,
     /// Empty if the records name their tables.
     pub(super) tables: Vec<String>,
@@ -71,6 +73,7 @@ impl Plan {
         let has_upserts =
             config.boolean("iceberg.tables.upsert-mode-enabled") || cdc_field.is_some();
         let plan = Self {
+            name: config.settings().get("name").cloned().unwrap_or_default(),
             catalog: catalog::open(config)?,
             tables: config.list(TABLES).to_vec(),
             rules: Rules {
@@ -94,7 +97,8 @@ impl Plan {
             tombstones: match config.lowercase(tombstones::SETTING).as_str() {
                 "apply" => TombstoneMode::Apply,
                 "drop" => TombstoneMode::Drop,
-                _ => TombstoneMode::Check,
+                "check" => TombstoneMode::Check,
+                _ => TombstoneMode::Auto,
             },
             has_upkeep: config.boolean(UPKEEP),
             is_upkeep_requested: config.boolean(UPKEEP) && config.settings().contains_key(UPKEEP),

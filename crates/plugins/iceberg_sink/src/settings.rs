@@ -101,9 +101,10 @@ fn table_keys() -> Vec<Key> {
         ),
         choice(
             tombstones::SETTING,
-            &["check", "apply", "drop"],
+            &["auto", "check", "apply", "drop"],
             "What a tombstone does with upserts. `apply` deletes the row whose id is its key. \
-             `check` does so unless the topic has had a record whose key was not its id.",
+             `auto` does so unless most keys of the topic are not ids, and warns of any such key. \
+             With `check`, one such key makes all tombstones bad records.",
         ),
         optional(
             "iceberg.tables.cdc-field",
@@ -155,8 +156,8 @@ fn catalog_keys() -> Vec<Key> {
     vec![
         optional(
             "iceberg.catalog.type",
-            "`hadoop` for a folder or a bucket, `rest` or `glue`. Default: `rest` if there is a \
-             URI, otherwise `hadoop`.",
+            "`hadoop` for a folder or a bucket, `rest`, `glue` or `jdbc`. Default: `rest` if \
+             there is a URI, otherwise `hadoop`.",
         ),
         optional(
             "iceberg.catalog.catalog-impl",
@@ -167,7 +168,24 @@ fn catalog_keys() -> Vec<Key> {
             "The folder or bucket with the tables, or the name of a REST catalog's warehouse.",
         )
         .importance(Importance::High),
-        optional(URI, "URL of a REST catalog."),
+        optional(
+            URI,
+            "URL of a REST catalog, or the JDBC URL of a catalog's database.",
+        ),
+        optional(
+            "iceberg.catalog",
+            "The name of a JDBC catalog, which other engines must use too. Default: `iceberg`.",
+        ),
+        optional(
+            "iceberg.catalog.jdbc.user",
+            "The user of its database. Other settings with this prefix go to the driver.",
+        ),
+        secret("iceberg.catalog.jdbc.password", "That user's password."),
+        optional(
+            "iceberg.catalog.s3.remote-signing-enabled",
+            "`true` lets a REST catalog sign the requests to S3. Default: what the catalog says, \
+             unless the connector has a login for S3.",
+        ),
         optional(
             "iceberg.catalog.prefix",
             "The part of its paths behind `/v1`. Default: what the catalog names.",
@@ -237,6 +255,9 @@ fn policy() -> Policy {
             "iceberg.table.*",
             "iceberg.tables.auto-create-props.*",
             "iceberg.catalog.header.*",
+            "iceberg.catalog.jdbc.*",
+            "iceberg.catalog.s3.signer.uri",
+            "iceberg.catalog.s3.signer.endpoint",
         ])
         .obey(ALIASES.map(|(alias, _)| pattern(alias)))
         .obey(
@@ -257,8 +278,8 @@ fn policy() -> Policy {
             "each task commits by itself, without a control topic",
         )
         .without_effect(
-            ["iceberg.catalog", "iceberg.catalog.name"],
-            "a catalog needs no name",
+            ["iceberg.catalog.name"],
+            "`iceberg.catalog` names the catalog",
         )
         .without_effect(
             [
@@ -297,10 +318,5 @@ fn policy() -> Policy {
         .refuse(
             ["iceberg.catalog.s3.acl"],
             "give the bucket a policy instead",
-        )
-        .refuse_unless(
-            "iceberg.catalog.s3.remote-signing-enabled",
-            &["false"],
-            "use vended credentials or keys",
         )
 }

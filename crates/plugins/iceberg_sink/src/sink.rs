@@ -241,6 +241,7 @@ impl Sink {
         }
 
         let rejection = writer.write(event, &record.at, plan)?;
+        self.dropped += std::mem::take(&mut writer.dropped_tombstones);
         if rejection.is_none() {
             let cursor = writer
                 .cursors

@@ -1,3 +1,5 @@
+mod guest;
+
 use crate::plugin;
 use crate::testing::rows;
 use client::TopicPartition;
@@ -602,7 +604,10 @@ async fn each_reset_of_the_offsets_is_obeyed_once() {
 
 #[tokio::test]
 async fn a_tombstone_deletes_only_the_row_of_its_key() {
-    let by_id: Pairs<'_> = &[("iceberg.tables.default-id-columns", "id")];
+    let by_id: Pairs<'_> = &[
+        ("iceberg.tables.default-id-columns", "id"),
+        ("iceberg.tables.tombstones", "check"),
+    ];
     for (keys, is_id) in [
         (["1", "2"], true),
         ([r#"{"id":1}"#, r#"{"id":2}"#], true),

@@ -12,9 +12,14 @@ use std::collections::BTreeMap;
 pub(super) const SETTING: &str = "iceberg.tables.tombstones";
 const PREFIX: &str = "mainstem.keys/";
 
+const BALANCE_PREFIX: &str = "mainstem.key-balance/";
+/// So many records in a row turn any balance around.
+const MAX_BALANCE: i32 = 1000;
+
 /// What a person has decided about tombstones.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum TombstoneMode {
+    Auto,
     Check,
     Apply,
     Drop,
@@ -39,37 +44,74 @@ impl KeyForm {
     }
 }
 
-/// The forms that this task has seen, by topic.
+/// What the records of a topic have shown.
+#[derive(Clone, Copy)]
+pub(super) struct KeyEvidence {
+    pub(super) form: KeyForm,
+    /// How many more keys were ids than were not.
+    balance: i32,
+}
+
+impl KeyEvidence {
+    pub(super) fn is_mostly_ids(self) -> bool {
+        self.form != KeyForm::Other || self.balance > 0
+    }
+}
+
+/// The evidence of each topic that this task has seen.
 #[derive(Default)]
-pub(super) struct KeyForms(BTreeMap<String, KeyForm>);
+pub(super) struct KeyForms(BTreeMap<String, KeyEvidence>);
 
 impl KeyForms {
-    pub(super) fn observe(&mut self, topic: &str, form: KeyForm) {
-        if Some(&form) > self.0.get(topic) {
-            self.0.insert(topic.to_owned(), form);
-        }
+    pub(super) fn observe(&mut self, topic: &str, table: &Table, form: KeyForm) {
+        let evidence = self.of(topic, table);
+        let step = if form == KeyForm::Other { -1 } else { 1 };
+        evidence.form = evidence.form.max(form);
+        evidence.balance = evidence
+            .balance
+            .saturating_add(step)
+            .clamp(-MAX_BALANCE, MAX_BALANCE);
     }
 
-    pub(super) fn of(&self, topic: &str, table: &Table) -> KeyForm {
-        let stored = table.metadata().property(&property(topic, table));
-        let stored = [KeyForm::Text, KeyForm::Other]
-            .into_iter()
-            .find(|form| Some(form.name()) == stored);
-        stored
-            .max(self.0.get(topic).copied())
-            .unwrap_or(KeyForm::Id)
+    pub(super) fn of(&mut self, topic: &str, table: &Table) -> &mut KeyEvidence {
+        if !self.0.contains_key(topic) {
+            let stored = |prefix| table.metadata().property(&property(prefix, topic, table));
+            let form = [KeyForm::Text, KeyForm::Other]
+                .into_iter()
+                .find(|form| Some(form.name()) == stored(PREFIX))
+                .unwrap_or(KeyForm::Id);
+            let balance = stored(BALANCE_PREFIX)
+                .and_then(|text| text.parse().ok())
+                .unwrap_or(0);
+            self.0
+                .insert(topic.to_owned(), KeyEvidence { form, balance });
+        }
+        self.0.get_mut(topic).expect("it was just inserted")
     }
 
     pub(super) fn add_properties(&self, table: &Table, properties: &mut Settings) {
-        for topic in self.0.keys() {
-            let form = self.of(topic, table);
-            properties.insert(property(topic, table), form.name().to_owned());
+        for (topic, KeyEvidence { form, balance }) in &self.0 {
+            properties.insert(property(PREFIX, topic, table), form.name().to_owned());
+            properties.insert(property(BALANCE_PREFIX, topic, table), balance.to_string());
         }
     }
 }
 
-fn property(topic: &str, table: &Table) -> String {
-    format!("{PREFIX}{topic}/{}", table.branch)
+/// Says what has become of a tombstone in a topic with keys that are not ids.
+pub(super) fn warning(topic: &str, is_applied: bool) -> String {
+    let (share, result) = if is_applied {
+        ("some", "can delete the wrong row")
+    } else {
+        ("most", "is dropped")
+    };
+    format!(
+        "{share} keys of {topic} are not the ids of their rows, so a tombstone {result}; set \
+         {SETTING} to drop or apply"
+    )
+}
+
+fn property(prefix: &str, topic: &str, table: &Table) -> String {
+    format!("{prefix}{topic}/{}", table.branch)
 }
 
 /// Reads a key that has passed `StringConverter`: `{"id":"a"}`, `"a"` or `Struct{id=a}`.

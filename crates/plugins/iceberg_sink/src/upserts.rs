@@ -252,9 +252,28 @@ impl Upserts {
             .try_for_each(|(key, it)| self.write(key, &it.row, batch))
     }
 
+    /// Makes the index complete for all keys that the next commit can look up.
+    fn catch_up(&mut self, table: &mut Table) -> Result<()> {
+        let mut wanted: Vec<_> = self
+            .changes
+            .keys()
+            .chain(self.partial.keys())
+            .map(Vec::as_slice)
+            .collect();
+        for row in self.partial.values().chain(self.moved.values()) {
+            if let Earlier::Table(key) = &row.earlier {
+                wanted.push(key);
+            }
+        }
+
+        wanted.sort_unstable();
+        wanted.dedup();
+        self.index.catch_up(table, &self.ids.columns, &wanted)
+    }
+
     fn read_earlier_rows(&mut self, table: &mut Table, batch: &mut Batch) -> Result<()> {
         batch.upload(table)?;
-        self.index.catch_up(table, &self.ids.columns)?;
+        self.catch_up(table)?;
         let mut wanted = BTreeMap::new();
         for (key, partial) in &mut self.partial {
             let earlier = loop {
@@ -314,7 +333,7 @@ impl Upserts {
         layout: &Arc<Layout>,
         new: &[ContentFile],
     ) -> Result<Vec<ContentFile>> {
-        self.index.catch_up(table, &self.ids.columns)?;
+        self.catch_up(table)?;
         let mut rows: Vec<_> = self
             .replaced
             .iter()

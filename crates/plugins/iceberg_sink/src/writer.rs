@@ -49,6 +49,9 @@ pub(super) struct Writer {
     pub(super) altered: Option<String>,
     pub(super) checks: CaptureChecks,
     key_forms: KeyForms,
+    pub(super) tombstone_warning: Option<String>,
+    /// Those that the task has not counted yet.
+    pub(super) dropped_tombstones: u64,
     /// The id of the next snapshot.
     snapshot_id: i64,
     batch_start: Instant,
@@ -83,6 +86,8 @@ impl Writer {
             has_shifted_times: false,
             checks: CaptureChecks::default(),
             key_forms: KeyForms::default(),
+            tombstone_warning: None,
+            dropped_tombstones: 0,
             snapshot_id: snapshot::new_id(),
             batch_start: Instant::now(),
             known_schema: None,
@@ -187,7 +192,7 @@ impl Writer {
             .filter(|_| event.source.is_none() && plan.applies_tombstones())
             && let Some(form) = self.key_form(event.record.key.view(), id, plan)
         {
-            self.key_forms.observe(&at.topic, form);
+            self.key_forms.observe(&at.topic, &self.table, form);
         }
 
         match self.upserts.as_mut().zip(key) {
@@ -242,7 +247,20 @@ impl Writer {
         plan: &Plan,
     ) -> Rejection {
         let key = event.record.key.view();
-        let spelled = match self.key_forms.of(&at.topic, &self.table) {
+        let evidence = *self.key_forms.of(&at.topic, &self.table);
+        if evidence.form == KeyForm::Other && plan.tombstones == TombstoneMode::Auto {
+            // The delete event before it has done its work.
+            if self.cursors[at].follows_delete && !evidence.is_mostly_ids() {
+                return None;
+            }
+            self.tombstone_warning = Some(tombstones::warning(&at.topic, evidence.is_mostly_ids()));
+            if !evidence.is_mostly_ids() {
+                self.dropped_tombstones += 1;
+                return None;
+            }
+        }
+
+        let spelled = match evidence.form {
             KeyForm::Id => None,
             KeyForm::Other if plan.tombstones == TombstoneMode::Check => {
                 return Some(format!(

@@ -180,6 +180,7 @@ impl Writers {
         let mut warnings = Vec::from_iter(self.regression.clone());
         for (name, writer) in &self.open {
             warnings.extend(writer.upkeep.failure.clone());
+            warnings.extend(writer.tombstone_warning.clone());
             warnings.extend(writer.checks.warning(plan));
             if writer.has_shifted_times {
                 warnings.push(format!(

@@ -3,12 +3,11 @@
 //! Whoever creates `vN.metadata.json` first has made commit N. `version-hint.text` only says where
 //! to begin the search.
 
-use super::{Catalog, Version, WAREHOUSE};
+use super::{Catalog, Version, WAREHOUSE, metadata_file, warehouse_uri};
 use crate::{
-    spec::metadata::{Definition, Metadata, Update},
-    storage::{Storage, locate, unreadable},
+    spec::metadata::{Definition, Update},
+    storage::{Storage, locate},
 };
-use bytes::Bytes;
 use connect_api::{Error, Result, config_def::Config};
 use file_io::{
     settings::{now_ms, refusal},
@@ -18,7 +17,6 @@ use serde_json::Value as Json;
 use std::sync::Arc;
 
 const HINT: &str = "/metadata/version-hint.text";
-const MAX_METADATA_SIZE: u64 = 64 << 20;
 
 pub(super) struct FolderCatalog {
     warehouse: String,
@@ -35,11 +33,7 @@ impl FolderCatalog {
         };
         let given = config.non_empty_string(WAREHOUSE).ok_or_else(missing)?;
         let root = locate(given).map_err(|reason| refusal(WAREHOUSE, reason))?;
-        let warehouse = if root.store == "file:" {
-            format!("file://{}", root.path)
-        } else {
-            given.trim_end_matches('/').to_owned()
-        };
+        let warehouse = warehouse_uri(given, &root);
         let storage = Storage::new(config.settings(), given, Some(root.clone()))?;
         storage.access.require(&root)?;
         Ok(Self {
@@ -54,21 +48,6 @@ impl FolderCatalog {
 
     fn file(&self, name: &str, number: i64) -> String {
         format!("{}/metadata/v{number}.metadata.json", self.location(name))
-    }
-
-    fn read(&self, uri: &str) -> Result<Option<Bytes>> {
-        let Some(input) = self.storage.open_if_found(uri)? else {
-            return Ok(None);
-        };
-        if input.size > MAX_METADATA_SIZE {
-            return Err(Error::new(format!(
-                "{uri} has more than {MAX_METADATA_SIZE} bytes; expire some snapshots"
-            )));
-        }
-        input
-            .read(0..input.size)
-            .map(Some)
-            .map_err(|error| unreadable(&input, error.into()))
     }
 
     fn newest_listed(&self, name: &str) -> Result<Option<i64>> {
@@ -119,7 +98,9 @@ impl FolderCatalog {
 impl Catalog for FolderCatalog {
     fn load(&self, name: &str) -> Result<Option<Version>> {
         // Reading it fails while another task replaces it. An outage fails the listing too.
-        let hint = self.read(&(self.location(name) + HINT)).ok().flatten();
+        let hint = metadata_file::read(&self.storage, &(self.location(name) + HINT))
+            .ok()
+            .flatten();
         let hint = hint
             .and_then(|bytes| str::from_utf8(&bytes).ok()?.trim().parse::<u32>().ok())
             .map(i64::from);
@@ -140,17 +121,7 @@ impl Catalog for FolderCatalog {
             self.write_hint(name, number)?;
         }
 
-        let file = self.file(name, number);
-        let bytes = self
-            .read(&file)?
-            .ok_or_else(|| Error::retriable(format!("{file} has just been deleted")))?;
-        let json = serde_json::from_slice(&bytes)
-            .map_err(|error| Error::new(format!("{file} is damaged: {error}")))?;
-        Ok(Some(Version {
-            metadata: Metadata::parse(json)?,
-            file,
-            storage: self.storage.clone(),
-        }))
+        metadata_file::load(&self.storage, self.file(name, number)).map(Some)
     }
 
     fn create(&self, name: &str, definition: &Definition) -> Result<()> {

@@ -5,6 +5,8 @@
 use super::{
     Catalog, PREFIX, URI, Version, WAREHOUSE,
     session::{Reply, Session},
+    signer::CatalogSigner,
+    split,
 };
 use crate::{
     spec::{
@@ -27,7 +29,7 @@ pub(super) struct RestCatalog {
     given: Settings,
     /// The given settings between the catalog's defaults and its overrides.
     effective: OnceLock<Settings>,
-    session: Mutex<Session>,
+    session: Arc<Mutex<Session>>,
     /// The folder for new tables, if the catalog chooses none.
     root: Option<String>,
 }
@@ -44,7 +46,7 @@ impl RestCatalog {
         }
         Storage::new(&given, "", None)?;
         Ok(Self {
-            session: Session::new(&given)?.into(),
+            session: Arc::new(Session::new(&given)?.into()),
             given,
             effective: OnceLock::new(),
             root: None,
@@ -151,14 +153,21 @@ impl Catalog for RestCatalog {
             overlay(&mut settings, &credential["config"]);
         }
 
-        let storage = Arc::new(Storage::new(&settings, &metadata.location, None)?);
+        let mut storage = Storage::new(&settings, &metadata.location, None)?;
+        if CatalogSigner::is_wanted(&self.given, &settings) {
+            let region = storage.access.s3.config().region;
+            let token = body["config"]["token"].as_str();
+            let signer = CatalogSigner::new(self.session.clone(), &settings, region, token);
+            storage.access.s3.signer = Some(Arc::new(signer));
+        }
+
         Ok(Some(Version {
             metadata,
             file: body["metadata-location"]
                 .as_str()
                 .unwrap_or_default()
                 .to_owned(),
-            storage,
+            storage: storage.into(),
         }))
     }
 
@@ -289,8 +298,4 @@ fn overlay(settings: &mut Settings, properties: &Json) {
                 .map(|value| (format!("{PREFIX}{key}"), value.to_owned())),
         );
     }
-}
-
-fn split(name: &str) -> (&str, &str) {
-    name.rsplit_once('.').unwrap_or(("", name))
 }

@@ -28,6 +28,14 @@ pub(super) struct Session {
     token: Option<(String, i64)>,
 }
 
+/// Where a request goes.
+#[derive(Clone)]
+pub(super) struct Endpoint {
+    pub(super) url: String,
+    /// Takes the place of the session's token.
+    pub(super) token: Option<String>,
+}
+
 pub(super) struct Reply {
     pub(super) status: u16,
     body: Json,
@@ -62,14 +70,22 @@ impl Session {
 
     /// Sends a POST if there is a body, and otherwise a GET.
     pub(super) fn call(&mut self, path: &str, body: Option<&Json>) -> Result<Reply> {
-        let reply = self.call_once(path, body)?;
+        let url = format!(
+            "{}{path}",
+            self.properties["uri"].trim().trim_end_matches('/')
+        );
+        self.call_at(&Endpoint { url, token: None }, body)
+    }
+
+    pub(super) fn call_at(&mut self, endpoint: &Endpoint, body: Option<&Json>) -> Result<Reply> {
+        let reply = self.call_once(endpoint, body)?;
         if matches!(reply.status, 401 | 419) && self.token.take().is_some() {
-            return self.call_once(path, body);
+            return self.call_once(endpoint, body);
         }
         Ok(reply)
     }
 
-    fn call_once(&mut self, path: &str, body: Option<&Json>) -> Result<Reply> {
+    fn call_once(&mut self, endpoint: &Endpoint, body: Option<&Json>) -> Result<Reply> {
         let (method, text) = body.map_or((Method::GET, String::new()), |body| {
             (Method::POST, body.to_string())
         });
@@ -78,7 +94,16 @@ impl Session {
             .iter()
             .any(|(name, _)| name.eq_ignore_ascii_case(DELEGATION))
         {
-            headers.push((DELEGATION.to_owned(), "vended-credentials".to_owned()));
+            let signs_remotely = self
+                .properties
+                .get("s3.remote-signing-enabled")
+                .is_some_and(|it| it.eq_ignore_ascii_case("true"));
+            let wanted = if signs_remotely {
+                "remote-signing"
+            } else {
+                "vended-credentials"
+            };
+            headers.push((DELEGATION.to_owned(), wanted.to_owned()));
         }
 
         let bearer = if self.signer.is_some() {
@@ -87,20 +112,24 @@ impl Session {
             "Authorization"
         };
         headers.extend(
-            self.token()?
+            endpoint
+                .token
+                .clone()
+                .or(self.token()?)
                 .map(|token| (bearer.to_owned(), format!("Bearer {token}"))),
         );
 
         if let Some(signer) = &self.signer {
-            let url = format!("{}{path}", self.properties["uri"].trim_end_matches('/'));
             headers.extend(
                 Handle::current()
-                    .block_on(signer.sign(method.clone(), &url, &text))
+                    .block_on(signer.sign(method.clone(), &endpoint.url, &text))
                     .map_err(store::Error::from)?,
             );
         }
 
-        let request = self.client.request(method, &self.url, path);
+        let (server, path) = Url::parse_resource(&endpoint.url)
+            .map_err(|error| Error::new(format!("the catalog names an invalid URL: {error}")))?;
+        let request = self.client.request(method, &server, &path);
         let request = headers.iter().fold(request, |request, (name, value)| {
             request.header(name, value)
         });

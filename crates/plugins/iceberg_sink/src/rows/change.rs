@@ -108,6 +108,12 @@ impl<'a> Event<'a> {
         self.position()
     }
 
+    /// Returns `PREFIX.SCHEMA.TABLE`, which is the topic unless a transformation has renamed that.
+    pub(crate) fn logical_name(&self) -> Option<String> {
+        let prefix = self.source?.get("name")?.value.as_str()?;
+        Some(format!("{prefix}.{}", self.source_table()?))
+    }
+
     /// Returns `SCHEMA.TABLE` in the database.
     pub(crate) fn source_table(&self) -> Option<String> {
         let text = |name: &str| self.source?.get(name)?.value.as_str();
