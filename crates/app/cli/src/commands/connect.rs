@@ -3,6 +3,7 @@ mod api;
 mod dlq;
 mod iceberg;
 mod run;
+mod snapshot;
 
 use crate::{
     failure::{Exit, Failure},
@@ -52,6 +53,7 @@ pub(crate) enum Command {
     #[command(before_help = "Examples:
   mainstem connect accept-loss orders")]
     AcceptLoss(Names),
+    Snapshot(snapshot::Arguments),
     /// Give connectors to another owner. It needs Alter on the cluster.
     #[command(before_help = "Examples:
   mainstem connect hand-over shop-orders --to Group:shop")]
@@ -232,7 +234,11 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
             each(worker, &names, &Method::POST, &query, "restarted")
         }
         Command::HandOver(arguments) => hand_over(arguments),
-        Command::AcceptLoss(arguments) => accept_loss(arguments),
+        Command::AcceptLoss(Names { names, worker }) => {
+            let api = Api::new(worker)?;
+            names.iter().try_for_each(|name| api.accept_loss(name))
+        }
+        Command::Snapshot(arguments) => snapshot::run(arguments),
         Command::Pause(Names { names, worker }) => {
             each(worker, &names, &Method::PUT, "pause", "paused")
         }
@@ -283,26 +289,6 @@ fn hand_over(
             Some(&json!({ "owner": to })),
         )?;
         output::say(&format!("{name} belongs to {to}"))?;
-    }
-    Ok(())
-}
-
-fn accept_loss(Names { names, worker }: Names) -> Result<(), Failure> {
-    let api = Api::new(worker)?;
-    for name in names {
-        let response = api.send(
-            Method::POST,
-            &format!("{}/accept-loss", connector_path(&name)),
-            None,
-        )?;
-        for loss in response["accepted"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str)
-        {
-            output::say(&format!("accepted for {name}: {loss}"))?;
-        }
     }
     Ok(())
 }

@@ -35,6 +35,7 @@ const CONDITION: &str = "incremental_snapshot_collections_additional_condition";
 const SURROGATE_KEY: &str = "incremental_snapshot_collections_surrogate_key";
 const KEY: &str = "mainstem_incremental_key";
 const PAUSED: &str = "mainstem_incremental_paused";
+const LAST_REQUEST: &str = "mainstem_snapshot_request";
 /// The ids of watermarks begin with it.
 const WATERMARK: &str = "mainstem-";
 const POSTPONEMENT: Duration = Duration::from_secs(5);
@@ -60,6 +61,8 @@ struct Chunk {
 pub(super) struct Incremental {
     settings: Arc<Settings>,
     requests: VecDeque<Request>,
+    /// The highest number in `mainstem.snapshot.requests` that was obeyed.
+    last_request: Option<u64>,
     /// Where the first request goes on.
     after: Option<Key>,
     is_paused: bool,
@@ -94,12 +97,28 @@ impl Incremental {
                 surrogate_key,
             })
         };
+
+        // A connector without an offset reads all tables anyway, if it may.
+        let obeyed = get(LAST_REQUEST).and_then(Json::as_u64);
+        let numbers = settings.snapshot_requests.iter().map(|(_, number)| *number);
+        let new = settings
+            .snapshot_requests
+            .iter()
+            .filter(|(_, number)| offset.is_some() && Some(*number) > obeyed)
+            .map(|(table, _)| Request {
+                table: table.clone(),
+                condition: None,
+                surrogate_key: None,
+            });
+
         Self {
+            last_request: numbers.max().max(obeyed),
             settings: Arc::clone(settings),
             requests: stored
                 .into_iter()
                 .flat_map(Vec::<Json>::into_iter)
                 .filter_map(request)
+                .chain(new)
                 .collect(),
             after: key_from_json(get(KEY)),
             is_paused: get(PAUSED).is_some(),
@@ -109,6 +128,9 @@ impl Incremental {
     }
 
     pub(super) fn store(&self, offset: &mut Document) {
+        if let Some(number) = self.last_request {
+            offset.insert(LAST_REQUEST.to_owned(), number.into());
+        }
         if self.requests.is_empty() {
             return;
         }

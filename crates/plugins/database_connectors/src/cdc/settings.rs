@@ -100,6 +100,8 @@ pub(super) struct Settings {
     /// Whether incremental snapshots take their watermarks from the log's position, and write
     /// nothing.
     pub(super) is_read_only: bool,
+    /// Tables to read again, each with the number of its request.
+    pub(super) snapshot_requests: Vec<(String, u64)>,
     /// MySQL's servers, by their part of a GTID.
     pub(super) gtid_sources: Filter,
     /// Whether the changes of other servers are left out.
@@ -246,6 +248,7 @@ impl Settings {
                 optional(config, "signal.kafka.topic").unwrap_or_else(|| format!("{prefix}-signal"))
             }),
             is_read_only: config.boolean("read.only"),
+            snapshot_requests: snapshot_requests(config)?,
             gtid_sources,
             filters_sources: !is_postgres && config.boolean("gtid.source.filter.dml.events"),
             identities: if is_postgres {
@@ -523,6 +526,17 @@ fn snapshot_queries(config: &Config) -> Result<HashMap<String, String>, Finding>
         ))
     };
     config.list(KEY).iter().map(query).collect()
+}
+
+fn snapshot_requests(config: &Config) -> Result<Vec<(String, u64)>, Finding> {
+    const KEY: &str = "mainstem.snapshot.requests";
+    let parse = |entry: &String| {
+        entry
+            .rsplit_once('@')
+            .and_then(|(table, number)| Some((table.to_owned(), number.parse().ok()?)))
+            .ok_or_else(|| Finding::new(KEY, format!("has `{entry}`; write it as public.orders@1")))
+    };
+    config.list(KEY).iter().map(parse).collect()
 }
 
 fn signal_table(name: &str) -> Result<TableId, Finding> {

@@ -3,6 +3,7 @@ use super::WorkerArguments;
 use crate::{
     commands::rest,
     failure::{Exit, Failure},
+    output,
 };
 use serde_json::Value;
 use std::time::Duration;
@@ -28,6 +29,17 @@ impl Api {
         )?;
         server.client.timeout = Some(REQUEST_TIMEOUT);
         Ok(Self(server))
+    }
+
+    /// Accepts the losses of a connector, and prints them.
+    pub(super) fn accept_loss(&self, name: &str) -> Result<(), Failure> {
+        let path = format!("{}/accept-loss", connector_path(name));
+        let response = self.send(Method::POST, &path, None)?;
+        let losses = response["accepted"].as_array().into_iter().flatten();
+        for loss in losses.filter_map(Value::as_str) {
+            output::say(&format!("accepted for {name}: {loss}"))?;
+        }
+        Ok(())
     }
 
     /// Sends a request, and returns the JSON of the response.

@@ -366,6 +366,12 @@ fn snapshots() -> Vec<Key> {
             "Whether incremental snapshots write no watermarks. Without a signal table, they \
              never do.",
         ),
+        list(
+            "mainstem.snapshot.requests",
+            "",
+            "Incremental snapshots without a signal, each as `SCHEMA.TABLE@NUMBER`. A table is read \
+             again if its number is higher than all before. `mainstem connect snapshot` sets this.",
+        ),
         int(
             "incremental.snapshot.chunk.size",
             1024,
