@@ -19,11 +19,12 @@ mod query;
 mod records;
 mod scope;
 mod select;
+mod view;
 mod window;
 mod with;
 
 use crate::{
-    Catalog, Column, Options, Result, Table, Type,
+    Catalog, Column, Options, Result, Table, Type, ViewInput,
     data::NO_MODIFIER,
     error::fail,
     plan::{Expr, Plan, Program, Slot, Subplan, Usage},
@@ -110,6 +111,10 @@ struct Binder<'a> {
     expression_count: usize,
     /// The number of unfinished expressions. A named window adds its levels wherever it is used.
     depth: usize,
+    /// What the names of tables mean, while the query of a view is bound.
+    view_inputs: Option<&'a [ViewInput]>,
+    /// The number of relations in the texts of all views so far.
+    view_relations: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -148,6 +153,8 @@ impl<'a> Binder<'a> {
             records: Vec::new(),
             expression_count: 0,
             depth: 0,
+            view_inputs: None,
+            view_relations: 0,
         }
     }
 

@@ -9,6 +9,11 @@ pub trait Catalog {
     /// Returns the table of this name. Names without quotes arrive in lower case.
     fn table(&self, schema: Option<&str>, name: &str) -> Result<Option<Arc<Table>>>;
 
+    /// Returns the definition of a table that is a plain view. The binder puts it in its place.
+    fn view(&self, _table: &Table) -> Result<Option<View>> {
+        Ok(None)
+    }
+
     /// Returns the signatures of the functions of this name that [`Environment::call`] runs.
     ///
     /// A signature is `format_type(oid, int4) text` or
@@ -73,6 +78,33 @@ pub struct Table {
     pub columns: Vec<Column>,
     /// The indexes of the columns of its primary key, if it has one.
     pub key: Vec<usize>,
+}
+
+/// A stored query. Its names keep the meaning that they had when it was created.
+#[derive(Clone, Debug)]
+pub struct View {
+    /// The text of the query.
+    pub query: String,
+    /// The time zone in which its literals are read.
+    pub zone: Zone,
+    /// The tables that it names.
+    pub inputs: Vec<ViewInput>,
+    /// Whether the reader must not learn of the rows that it leaves out. The reader's conditions
+    /// then stay outside, because their errors can quote values.
+    pub is_barrier: bool,
+}
+
+/// A table that the query of a view names.
+#[derive(Clone, Debug)]
+pub struct ViewInput {
+    /// The schema as the query has it.
+    pub schema: Option<String>,
+    /// The name as the query has it.
+    pub name: String,
+    /// The table as it is now, perhaps with another name and further columns.
+    pub table: Arc<Table>,
+    /// The visible columns that it had when the view was created.
+    pub columns: Vec<String>,
 }
 
 /// A column of a table or of a result.

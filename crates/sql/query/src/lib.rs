@@ -30,12 +30,15 @@ mod syntax;
 
 pub use data::{Field, Interval, Json, Type, Value, Zone};
 pub use environment::{
-    Catalog, Column, Condition, Constraint, Environment, Options, Scan, ScanRequest, Table,
+    Catalog, Column, Condition, Constraint, Environment, Options, Scan, ScanRequest, Table, View,
+    ViewInput,
 };
 pub use error::{Error, Result, SqlState};
 pub use functions::reference;
 pub use statement::{Cursor, STACK_BYTES, Statement, prepare};
-pub use syntax::{Token, TokenKind, parse_type, quote_identifier, reserved_words, tokenize};
+pub use syntax::{
+    Token, TokenKind, definition, parse_type, quote_identifier, reserved_words, tokenize,
+};
 
 #[cfg(test)]
 mod tests;

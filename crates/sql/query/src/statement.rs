@@ -54,7 +54,7 @@ impl Statement {
         &self.description.parameters
     }
 
-    /// Returns the tables that it names.
+    /// Returns the tables and views that it names, without those that the views read.
     pub fn tables(&self) -> &[Arc<Table>] {
         &self.description.tables
     }

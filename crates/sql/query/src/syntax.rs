@@ -4,6 +4,7 @@
 //! `LIKE` becomes a call or an operator here. The height of a tree is limited, so that later passes
 //! may recurse.
 mod call;
+pub mod definition;
 mod expression;
 mod from;
 mod group_by;
@@ -27,6 +28,19 @@ pub(crate) fn parse_query(text: &str) -> Result<tree::Query> {
     let query = parser.query()?;
     while parser.eat(";") {}
     parser.expect_end()?;
+    Ok(query)
+}
+
+/// Parses the query of a view, and gives all its nodes the offset of the view's name in the
+/// statement. `relations` counts for all views of that statement, which share one limit.
+pub(crate) fn parse_view(text: &str, at: usize, relations: &mut usize) -> Result<tree::Query> {
+    let mut parser = Parser::new(text)?;
+    parser.fixed_offset = Some(at);
+    parser.relations = *relations;
+
+    let query = parser.query()?;
+    parser.expect_end()?;
+    *relations = parser.relations;
     Ok(query)
 }
 

@@ -5,6 +5,7 @@ use super::{
     placement::check_in_from,
     scope::{RangeVariable, Scope, rename},
     slots,
+    view::keep_known_columns,
 };
 use crate::{
     Result, Type,
@@ -52,7 +53,7 @@ impl<'a> Binder<'a> {
 
         let mut variable = RangeVariable::default();
         let Relation { plan, mut columns } = match &item.source {
-            Source::Table(path) => self.table(path, &mut variable),
+            Source::Table(path) => self.table(path, item.at, &mut variable),
             Source::Subquery { query, .. } => self.query(query),
             Source::Functions { calls, .. }
                 if let Some(alias) = item.alias.as_ref().filter(|it| !it.types.is_empty()) =>
@@ -100,7 +101,12 @@ impl<'a> Binder<'a> {
 
     /// Binds a name as a common table, or else as a table of the catalog. Fills in what `variable`
     /// needs to know of it.
-    fn table(&mut self, path: &[String], variable: &mut RangeVariable) -> Result<Relation> {
+    fn table(
+        &mut self,
+        path: &[String],
+        at: usize,
+        variable: &mut RangeVariable,
+    ) -> Result<Relation> {
         let (name, qualifier) = path.split_last().expect("a path has a name");
         variable.name.clone_from(name);
         if qualifier.is_empty()
@@ -109,10 +115,13 @@ impl<'a> Binder<'a> {
             return Ok(relation);
         }
 
-        let Some(table) = self
-            .catalog
-            .table(qualifier.last().map(String::as_str), name)?
-        else {
+        let schema = qualifier.last().map(String::as_str);
+        let input = self.view_input(schema, name);
+        let found = match self.view_inputs {
+            Some(_) => input.map(|input| Arc::clone(&input.table)),
+            None => self.catalog.table(schema, name)?,
+        };
+        let Some(table) = found else {
             fail!(
                 UNDEFINED_TABLE,
                 "relation \"{}\" does not exist",
@@ -120,19 +129,29 @@ impl<'a> Binder<'a> {
             )
         };
 
-        let mut columns = self.new_attributes(table.columns.clone())?;
+        let Relation { plan, mut columns } = match self.catalog.view(&table)? {
+            Some(view) => self.view(&table, &view, at)?,
+            None => {
+                let columns = self.new_attributes(table.columns.clone())?;
+                let scan = Plan::new(Step::Scan(Arc::clone(&table)), Vec::new(), Vec::new());
+                Relation {
+                    plan: scan.writing(slots(&columns)),
+                    columns,
+                }
+            }
+        };
         for (attribute, number) in columns.iter_mut().zip(1..) {
             attribute.column.origin =
                 Some((table.oid, number)).filter(|_| !attribute.column.is_hidden);
         }
 
-        variable.schema = Some(table.schema.clone());
+        variable.schema = Some(schema.unwrap_or(&table.schema).to_owned());
         variable.primary_key = table.key.iter().map(|index| columns[*index].slot).collect();
-        intern(&mut self.tables, Arc::clone(&table));
-        Ok(Relation {
-            plan: Plan::new(Step::Scan(table), Vec::new(), Vec::new()).writing(slots(&columns)),
-            columns,
-        })
+        intern(&mut self.tables, table);
+        if let Some(input) = input {
+            keep_known_columns(&mut columns, &input.columns);
+        }
+        Ok(Relation { plan, columns })
     }
 
     /// Binds functions that run side by side. A function that returns records gives a column for

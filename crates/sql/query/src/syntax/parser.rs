@@ -29,7 +29,9 @@ pub(super) struct Parser<'a> {
     pub position: usize,
     /// The number of unfinished rules that can recurse.
     depth: usize,
-    relations: usize,
+    pub relations: usize,
+    /// The offset of all nodes, if the text is no part of the statement.
+    pub fixed_offset: Option<usize>,
     /// The greatest height of a node in what is being measured.
     pub max_height: usize,
 }
@@ -46,15 +48,27 @@ impl<'a> Parser<'a> {
             position: 0,
             depth: 0,
             relations: 0,
+            fixed_offset: None,
             max_height: 0,
         })
     }
 
     /// The offset of the next token.
     pub(super) fn at(&self) -> usize {
+        if let Some(offset) = self.fixed_offset {
+            return offset;
+        }
         self.tokens
             .get(self.position)
             .map_or(self.text.len(), |token| token.start)
+    }
+
+    /// Returns the text from an offset to the end of the last consumed token.
+    pub(super) fn text_since(&self, start: usize) -> &'a str {
+        let end = self.tokens[..self.position]
+            .last()
+            .map_or(start, |token| token.end);
+        &self.text[start..end.max(start)]
     }
 
     pub(super) fn kind(&self, ahead: usize) -> Option<TokenKind> {

@@ -1,0 +1,88 @@
+//! Puts the query of a plain view in the place of its name.
+use super::{Binder, Relation, scope::Attribute};
+use crate::{
+    Options, Result, Table, Type, Value, View, ViewInput,
+    error::error,
+    plan::{Expr, Step},
+    syntax::parse_view,
+};
+use std::mem::take;
+
+impl<'a> Binder<'a> {
+    /// Returns what a name means in the view that is being bound.
+    pub(super) fn view_input(&self, schema: Option<&str>, name: &str) -> Option<&'a ViewInput> {
+        self.view_inputs?
+            .iter()
+            .find(|input| input.schema.as_deref() == schema && input.name == name)
+    }
+
+    /// Binds the query of a view, whose name is at the offset `at`.
+    pub(super) fn view(&mut self, table: &Table, view: &View, at: usize) -> Result<Relation> {
+        let bound = self.view_query(view, at).and_then(|relation| {
+            if relation.columns.len() == table.columns.len() {
+                return Ok(relation);
+            }
+            Err(error!(
+                UNDEFINED_COLUMN,
+                "a column of a view no longer exists"
+            ))
+        });
+        let Relation {
+            mut plan,
+            mut columns,
+        } = bound.map_err(|error| {
+            if error.hint().is_some() {
+                return error;
+            }
+            error.with_hint(format!(
+                "This is in the query of the view {}.{}.",
+                table.schema, table.name
+            ))
+        })?;
+
+        for (attribute, column) in columns.iter_mut().zip(&table.columns) {
+            attribute.column.name.clone_from(&column.name);
+            attribute.target = None;
+        }
+
+        if view.is_barrier {
+            // The planner moves no condition below a limit, even if that keeps all rows.
+            let omitted = Expr::constant(Value::Null, Type::Int8);
+            plan = plan.then(Step::Limit, vec![omitted.clone(), omitted]);
+        }
+        Ok(Relation { plan, columns })
+    }
+
+    /// A second binder continues the program and the limits, and sees no name of the statement.
+    fn view_query(&mut self, view: &View, at: usize) -> Result<Relation> {
+        let query = parse_view(&view.query, at, &mut self.view_relations)?;
+        let options = Options {
+            zone: view.zone.clone(),
+            ..self.options.clone()
+        };
+        let mut inner = Binder {
+            program: take(&mut self.program),
+            records: take(&mut self.records),
+            expression_count: self.expression_count,
+            depth: self.depth,
+            view_inputs: Some(&view.inputs),
+            view_relations: self.view_relations,
+            ..Binder::new(&[], self.catalog, &options)
+        };
+        let relation = inner.query(&query);
+
+        self.program = inner.program;
+        self.records = inner.records;
+        self.expression_count = inner.expression_count;
+        self.view_relations = inner.view_relations;
+        relation
+    }
+}
+
+/// Leaves out the columns that a table got after a view was created, and restores their order.
+/// Otherwise they would change the meaning of `*`, of a natural join, or of an outer name.
+pub(super) fn keep_known_columns(columns: &mut Vec<Attribute>, known: &[String]) {
+    let position = |it: &Attribute| known.iter().position(|name| *name == it.column.name);
+    columns.retain(|it| it.column.is_hidden || position(it).is_some());
+    columns.sort_by_cached_key(|it| position(it).unwrap_or(usize::MAX));
+}

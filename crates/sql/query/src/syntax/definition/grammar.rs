@@ -1,0 +1,343 @@
+//! Parses the statements about schemas and views. A rule returns `None` for a statement that can
+//! only be ksqlDB's.
+use super::tree::{
+    Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name, Statement,
+};
+use crate::{
+    Result,
+    error::{error, fail},
+    syntax::{TokenKind, parser::Parser},
+};
+
+impl Parser<'_> {
+    pub(super) fn definition(&mut self) -> Result<Option<Statement>> {
+        let change = match self.advance().as_str() {
+            "create" => self.create_object()?,
+            "drop" => self.drop_objects()?,
+            "alter" => self.alter_object()?,
+            "comment" => Some(self.comment_on()?),
+            verb @ ("grant" | "revoke") => Some(Change::Grant(self.grant(verb == "revoke")?)),
+            "flush" if self.is_at_name() => {
+                return Ok(Some(Statement::Flush(Some(self.object_name()?))));
+            }
+            "flush" => return Ok(Some(Statement::Flush(None))),
+            "refresh" => return self.refresh().map(Some),
+            "subscribe" => return self.subscribe().map(Some),
+            verb => return Ok(self.inspection(verb)?.map(Statement::Inspect)),
+        };
+        Ok(change.map(|change| Statement::Change(Box::new(change))))
+    }
+
+    fn inspection(&mut self, verb: &str) -> Result<Option<Inspection>> {
+        Ok(match verb {
+            "show" | "list" if self.eat("schemas") => Some(Inspection::Schemas),
+            "show" | "list" if self.eat("materialized views") => {
+                Some(Inspection::MaterializedViews)
+            }
+            "describe" => {
+                let name = self.object_name().ok();
+                let inspection = if self.eat("extended") {
+                    name.map(Inspection::Details)
+                } else {
+                    name.map(Inspection::Columns)
+                };
+                inspection.filter(|_| self.ends_after(0))
+            }
+            "explain" if self.eat("materialized view") => {
+                Some(Inspection::Plan(self.object_name()?))
+            }
+            "explain"
+                if self.eat("create materialized view")
+                    || self.eat("create or replace materialized view") =>
+            {
+                let create = self.create_view(Kind::MaterializedView, Existing::Replace)?;
+                Some(Inspection::NewPlan(Box::new(create)))
+            }
+            _ => None,
+        })
+    }
+
+    fn refresh(&mut self) -> Result<Statement> {
+        self.expect("materialized view")?;
+        self.eat("concurrently");
+        let name = self.object_name()?;
+        self.refuse(&["with no data"])?;
+        self.eat("with data");
+        Ok(Statement::Flush(Some(name)))
+    }
+
+    fn subscribe(&mut self) -> Result<Statement> {
+        self.eat("to");
+        let view = self.object_name()?;
+
+        let mut has_snapshot = true;
+        for (name, value) in self.with_options()? {
+            has_snapshot = match (name.as_str(), value.parse::<bool>()) {
+                ("snapshot", Ok(value)) => value,
+                _ => fail!(
+                    INVALID_PARAMETER_VALUE,
+                    "SUBSCRIBE takes snapshot = true or false, and not {name} = {value}"
+                ),
+            };
+        }
+        Ok(Statement::Subscribe { view, has_snapshot })
+    }
+
+    fn create_object(&mut self) -> Result<Option<Change>> {
+        let replaces = self.eat("or replace");
+        let is_unique = self.peek(1) == "index" && self.eat("unique");
+        let Some(kind) = self.object_kind() else {
+            return Ok(None);
+        };
+        if kind == Kind::Index {
+            self.eat("concurrently");
+        }
+
+        let existing = match (self.eat("if not exists"), replaces) {
+            (true, _) => Existing::Keep,
+            (false, true) => Existing::Replace,
+            (false, false) => Existing::Refuse,
+        };
+        Ok(Some(match kind {
+            Kind::Schema => Change::CreateSchema {
+                name: self.name()?,
+                owner: self.eat("authorization").then(|| self.name()).transpose()?,
+                existing,
+            },
+            Kind::Index => Change::CreateIndex(self.create_index(existing, is_unique)?),
+            Kind::Table
+                if self.peek(1) != "."
+                    || self.has_later("emit changes")
+                    || self.has_later("emit final") =>
+            {
+                return Ok(None);
+            }
+            Kind::Table if !self.has_later("as") && self.has_later("with (") => return Ok(None),
+            Kind::Table if !self.has_later("as") => {
+                let error = error!(FEATURE_NOT_SUPPORTED, "a table needs a query or a topic");
+                return Err(error.with_hint("Add AS SELECT ..., or WITH (KAFKA_TOPIC=..., FORMAT=...). `mainstem load` loads a file."));
+            }
+            _ => Change::CreateView(self.create_view(kind, existing)?),
+        }))
+    }
+
+    fn create_view(&mut self, kind: Kind, existing: Existing) -> Result<CreateView> {
+        let name = self.object_name()?;
+        let columns = if self.peek(0) == "(" {
+            self.list_in_parentheses(Self::name)?
+        } else {
+            Vec::new()
+        };
+        let options = self.with_options()?;
+        self.expect("as")?;
+
+        let query_offset = self.at();
+        while !self.is_after_query() {
+            self.position += 1;
+        }
+        let query = self.text_since(query_offset).to_owned();
+
+        self.refuse(&["with no data", "with check option"])?;
+        self.eat("with data");
+        Ok(CreateView {
+            kind,
+            name,
+            existing,
+            columns,
+            options,
+            query,
+            query_offset,
+        })
+    }
+
+    fn is_after_query(&self) -> bool {
+        match (self.peek(0), self.peek(1), self.peek(2)) {
+            ("with", "data", _) => self.ends_after(2),
+            ("with", "no", "data") | ("with", "check", "option") => true,
+            _ => self.ends_after(0),
+        }
+    }
+
+    fn create_index(&mut self, existing: Existing, is_unique: bool) -> Result<CreateIndex> {
+        let name = self.is_at_name().then(|| self.advance());
+        self.expect("on")?;
+        let relation = self.object_name()?;
+        if self.eat("using") {
+            self.name()?;
+        }
+
+        let columns = self.list_in_parentheses(|parser| {
+            let column = parser.name()?;
+            if !parser.eat("asc") {
+                parser.eat("desc");
+            }
+            Ok(column)
+        })?;
+        self.refuse(&["include", "where", "with"])?;
+        Ok(CreateIndex {
+            name,
+            relation,
+            existing,
+            is_unique,
+            columns,
+        })
+    }
+
+    fn drop_objects(&mut self) -> Result<Option<Change>> {
+        let Some(kind) = self.object_kind() else {
+            return Ok(None);
+        };
+        Ok(Some(Change::Drop {
+            kind,
+            if_exists: self.eat("if exists"),
+            names: self.list(Self::object_name)?,
+            cascades: !self.eat("restrict") && self.eat("cascade"),
+            deletes_topic: self.eat("delete topic"),
+        }))
+    }
+
+    fn alter_object(&mut self) -> Result<Option<Change>> {
+        let Some(kind) = self.object_kind() else {
+            return Ok(None);
+        };
+        let if_exists = self.eat("if exists");
+        let name = self.object_name();
+
+        let alteration = if self.eat("rename to") {
+            Alteration::Rename(self.name()?)
+        } else if self.eat("set schema") {
+            Alteration::Schema(self.name()?)
+        } else if self.eat("owner to") {
+            Alteration::Owner(self.name()?)
+        } else if kind == Kind::Table {
+            return Ok(None);
+        } else {
+            fail!(FEATURE_NOT_SUPPORTED @ self.at(), "ALTER has only RENAME TO, SET SCHEMA and OWNER TO")
+        };
+        Ok(Some(Change::Alter {
+            kind,
+            name: name?,
+            if_exists,
+            alteration,
+        }))
+    }
+
+    fn comment_on(&mut self) -> Result<Change> {
+        self.expect("on")?;
+        let (kind, name, column) = if self.peek(2) == "." && self.eat("column") {
+            let mut path = self.path()?;
+            let column = path.pop();
+            (Kind::Table, name_of(path), column)
+        } else {
+            let kind = self.object_kind().ok_or_else(|| self.unexpected())?;
+            (kind, self.object_name()?, None)
+        };
+
+        self.expect("is")?;
+        let text = if self.kind(0) == Some(TokenKind::String) {
+            self.advance()
+        } else {
+            self.expect("null")?;
+            String::new()
+        };
+        Ok(Change::Alter {
+            kind,
+            name,
+            if_exists: false,
+            alteration: Alteration::Comment { column, text },
+        })
+    }
+
+    fn grant(&mut self, is_revoked: bool) -> Result<Grant> {
+        let at = self.at();
+        let privileges = self.list(Self::label)?;
+        if self.peek(0) == "(" {
+            fail!(FEATURE_NOT_SUPPORTED @ at, "columns have no privileges; grant a view that has only those columns");
+        }
+        self.eat("privileges");
+        self.expect("on")?;
+        self.refuse(&["all", "database", "function"])?;
+        let kind = if self.object_kind() == Some(Kind::Schema) {
+            Kind::Schema
+        } else {
+            Kind::Table
+        };
+
+        for privilege in &privileges {
+            match (kind, privilege.as_str()) {
+                (_, "all") | (Kind::Schema, "create") | (Kind::Table, "select") => {}
+                (Kind::Schema, "usage") if !is_revoked => {}
+                _ => {
+                    fail!(FEATURE_NOT_SUPPORTED @ at, "the privilege {privilege} cannot be changed; a view has SELECT, and a schema CREATE")
+                }
+            }
+        }
+
+        let mut names = self.list(Self::object_name)?;
+        if privileges.iter().all(|privilege| privilege == "usage") {
+            names.clear();
+        }
+        self.expect(if is_revoked { "from" } else { "to" })?;
+        let roles = self.list(Self::name)?;
+        self.refuse(&["with grant option"])?;
+        Ok(Grant {
+            is_revoked,
+            kind,
+            names,
+            roles,
+        })
+    }
+
+    /// Reads `WITH (name [= value], ...)`, if that comes next.
+    fn with_options(&mut self) -> Result<Vec<(String, String)>> {
+        if !self.eat("with") {
+            return Ok(Vec::new());
+        }
+
+        self.list_in_parentheses(|parser| {
+            let name = parser.label()?;
+            if !parser.eat("=") {
+                return Ok((name, "true".to_owned()));
+            }
+            let sign = if parser.eat("-") { "-" } else { "" };
+            match parser.kind(0) {
+                Some(TokenKind::String | TokenKind::Number | TokenKind::Word) => {
+                    Ok((name, format!("{sign}{}", parser.advance())))
+                }
+                _ => Err(parser.unexpected()),
+            }
+        })
+    }
+
+    fn object_kind(&mut self) -> Option<Kind> {
+        Kind::ALL.into_iter().find(|kind| self.eat(kind.noun()))
+    }
+
+    fn object_name(&mut self) -> Result<Name> {
+        self.path().map(name_of)
+    }
+
+    /// Whether the statement ends after so many further tokens.
+    fn ends_after(&self, tokens: usize) -> bool {
+        self.kind(tokens).is_none() || self.peek(tokens) == ";"
+    }
+
+    /// Whether a phrase is anywhere in the rest of the statement.
+    fn has_later(&self, phrase: &str) -> bool {
+        (0..)
+            .take_while(|ahead| !self.ends_after(*ahead))
+            .any(|ahead| {
+                phrase
+                    .split(' ')
+                    .zip(ahead..)
+                    .all(|(word, at)| self.peek(at) == word)
+            })
+    }
+}
+
+fn name_of(mut path: Vec<String>) -> Name {
+    Name {
+        name: path.pop().unwrap_or_default(),
+        schema: path.pop(),
+    }
+}

@@ -1,0 +1,208 @@
+//! The syntax tree of the statements about schemas and views.
+use crate::quote_identifier;
+use std::fmt;
+
+/// A statement about schemas or views.
+#[derive(Clone, Debug)]
+pub enum Statement {
+    /// It changes the catalog.
+    Change(Box<Change>),
+    /// It returns rows about the catalog.
+    Inspect(Inspection),
+    /// `FLUSH` or `REFRESH MATERIALIZED VIEW`. Without a name, it means all views.
+    Flush(Option<Name>),
+    /// `SUBSCRIBE`.
+    Subscribe {
+        /// The materialized view.
+        view: Name,
+        /// Whether its present rows come first.
+        has_snapshot: bool,
+    },
+}
+
+/// A statement that changes the catalog.
+#[derive(Clone, Debug)]
+pub enum Change {
+    /// `CREATE SCHEMA`.
+    CreateSchema {
+        /// Its name.
+        name: String,
+        /// The role after `AUTHORIZATION`.
+        owner: Option<String>,
+        /// What happens if the name is taken.
+        existing: Existing,
+    },
+    /// `CREATE VIEW`, `CREATE MATERIALIZED VIEW` or `CREATE TABLE ... AS`.
+    CreateView(CreateView),
+    /// `CREATE INDEX`.
+    CreateIndex(CreateIndex),
+    /// `DROP`.
+    Drop {
+        /// What the objects must be.
+        kind: Kind,
+        /// Their names.
+        names: Vec<Name>,
+        /// Whether they may be missing.
+        if_exists: bool,
+        /// Whether the views that depend on them are dropped too.
+        cascades: bool,
+        /// Whether the statement ends with `DELETE TOPIC`.
+        deletes_topic: bool,
+    },
+    /// `ALTER` or `COMMENT ON`.
+    Alter {
+        /// What the object must be. As in PostgreSQL, `TABLE` stands for any relation.
+        kind: Kind,
+        /// Its name.
+        name: Name,
+        /// Whether it may be missing.
+        if_exists: bool,
+        /// What changes.
+        alteration: Alteration,
+    },
+    /// `GRANT` or `REVOKE`.
+    Grant(Grant),
+}
+
+/// A statement that returns rows about the catalog.
+#[derive(Clone, Debug)]
+pub enum Inspection {
+    /// `SHOW SCHEMAS`.
+    Schemas,
+    /// `SHOW MATERIALIZED VIEWS`.
+    MaterializedViews,
+    /// `DESCRIBE name`.
+    Columns(Name),
+    /// `DESCRIBE name EXTENDED`.
+    Details(Name),
+    /// `EXPLAIN MATERIALIZED VIEW name`.
+    Plan(Name),
+    /// `EXPLAIN CREATE MATERIALIZED VIEW`.
+    NewPlan(Box<CreateView>),
+}
+
+/// The kind of an object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names are the keywords")]
+pub enum Kind {
+    Schema,
+    View,
+    MaterializedView,
+    Table,
+    Index,
+}
+
+impl Kind {
+    pub(super) const ALL: [Self; 5] = [
+        Self::Schema,
+        Self::View,
+        Self::MaterializedView,
+        Self::Table,
+        Self::Index,
+    ];
+
+    /// Returns its keywords in lower case.
+    pub fn noun(self) -> &'static str {
+        match self {
+            Self::Schema => "schema",
+            Self::View => "view",
+            Self::MaterializedView => "materialized view",
+            Self::Table => "table",
+            Self::Index => "index",
+        }
+    }
+}
+
+/// The name of an object, without that of the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Name {
+    /// The schema, if the statement has it.
+    pub schema: Option<String>,
+    /// The name within the schema.
+    pub name: String,
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(schema) = &self.schema {
+            write!(f, "{}.", quote_identifier(schema))?;
+        }
+        f.write_str(&quote_identifier(&self.name))
+    }
+}
+
+/// What `CREATE` does if the name is taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Existing {
+    /// It fails.
+    Refuse,
+    /// `IF NOT EXISTS`.
+    Keep,
+    /// `OR REPLACE`.
+    Replace,
+}
+
+/// The definition of a relation by a query.
+#[derive(Clone, Debug)]
+pub struct CreateView {
+    /// A view, a materialized view or a table.
+    pub kind: Kind,
+    /// Its name.
+    pub name: Name,
+    /// What happens if the name is taken.
+    pub existing: Existing,
+    /// The names of its first columns.
+    pub columns: Vec<String>,
+    /// The names and values after `WITH`.
+    pub options: Vec<(String, String)>,
+    /// The text of its query.
+    pub query: String,
+    /// The offset of the query in the statement.
+    pub query_offset: usize,
+}
+
+/// The definition of an index on columns.
+#[derive(Clone, Debug)]
+pub struct CreateIndex {
+    /// Its name, if the statement has one.
+    pub name: Option<String>,
+    /// The relation.
+    pub relation: Name,
+    /// What happens if the name is taken.
+    pub existing: Existing,
+    /// Whether it is `UNIQUE`.
+    pub is_unique: bool,
+    /// The names of its columns.
+    pub columns: Vec<String>,
+}
+
+/// A change of one object.
+#[derive(Clone, Debug)]
+pub enum Alteration {
+    /// `RENAME TO`.
+    Rename(String),
+    /// `SET SCHEMA`.
+    Schema(String),
+    /// `OWNER TO`.
+    Owner(String),
+    /// `COMMENT ON`.
+    Comment {
+        /// The column, unless the comment is about the relation.
+        column: Option<String>,
+        /// It is empty for NULL.
+        text: String,
+    },
+}
+
+/// A change of who has `SELECT` on views, or `CREATE` on schemas.
+#[derive(Clone, Debug)]
+pub struct Grant {
+    /// Whether it is `REVOKE`.
+    pub is_revoked: bool,
+    /// [`Kind::Schema`], or [`Kind::Table`] for any relation.
+    pub kind: Kind,
+    /// The objects. There are none for `USAGE` on schemas, which everybody has.
+    pub names: Vec<Name>,
+    /// The roles, as they are written.
+    pub roles: Vec<String>,
+}
