@@ -1,8 +1,10 @@
 //! What a connection needs of its server. All methods may block.
 use crate::SessionState;
-use query::{Column, Error, Options, Result, Scan, ScanRequest, Table, Value};
+use query::{
+    Column, Error, Options, Result, Scan, ScanRequest, Table, Value, View, definition::Kind,
+};
 use sql_plan::functions::Functions;
-use std::{fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 /// The server, as one connection sees it.
 pub trait Backend {
@@ -35,11 +37,24 @@ pub trait Backend {
         false
     }
 
-    /// Describes a statement of ksqlDB's dialect, without running it.
+    /// Describes a statement about views or of ksqlDB's dialect, without running it.
     fn describe(&mut self, statement: &str) -> Result<Description>;
 
-    /// Runs a statement of ksqlDB's dialect.
+    /// Runs such a statement.
     fn run(&mut self, statement: &str) -> Result<Rows>;
+
+    /// Returns the number of statements that take effect only at [`commit`](Self::commit).
+    fn pending_statements(&self) -> usize {
+        0
+    }
+
+    /// Forgets all pending statements after the first `kept`.
+    fn roll_back(&mut self, _kept: usize) {}
+
+    /// Lets all pending statements take effect together. None is pending afterwards.
+    fn commit(&mut self) -> Result<()> {
+        Ok(())
+    }
 
     /// Whether `${name}` is a variable in such statements.
     fn has_variables(&self) -> bool;
@@ -54,10 +69,35 @@ pub trait Backend {
     fn count_error(&mut self, error: &Error);
 }
 
-/// The tables of the schemas `public` and `topics`, for one execution of a query.
+/// All tables outside the system catalog, for one execution of a query.
 pub trait Database: Send + Sync {
     /// Returns the table of this name. It need not be one of the [`relations`](Self::relations).
     fn table(&self, name: &str) -> Result<Option<Arc<Table>>>;
+
+    /// Returns the names of the schemas that users have created.
+    fn schemas(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    /// Whether the user may create objects in a schema.
+    fn may_create_in(&self, _schema: &str) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Returns a table of a schema that a user has created.
+    fn table_in(&self, _schema: &str, _name: &str) -> Result<Option<Arc<Table>>> {
+        Ok(None)
+    }
+
+    /// Returns the definition of a table that is a plain view in PostgreSQL's dialect.
+    fn view(&self, _table: &Table) -> Result<Option<View>> {
+        Ok(None)
+    }
+
+    /// Returns what else the catalog shows of a relation that a query in that dialect defines.
+    fn view_details(&self, _table: &Table) -> Option<ViewDetails> {
+        None
+    }
 
     /// Whether this is the name of one of the tables returned so far, or of a column, that ksqlDB's
     /// dialect has in upper case.
@@ -80,7 +120,7 @@ pub trait Database: Send + Sync {
         Ok(Vec::new())
     }
 
-    /// Returns what the catalog lists in the schema `public`.
+    /// Returns what the catalog lists outside the schema `topics`.
     fn relations(&self) -> Result<Vec<Relation>>;
 
     /// Returns the functions of persistent queries, and a number that changes whenever they do.
@@ -141,6 +181,34 @@ pub struct Relation {
     pub may_select: bool,
     /// Whether the user has the privilege INSERT.
     pub may_insert: bool,
+}
+
+/// What the catalog shows of a relation that a query in PostgreSQL's dialect defines.
+#[derive(Clone, Debug)]
+pub struct ViewDetails {
+    /// A view, a materialized view or a table.
+    pub kind: Kind,
+    /// The role that owns it, if it was created with a login.
+    pub owner: Option<String>,
+    /// The roles that it is granted to.
+    pub grantees: Vec<String>,
+    /// The OIDs of the relations that it depends on.
+    pub inputs: Vec<u32>,
+    /// Its indexes.
+    pub indexes: Vec<Index>,
+    /// The comments on its columns, by their names.
+    pub comments: BTreeMap<String, String>,
+}
+
+/// An index that `CREATE INDEX` has recorded.
+#[derive(Clone, Debug)]
+pub struct Index {
+    /// Its name.
+    pub name: String,
+    /// Whether it was declared as unique.
+    pub is_unique: bool,
+    /// The positions of its columns in the relation.
+    pub columns: Vec<usize>,
 }
 
 /// A login that has succeeded.

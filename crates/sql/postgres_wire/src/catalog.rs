@@ -8,13 +8,15 @@ mod relations;
 mod rows;
 mod sessions;
 mod topics;
+mod views;
 
 pub use sessions::SessionState;
 
-use crate::{Database, Relation, command::Tokens};
+use crate::{Database, Relation};
 use parking_lot::Mutex;
 use query::{
-    Catalog, Cursor, Environment, Options, Result, Scan, ScanRequest, Statement, Table, Type, Value,
+    Catalog, Cursor, Environment, Options, Result, Scan, ScanRequest, Statement, Table, Type,
+    Value, View,
 };
 use relations::system_relations;
 use rows::{CatalogScan, RowBuilder, SharedRows};
@@ -56,6 +58,28 @@ pub fn table_oid(name: &str, attempt: u32) -> u32 {
         (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
     });
     FIRST + hash.wrapping_add(attempt) % (1 << 28) * 4
+}
+
+/// Whether every database has a schema of this name.
+pub fn is_built_in_schema(schema: &str) -> bool {
+    NAMESPACES.iter().any(|(_, name)| *name == schema)
+}
+
+fn is_system_schema(schema: &str) -> bool {
+    matches!(schema, PG_CATALOG | "information_schema")
+}
+
+fn namespace_oid(schema: &str) -> u32 {
+    let built_in = NAMESPACES.iter().find(|(_, name)| *name == schema);
+    built_in.map_or_else(|| table_oid(&format!("{schema}."), 0), |(oid, _)| *oid)
+}
+
+/// Returns a table of `pg_catalog` or `information_schema`.
+pub fn system_table(schema: &str, name: &str) -> Option<Arc<Table>> {
+    let mut tables = system_relations().iter().map(|relation| &relation.table);
+    tables
+        .find(|table| table.name == name && table.schema == schema)
+        .cloned()
 }
 
 /// Prepares queries, and executes one.
@@ -134,6 +158,11 @@ impl Context {
             {
                 return Ok(false);
             }
+
+            // The statement does not know the tables behind a view.
+            if self.database.view(table)?.is_some() {
+                return Ok(false);
+            }
         }
         Ok(true)
     }
@@ -142,7 +171,8 @@ impl Context {
         self.database.functions().1
     }
 
-    fn options(&self) -> Options {
+    /// Returns the settings with which queries are planned.
+    pub fn options(&self) -> Options {
         Options {
             zone: self.session.settings().zone(),
             now_micros: self.now_micros,
@@ -185,18 +215,19 @@ impl Context {
         Ok(self.public_relations()?.iter().chain(system_relations()))
     }
 
+    fn schemas(&self) -> Vec<&str> {
+        let mut schemas = Vec::from(NAMESPACES.map(|(_, name)| name));
+        schemas.extend(self.database.schemas());
+        schemas
+    }
+
     /// Returns the schemas in `search_path` that exist.
-    fn search_path(&self, with_implicit: bool) -> Vec<&'static str> {
+    fn search_path(&self, with_implicit: bool) -> Vec<&str> {
+        let schemas = self.schemas();
         let mut path = Vec::new();
-        for token in Tokens::new(self.session.settings().get("search_path")) {
-            let found = NAMESPACES.iter().find(|(_, name)| {
-                token.eq_ignore_ascii_case(name) || token.trim_matches('"') == *name
-            });
-            path.extend(
-                found
-                    .map(|(_, name)| *name)
-                    .filter(|name| !path.contains(name)),
-            );
+        for wanted in self.session.search_path() {
+            let found = schemas.iter().find(|name| **name == wanted);
+            path.extend(found.copied().filter(|name| !path.contains(name)));
         }
         if with_implicit && !path.contains(&PG_CATALOG) {
             path.insert(0, PG_CATALOG);
@@ -226,7 +257,7 @@ fn public_tables(statement: &Statement) -> impl Iterator<Item = &Arc<Table>> {
     statement
         .tables()
         .iter()
-        .filter(|table| table.schema == PUBLIC || table.schema == TOPICS)
+        .filter(|table| !is_system_schema(&table.schema))
 }
 
 impl Catalog for Context {
@@ -239,13 +270,13 @@ impl Catalog for Context {
                 .transpose(),
             Some(PUBLIC) => self.database.table(name),
             Some(TOPICS) => self.database.topic(name),
-            Some(schema) => {
-                let mut tables = system_relations().iter().map(|relation| &relation.table);
-                Ok(tables
-                    .find(|table| table.name == name && table.schema == schema)
-                    .cloned())
-            }
+            Some(schema) if is_system_schema(schema) => Ok(system_table(schema, name)),
+            Some(schema) => self.database.table_in(schema, name),
         }
+    }
+
+    fn view(&self, table: &Table) -> Result<Option<View>> {
+        self.database.view(table)
     }
 
     fn streaming_functions(&self) -> &Functions {
@@ -263,7 +294,7 @@ impl Catalog for Context {
 
 impl Environment for Context {
     fn scan(&self, request: &ScanRequest) -> Result<Box<dyn Scan>> {
-        if request.table.schema == PUBLIC || request.table.schema == TOPICS {
+        if !is_system_schema(&request.table.schema) {
             return Arc::clone(&self.database).scan(request);
         }
 

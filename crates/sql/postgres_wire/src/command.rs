@@ -8,14 +8,14 @@ pub(crate) use session::{Assignment, Transaction};
 pub(crate) use tokens::Tokens;
 
 use crate::{copy::CopyFormat, error::unsupported};
-use query::Result;
+use query::{Result, definition};
 
 const QUERY_STARTS: &str = "select with values table (";
 /// What PostgreSQL has, and ksqlDB does not.
-const OTHER_STATEMENTS: &str = "analyze call checkpoint cluster comment do execute grant import listen load lock merge \
-    notify prepare reassign refresh reindex revoke truncate update vacuum";
-const OTHER_OBJECTS: &str = "database domain extension index procedure role schema sequence temp \
-    temporary trigger unique unlogged user";
+const OTHER_STATEMENTS: &str = "analyze call checkpoint cluster do execute import listen load lock merge notify prepare \
+     reassign reindex truncate update vacuum";
+const OTHER_OBJECTS: &str = "database domain extension procedure recursive role sequence temp temporary trigger unlogged \
+     user";
 
 /// What to do for a statement. The first four have a [`Body`].
 pub(crate) enum Command {
@@ -63,6 +63,25 @@ pub fn is_query(text: &str) -> bool {
         && split(text).nth(1).is_none()
 }
 
+/// Parses a statement about schemas or views. Returns `None` for any other, and mostly needs only
+/// the first word for that.
+pub fn parse_definition(text: &str) -> Result<Option<definition::Statement>> {
+    if Tokens::new(text).is_any(definition::FIRST_WORDS) {
+        definition::parse(text)
+    } else {
+        Ok(None)
+    }
+}
+
+/// Whether a text is one statement about schemas or views that changes nothing.
+pub fn only_reads_views(text: &str) -> bool {
+    // The server cuts a script by the quotes and comments of ksqlDB's dialect.
+    sql_plan::text::split(text).statements.len() <= 1
+        && Tokens::new(text).is_any("describe explain flush list refresh show subscribe")
+        && matches!(parse_definition(text), Ok(Some(_)))
+        && !text.contains("/*")
+}
+
 pub(crate) fn emit_offset(text: &str) -> Option<usize> {
     let mut tokens = Tokens::new(text);
     loop {
@@ -98,6 +117,7 @@ pub(crate) fn parse(mut whole: Tokens<'_>) -> Result<(Command, Option<Body>)> {
     let refuse = |what: &str| Err(unsupported(&what.to_uppercase()).at(whole.offset));
     let command = match first.as_str() {
         "" => Command::Empty,
+        "show" if tokens.is_any("schemas materialized") => Command::Run,
         "explain" if tokens.is_any("analyze verbose (") => return refuse("explain with options"),
         "explain" if is_query(&tokens.text[tokens.offset..]) => {
             body = Some(Body::rest(tokens));
@@ -147,8 +167,12 @@ pub(crate) fn tag_of(statement: &str, written: u64) -> String {
     match verb.as_str() {
         "INSERT" => format!("INSERT 0 {written}"),
         "DELETE" => format!("DELETE {written}"),
+        "REFRESH" => "REFRESH MATERIALIZED VIEW".to_owned(),
         "CREATE" | "DROP" | "ALTER" => {
-            while tokens.eat_any("or replace source sink materialized") {}
+            while tokens.eat_any("or replace source sink unique") {}
+            if tokens.eat("materialized") {
+                return format!("{verb} MATERIALIZED VIEW");
+            }
             format!("{verb} {}", tokens.peek().to_uppercase())
         }
         _ => verb,

@@ -22,13 +22,18 @@ pub mod codes {
     pub const INVALID_STATEMENT_NAME: SqlState = SqlState("26000");
     pub const INVALID_AUTHORIZATION: SqlState = SqlState("28000");
     pub const INVALID_PASSWORD: SqlState = SqlState("28P01");
+    pub const DEPENDENT_OBJECTS_STILL_EXIST: SqlState = SqlState("2BP01");
     pub const INVALID_CURSOR_NAME: SqlState = SqlState("34000");
     pub const INVALID_SAVEPOINT: SqlState = SqlState("3B001");
+    pub const SERIALIZATION_FAILURE: SqlState = SqlState("40001");
     pub const INVALID_STATEMENT: SqlState = SqlState("42000");
     pub const INSUFFICIENT_PRIVILEGE: SqlState = SqlState("42501");
     pub const INVALID_NAME: SqlState = SqlState("42602");
     pub const DUPLICATE_CURSOR: SqlState = SqlState("42P03");
     pub const DUPLICATE_STATEMENT: SqlState = SqlState("42P05");
+    pub const DUPLICATE_SCHEMA: SqlState = SqlState("42P06");
+    pub const DUPLICATE_TABLE: SqlState = SqlState("42P07");
+    pub const INVALID_TABLE_DEFINITION: SqlState = SqlState("42P16");
     pub const TOO_MANY_CONNECTIONS: SqlState = SqlState("53300");
     pub const CONFIGURATION_LIMIT_EXCEEDED: SqlState = SqlState("53400");
     pub const NOT_IN_PREREQUISITE_STATE: SqlState = SqlState("55000");
@@ -56,7 +61,8 @@ pub(crate) fn missing(code: SqlState, kind: &str, name: &str) -> Error {
     Error::new(code, format!("{kind} \"{name}\" does not exist"))
 }
 
-pub(crate) fn without_offset(error: &Error) -> Error {
+/// Returns an error without its position.
+pub fn without_offset(error: &Error) -> Error {
     let copy = Error::new(error.code(), error.message());
     match error.hint() {
         Some(hint) => copy.with_hint(hint),
@@ -65,7 +71,7 @@ pub(crate) fn without_offset(error: &Error) -> Error {
 }
 
 /// Moves the offset of an error in a part of a text, which begins at `start`.
-pub(crate) fn shifted(error: Error, start: usize) -> Error {
+pub fn shifted(error: Error, start: usize) -> Error {
     match error.offset() {
         Some(offset) => without_offset(&error).at(start + offset),
         None => error,

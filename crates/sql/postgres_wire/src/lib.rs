@@ -26,9 +26,12 @@ mod names;
 mod settings;
 
 pub use backend::{
-    Backend, CancelKey, Database, Description, Event, Login, Relation, Rows, Signal, Subscription,
+    Backend, CancelKey, Database, Description, Event, Index, Login, Relation, Rows, Signal,
+    Subscription, ViewDetails,
 };
-pub use catalog::{Context, DATABASE, PUBLIC, SessionState, TOPICS, table_oid};
-pub use command::is_query;
+pub use catalog::{
+    Context, DATABASE, PUBLIC, SessionState, TOPICS, is_built_in_schema, system_table, table_oid,
+};
+pub use command::{is_query, only_reads_views, parse_definition};
 pub use connection::{Connection, Next};
-pub use error::codes;
+pub use error::{codes, shifted, without_offset};

@@ -1,5 +1,5 @@
 //! The functions that tell about the session and the catalog.
-use super::{CONSTRAINT, Context, INDEX, ROLE_OID};
+use super::{CONSTRAINT, Context, INDEX, ROLE_OID, namespace_oid};
 use crate::{
     Signal,
     error::{missing, unsupported},
@@ -13,6 +13,7 @@ const COMPUTED: &str = "
     current_database() name; current_schema() name; current_schemas(bool) name[]; current_user() name; session_user() name;
     current_setting(text) text; current_setting(text, bool) text; set_config(text, text, bool) text; version() text;
     format_type(oid, int4) text; obj_description(oid) text; obj_description(oid, name) text;
+    col_description(oid, int4) text;
     getdatabaseencoding() name; pg_client_encoding() name; pg_encoding_to_char(int4) name;
     has_any_column_privilege(any, text) bool; has_any_column_privilege(any, any, text) bool;
     has_column_privilege(any, any, text) bool; has_column_privilege(any, any, any, text) bool;
@@ -36,7 +37,7 @@ const COMPUTED: &str = "
 
 /// These are about objects that do not exist here, or about sizes that are not known.
 const ALWAYS_NULL: &str = "
-    acldefault(char, oid) aclitem[]; col_description(oid, int4) text; shobj_description(oid, name) text;
+    acldefault(char, oid) aclitem[]; shobj_description(oid, name) text;
     inet_client_addr() text; inet_server_addr() text; inet_server_port() int4; pg_postmaster_start_time() timestamptz;
     pg_database_size(any) int8; pg_indexes_size(regclass) int8; pg_relation_size(regclass) int8; pg_table_size(regclass) int8;
     pg_tablespace_size(any) int8; pg_total_relation_size(regclass) int8; pg_stat_get_numscans(oid) int8;
@@ -156,6 +157,14 @@ pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result
             .class(oid(view)?)?
             .and_then(|it| it.view.clone())
             .into(),
+        ("col_description", [table, number]) => {
+            context.column_comment(oid(table)?, number.as_int())?.into()
+        }
+        ("pg_get_indexdef", [index, options @ ..])
+            if let Some(definition) = context.recorded_index(oid(index)?, options)? =>
+        {
+            definition.into()
+        }
         ("pg_table_is_visible", [table]) => context
             .class(oid(table)?)?
             .map(|it| context.is_visible(it))
@@ -249,10 +258,19 @@ fn has_privilege(
     Ok(match function {
         "has_database_privilege" => asks_for("connect").into(),
         "has_function_privilege" => asks_for("execute").into(),
-        "has_schema_privilege" => context
-            .oid(Type::RegNamespace, object)
-            .map(|_| asks_for("usage"))?
-            .into(),
+        "has_schema_privilege" => {
+            let oid = context.oid(Type::RegNamespace, object)?;
+            match context
+                .schemas()
+                .into_iter()
+                .find(|it| namespace_oid(it) == oid)
+            {
+                Some(schema) if asks_for("create") && context.database.may_create_in(schema)? => {
+                    true.into()
+                }
+                _ => asks_for("usage").into(),
+            }
+        }
         _ => {
             let relation = context.class(context.oid(Type::RegClass, object)?)?;
             let with_columns = relation

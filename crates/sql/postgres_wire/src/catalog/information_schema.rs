@@ -1,5 +1,5 @@
 //! The rows of `information_schema`. A view that is not named here is empty.
-use super::{Context, NAMESPACES, SessionState, rows::RowBuilder};
+use super::{Context, SessionState, rows::RowBuilder};
 use crate::Relation;
 use query::{Column, Result, Type, Value};
 
@@ -16,9 +16,9 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
 
     if name == "schemata" {
         rows.columns("catalog_name schema_name schema_owner");
-        NAMESPACES
-            .iter()
-            .for_each(|(_, schema)| rows.add(&[database, schema, user]));
+        for schema in context.schemas() {
+            rows.add(&[database, &schema, user]);
+        }
         return Ok(());
     }
 
@@ -56,6 +56,19 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
                 for privilege in privileges.iter().flatten() {
                     rows.add(&[user, user, database, &table.schema, &table.name, privilege]);
                 }
+                if let Some(details) = context.database.view_details(table) {
+                    let grantor = details.owner.as_ref().unwrap_or(user);
+                    for grantee in &details.grantees {
+                        rows.add(&[
+                            grantor,
+                            grantee,
+                            database,
+                            &table.schema,
+                            &table.name,
+                            &"SELECT",
+                        ]);
+                    }
+                }
             }
             "views" if relation.view.is_some() => rows
                 .columns("table_catalog table_schema table_name view_definition")
@@ -73,8 +86,8 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
 }
 
 fn add_key(name: &str, relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
-    const NAMES: &str = "constraint_catalog constraint_schema=public constraint_name table_catalog \
-         table_schema=public table_name";
+    const NAMES: &str = "constraint_catalog constraint_schema constraint_name table_catalog table_schema table_name";
+    let schema = &relation.table.schema;
     let key = relation.key_name();
     let table = &relation.table.name;
     for (index, column) in relation.key_columns().enumerate() {
@@ -83,14 +96,24 @@ fn add_key(name: &str, relation: &Relation, database: &str, rows: &mut RowBuilde
                 rows.columns(&format!(
                     "{NAMES} constraint_type is_deferrable=NO initially_deferred=NO enforced=YES"
                 ));
-                rows.add(&[&database, &key, &database, table, &"PRIMARY KEY"]);
+                rows.add(&[
+                    &database,
+                    schema,
+                    &key,
+                    &database,
+                    schema,
+                    table,
+                    &"PRIMARY KEY",
+                ]);
             }
             "key_column_usage" => {
                 rows.columns(&format!("{NAMES} column_name ordinal_position"));
                 rows.add(&[
                     &database,
+                    schema,
                     &key,
                     &database,
+                    schema,
                     table,
                     &column.name,
                     &(index + 1),
@@ -99,8 +122,10 @@ fn add_key(name: &str, relation: &Relation, database: &str, rows: &mut RowBuilde
             "constraint_column_usage" => {
                 rows.columns(&format!("{NAMES} column_name")).add(&[
                     &database,
+                    schema,
                     &key,
                     &database,
+                    schema,
                     table,
                     &column.name,
                 ]);

@@ -1,5 +1,5 @@
 //! Translates between the names and the OIDs of objects, for `regclass` and similar types.
-use super::{Context, INDEX, NAMESPACES, PUBLIC, ROLE_OID, system_relations};
+use super::{Context, INDEX, ROLE_OID, namespace_oid, system_relations};
 use crate::{
     Relation,
     command::Tokens,
@@ -107,7 +107,11 @@ impl Context {
 
     fn listed(&self, kind: Type) -> Vec<(u32, String)> {
         match kind {
-            Type::RegNamespace => NAMESPACES.map(|(oid, name)| (oid, name.to_owned())).into(),
+            Type::RegNamespace => self
+                .schemas()
+                .into_iter()
+                .map(|name| (namespace_oid(name), name.to_owned()))
+                .collect(),
             Type::RegRole => vec![(ROLE_OID, self.session.user.clone())],
             _ => routines(),
         }
@@ -123,7 +127,7 @@ impl Context {
             if let Some(relation) = find(schema, name)? {
                 return Ok(Some(relation.table.oid));
             }
-            if let (PUBLIC, Some(table)) = (schema, name.strip_suffix("_pkey"))
+            if let Some(table) = name.strip_suffix("_pkey")
                 && let Some(relation) = find(schema, table)?.filter(|it| it.has_key())
             {
                 return Ok(Some(relation.table.oid + INDEX));

@@ -1,11 +1,12 @@
 //! The rows of `pg_catalog`. A relation that is not named here is empty.
 use super::{
-    CONSTRAINT, Context, INDEX, NAMESPACES,
+    CONSTRAINT, Context, INDEX, namespace_oid,
     objects::{ROUTINE_SUFFIXES, routine, routines},
     rows::{Cell, RowBuilder},
+    views,
 };
-use crate::Relation;
-use query::{Column, Result, Type, Value, Zone};
+use crate::{Relation, ViewDetails};
+use query::{Column, Result, Type, Value, Zone, definition::Kind};
 
 pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> Result<()> {
     let session = &context.session;
@@ -30,9 +31,9 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
         }
         "pg_namespace" => {
             rows.columns("oid nspname nspowner=10");
-            NAMESPACES
-                .iter()
-                .for_each(|(oid, name)| rows.add(&[oid, name]));
+            for name in context.schemas() {
+                rows.add(&[&namespace_oid(name), &name]);
+            }
         }
         "pg_opclass" => rows
             .columns(
@@ -79,7 +80,11 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
         _ => {
             for relation in context.all_relations()? {
                 let listed = context.as_listed(relation)?;
-                add_relation(name, &listed, &session.user, rows);
+                let details = context.database.view_details(&relation.table);
+                add_relation(name, &listed, details.as_ref(), &session.user, rows);
+                if let Some(details) = &details {
+                    views::add_details(name, relation, details, rows);
+                }
                 if relation.has_key() {
                     add_key(name, relation, rows);
                 }
@@ -126,7 +131,17 @@ fn add_types(rows: &mut RowBuilder<'_>) {
     }
 }
 
-fn add_relation(name: &str, relation: &Relation, owner: &str, rows: &mut RowBuilder<'_>) {
+fn add_relation(
+    name: &str,
+    relation: &Relation,
+    details: Option<&ViewDetails>,
+    user: &str,
+    rows: &mut RowBuilder<'_>,
+) {
+    let owner = details.and_then(|it| it.owner.as_deref()).unwrap_or(user);
+    let is_materialized = details.is_some_and(|it| it.kind == Kind::MaterializedView);
+    let has_index = relation.has_key() || details.is_some_and(|it| !it.indexes.is_empty());
+
     let table = &*relation.table;
     match name {
         "pg_attribute" => {
@@ -134,7 +149,9 @@ fn add_relation(name: &str, relation: &Relation, owner: &str, rows: &mut RowBuil
         }
         "pg_class" => {
             rows.columns("relowner=10 reltuples=-1 relpersistence=p relispopulated=t");
-            rows.columns(if relation.view.is_some() {
+            rows.columns(if is_materialized {
+                "relkind=m relam=2 relreplident=d"
+            } else if relation.view.is_some() {
                 "relkind=v relam=0 relreplident=n"
             } else {
                 "relkind=r relam=2 relreplident=d"
@@ -145,7 +162,7 @@ fn add_relation(name: &str, relation: &Relation, owner: &str, rows: &mut RowBuil
                 &table.name,
                 &relation.namespace(),
                 &relation.listed_columns,
-                &relation.has_key(),
+                &has_index,
             ]);
         }
         "pg_description" if !relation.comment.is_empty() => {
@@ -163,9 +180,19 @@ fn add_relation(name: &str, relation: &Relation, owner: &str, rows: &mut RowBuil
         }
         "pg_tables" if relation.view.is_none() => {
             rows.columns("schemaname tablename tableowner hasindexes");
-            rows.add(&[&table.schema, &table.name, &owner, &relation.has_key()]);
+            rows.add(&[&table.schema, &table.name, &owner, &has_index]);
         }
-        "pg_views" if relation.view.is_some() => {
+        "pg_matviews" if is_materialized => {
+            rows.columns("schemaname matviewname matviewowner hasindexes ispopulated=t definition");
+            rows.add(&[
+                &table.schema,
+                &table.name,
+                &owner,
+                &has_index,
+                &Value::from(relation.view.clone()),
+            ]);
+        }
+        "pg_views" if relation.view.is_some() && !is_materialized => {
             rows.columns("schemaname viewname viewowner definition")
                 .add(&[
                     &table.schema,
@@ -196,18 +223,18 @@ fn add_key(name: &str, relation: &Relation, rows: &mut RowBuilder<'_>) {
     match name {
         "pg_attribute" => add_attributes(index, &mut relation.key_columns(), &[], rows),
         "pg_class" => {
-            rows.columns(
-                "oid relname relnamespace=2200 relnatts relkind=i relam=403 relreplident=n",
-            );
-            rows.add(&[&index, &relation.key_name(), &width]);
+            rows.columns("oid relname relnamespace relnatts relkind=i relam=403 relreplident=n");
+            rows.add(&[&index, &relation.key_name(), &relation.namespace(), &width]);
         }
         "pg_constraint" => {
-            rows.columns("connamespace=2200 contype=p convalidated=t conislocal=t connoinherit=t");
+            rows.columns("contype=p convalidated=t conislocal=t connoinherit=t");
             rows.columns(
-                "oid conname conrelid conindid conkey confupdtype confdeltype confmatchtype",
+                "oid connamespace conname conrelid conindid conkey confupdtype confdeltype \
+                 confmatchtype",
             );
             rows.add(&[
                 &(table.oid + CONSTRAINT),
+                &relation.namespace(),
                 &relation.key_name(),
                 &table.oid,
                 &index,
@@ -237,8 +264,9 @@ fn add_key(name: &str, relation: &Relation, rows: &mut RowBuilder<'_>) {
             ]);
         }
         "pg_indexes" => {
-            rows.columns("schemaname=public tablename indexname indexdef");
+            rows.columns("schemaname tablename indexname indexdef");
             rows.add(&[
+                &table.schema,
                 &table.name,
                 &relation.key_name(),
                 &relation.index_definition(true),

@@ -1,5 +1,5 @@
 //! The system relations, and what the catalog says about any relation.
-use super::{NAMESPACES, PUBLIC};
+use super::{is_system_schema, namespace_oid};
 use crate::Relation;
 use query::{Column, Table, Type, quote_identifier};
 use std::sync::{Arc, LazyLock};
@@ -66,15 +66,12 @@ impl Relation {
     }
 
     pub(super) fn namespace(&self) -> u32 {
-        NAMESPACES
-            .iter()
-            .find(|(_, name)| *name == self.table.schema)
-            .map_or(0, |(oid, _)| *oid)
+        namespace_oid(&self.table.schema)
     }
 
     /// Whether the catalog lists a primary key and its index.
     pub(super) fn has_key(&self) -> bool {
-        self.table.schema == PUBLIC && !self.table.key.is_empty()
+        !is_system_schema(&self.table.schema) && !self.table.key.is_empty()
     }
 
     pub(super) fn key_name(&self) -> String {
@@ -99,7 +96,11 @@ impl Relation {
     pub(super) fn index_definition(&self, is_qualified: bool) -> String {
         let index = quote_identifier(&self.key_name());
         let table = quote_identifier(&self.table.name);
-        let schema = if is_qualified { "public." } else { "" };
+        let schema = if is_qualified {
+            quote_identifier(&self.table.schema) + "."
+        } else {
+            String::new()
+        };
         format!(
             "CREATE UNIQUE INDEX {index} ON {schema}{table} USING btree ({})",
             self.key_list()

@@ -1,6 +1,6 @@
 //! What a session shows of itself, to its own functions and in `pg_stat_activity`.
 use super::{ROLE_OID, rows::RowBuilder};
-use crate::settings::Settings;
+use crate::{command::Tokens, settings::Settings};
 use parking_lot::Mutex;
 use query::Value;
 use std::fmt;
@@ -54,6 +54,20 @@ impl SessionState {
         let activity = &mut *self.activity.lock();
         text[..text.floor_char_boundary(MAX_QUERY_BYTES)].clone_into(&mut activity.query);
         (activity.state, activity.query_start_micros) = ("active", Some(now_micros));
+    }
+
+    /// Returns the setting `TimeZone`.
+    pub fn zone_name(&self) -> String {
+        self.settings().get("TimeZone").to_owned()
+    }
+
+    /// Returns the names in `search_path`. `$user` is left out, because somebody else could create
+    /// that schema, and so change what the user's statements read.
+    pub fn search_path(&self) -> Vec<String> {
+        let settings = self.settings();
+        let names = Tokens::new(settings.get("search_path"))
+            .filter_map(|token| Tokens::new(token).name().ok());
+        names.filter(|name| name != "$user").collect()
     }
 
     pub(crate) fn set_state(&self, state: &'static str) {

@@ -3,6 +3,7 @@ use super::{
     Link,
     prepare::{Plan, PreparedStatement},
     session::{Session, check_room},
+    transaction::Status,
 };
 use crate::{
     Context, Event, Rows, Subscription,
@@ -209,8 +210,12 @@ impl Session {
                     &statement.parameters,
                     &parameters,
                 )?;
+                let pending = link.backend.pending_statements();
                 let rows = link.backend.run(&bound)?;
-                if *is_write {
+                if self.transaction.status == Status::Idle {
+                    link.backend.commit()?;
+                }
+                if *is_write && link.backend.pending_statements() == pending {
                     self.transaction.last_write_step = self.transaction.step;
                 }
 

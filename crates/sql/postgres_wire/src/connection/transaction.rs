@@ -1,4 +1,5 @@
-//! Transactions limit the life of portals and settings. They isolate nothing, and undo no write.
+//! Transactions limit the life of portals and settings, and make changes of schemas and views
+//! atomic. They isolate no rows, and undo no other write.
 use super::{
     Link,
     session::{Session, check_room},
@@ -41,6 +42,7 @@ struct Savepoint {
     name: String,
     step: u64,
     settings: Settings,
+    pending_statements: usize,
 }
 
 impl Session {
@@ -48,7 +50,7 @@ impl Session {
     pub(super) fn start_statement(&mut self, link: &mut Link<'_>) -> Result<()> {
         if self.transaction.savepoints.is_empty() {
             self.transaction.start_micros = link.backend.now_micros();
-            self.add_savepoint("");
+            self.add_savepoint("", link);
         }
         self.transaction.step += 1;
         link.backend
@@ -114,14 +116,14 @@ impl Session {
             Transaction::End {
                 is_commit,
                 is_chained: false,
-            } => Ok(self.end_block(*is_commit, link)),
+            } => self.end_block(*is_commit, link),
             Transaction::End {
                 is_commit,
                 is_chained: true,
             } => {
                 self.require_block("AND CHAIN")?;
                 let before = self.state.settings();
-                let tag = self.end_block(*is_commit, link);
+                let tag = self.end_block(*is_commit, link)?;
                 self.start_statement(link)?;
                 self.transaction.status = Status::InBlock;
                 for (name, value) in before.all().filter(|(name, _)| is_of_transaction(name)) {
@@ -138,7 +140,7 @@ impl Session {
                     .skip(1)
                     .map(|it| it.name.len());
                 check_room("savepoints", MAX_SAVEPOINTS, &mut sizes.chain([name.len()]))?;
-                self.add_savepoint(name);
+                self.add_savepoint(name, link);
                 Ok("SAVEPOINT")
             }
             Transaction::Release(name) => {
@@ -154,7 +156,7 @@ impl Session {
         }
     }
 
-    fn end_block(&mut self, is_commit: bool, link: &mut Link<'_>) -> &'static str {
+    fn end_block(&mut self, is_commit: bool, link: &mut Link<'_>) -> Result<&'static str> {
         if self.transaction.status == Status::Idle {
             self.warn(
                 codes::NO_ACTIVE_TRANSACTION,
@@ -163,11 +165,16 @@ impl Session {
             );
         }
         let is_commit = is_commit && self.transaction.status != Status::Failed;
-        if !is_commit {
+        let outcome = if is_commit {
+            link.backend.commit().map(|()| "COMMIT")
+        } else {
+            Ok("ROLLBACK")
+        };
+        if !is_commit || outcome.is_err() {
             self.roll_back(0, link);
         }
         self.end_transaction();
-        if is_commit { "COMMIT" } else { "ROLLBACK" }
+        outcome
     }
 
     pub(super) fn fail_transaction(&mut self, link: &mut Link<'_>) {
@@ -188,11 +195,12 @@ impl Session {
         self.state.settings.lock().end_transaction();
     }
 
-    fn add_savepoint(&mut self, name: &str) {
+    fn add_savepoint(&mut self, name: &str, link: &Link<'_>) {
         let savepoint = Savepoint {
             name: name.to_owned(),
             step: self.transaction.step,
             settings: self.state.settings(),
+            pending_statements: link.backend.pending_statements(),
         };
         self.transaction.savepoints.push(savepoint);
     }
@@ -209,17 +217,28 @@ impl Session {
 
     fn roll_back(&mut self, savepoint: usize, link: &mut Link<'_>) {
         self.transaction.savepoints.truncate(savepoint + 1);
-        let Some(Savepoint { step, settings, .. }) = self.transaction.savepoints.last() else {
+        let Some(Savepoint {
+            step,
+            settings,
+            pending_statements,
+            ..
+        }) = self.transaction.savepoints.last()
+        else {
             return;
         };
+        let undoes_views = link.backend.pending_statements() > *pending_statements;
+        link.backend.roll_back(*pending_statements);
+        self.context = None;
+
         *self.state.settings.lock() = settings.clone();
         self.portals.retain(|_, portal| portal.step <= *step);
         if self.transaction.last_write_step > *step {
-            self.warn(
-                codes::WARNING,
-                "nothing was undone: each write of this transaction took effect when it ran",
-                link,
-            );
+            let message = if undoes_views {
+                "only changes of schemas and views were undone: other writes took effect at once"
+            } else {
+                "nothing was undone: each write of this transaction took effect when it ran"
+            };
+            self.warn(codes::WARNING, message, link);
         }
     }
 }
