@@ -26,7 +26,9 @@ pub(crate) fn allows_sql_post(path: &str, body: &[u8]) -> bool {
         matches!(it, Statement::Query(_) | Statement::Print(_)) || is_about_metadata(it)
     };
     has_only(path, body, &|text| {
-        are_all(text, reads) || (path == "/query-stream" && postgres_wire::is_query(text))
+        are_all(text, reads)
+            || postgres_wire::only_reads_views(text)
+            || (path == "/query-stream" && postgres_wire::is_query(text))
     })
 }
 

@@ -21,3 +21,4 @@ mod topic_ends;
 mod topic_read;
 mod topic_rows;
 mod topic_table;
+pub(crate) mod view_source;

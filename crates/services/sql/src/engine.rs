@@ -12,11 +12,15 @@
 mod alteration;
 mod apply;
 mod command;
+pub(crate) mod definition;
 mod describe;
 mod error;
 mod functions;
 mod insert;
 mod memory;
+pub(crate) mod object_changes;
+mod object_names;
+pub(crate) mod objects;
 mod ownership;
 mod prepare;
 mod pull;
@@ -37,6 +41,7 @@ pub use command::{
 };
 pub use error::StatementError;
 pub use insert::{Insertion, insertion, insertions, row_from_json};
+pub(crate) use object_names::{CREATOR, HIDES_TOPIC};
 pub(crate) use ownership::{Ownership, SinkOrigin};
 pub use pull::LookupKey;
 pub(crate) use pull::{KeyCondition, KeyFilter, KeySpan, row_of_no_input};
@@ -198,6 +203,10 @@ pub(crate) const TERMINATE_CLUSTER: &str = "TERMINATE CLUSTER;";
 pub struct Engine {
     catalogue: Catalogue,
     functions: functions::UserFunctions,
+    /// The schemas, and the views in PostgreSQL's dialect.
+    objects: objects::Objects,
+    /// Who has taken each name in `catalogue`, if they had logged in.
+    creators: BTreeMap<String, object_names::Creator>,
     /// Of the server. ALTER SYSTEM changes them.
     settings: Settings,
     /// The statement that made each source.

@@ -2,3 +2,4 @@
 
 pub(crate) mod dispatch;
 mod explanation;
+pub(crate) mod views;

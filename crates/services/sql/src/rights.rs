@@ -5,5 +5,6 @@ pub(crate) mod credentials;
 pub(crate) mod owner;
 pub(crate) mod read_only;
 pub(crate) mod required;
+pub(crate) mod roles;
 pub(crate) mod schemas;
 pub(crate) mod user_limits;

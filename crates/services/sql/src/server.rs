@@ -21,6 +21,7 @@ pub use crate::{
     },
     context::environment::open_security,
     engine::{client_config, review_settings},
+    entrance::views::routing::{Endpoint, endpoint_of},
     persistent::{
         applications::{Applications, Queries, QueryChange},
         memory::MemoryCluster,
@@ -40,7 +41,7 @@ use crate::{
     context::{environment::Environment, session_review::log_notice},
     engine::Session,
     reading::transient::SelectOptions,
-    request::entities::render,
+    request::{dialect::Dialect, entities::render},
     rights::access::Access,
     text::SourceNames,
     topology::Host,
@@ -142,7 +143,7 @@ impl Server {
         let reply = self
             .components
             .entrance
-            .run_script(&self.access, statements, session)
+            .run_script(&self.access, statements, session, Dialect::Ksql)
             .await?;
         Ok(reply.content)
     }
@@ -153,8 +154,23 @@ impl Server {
         statements: &str,
         session: &mut Session,
     ) -> Result<Vec<Value>, Failure> {
-        match self.run_statements(statements, session).await {
-            Ok(responses) => Ok(responses.iter().map(render).collect()),
+        self.execute_in(Dialect::Ksql, statements, session).await
+    }
+
+    /// The same with the dialect of CREATE VIEW for a session that has chosen none.
+    pub(crate) async fn execute_in(
+        &self,
+        dialect: Dialect,
+        statements: &str,
+        session: &mut Session,
+    ) -> Result<Vec<Value>, Failure> {
+        match self
+            .components
+            .entrance
+            .run_script(&self.access, statements, session, dialect)
+            .await
+        {
+            Ok(reply) => Ok(reply.content.iter().map(render).collect()),
             Err(error) => Err(Failure {
                 entities: error.responses.iter().map(render).collect(),
                 ..error.failure

@@ -220,6 +220,13 @@ impl Catalogue {
         }
     }
 
+    /// Adds or replaces the table that a materialized view publishes. While something reads the
+    /// earlier one, the new one must fit in its place.
+    pub fn publish(&mut self, table: Source) -> Result<(), Error> {
+        let may_be_read = self.drop_source(&table.name).is_err();
+        self.create(table, may_be_read)
+    }
+
     /// Names the column of a stream that equals the timestamps of its records.
     pub fn set_event_time(&mut self, name: &str, column: String) {
         if let Some(source) = self.sources.get_mut(name) {

@@ -2,6 +2,7 @@
 //! end.
 use super::limits::AdHocLimits;
 use crate::{
+    engine::objects::ViewId,
     eval::LogEntry,
     reading::omissions::Omission,
     request::{
@@ -15,7 +16,7 @@ use postgres_wire::codes;
 use query::{Error, Result, SqlState};
 use std::{
     cell::RefCell,
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     pin::pin,
     sync::{
         Arc, OnceLock,
@@ -44,6 +45,10 @@ pub(crate) struct Control {
     pub is_canceled: AtomicBool,
     /// Shared with the replies to all ad-hoc queries of this thread.
     pub warnings: Warnings,
+    /// The materialized views that were flushed since the session's last write, if it has written.
+    pub flushed_views: Mutex<Option<BTreeSet<ViewId>>>,
+    /// Whether the session has read a granted view, so that warnings must quote no record.
+    pub hides_records: AtomicBool,
     stop_reason: OnceLock<&'static str>,
     has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
     timers: Mutex<Timers>,
@@ -105,6 +110,8 @@ impl Control {
             runtime,
             is_canceled: AtomicBool::default(),
             warnings: Warnings::default(),
+            flushed_views: Mutex::default(),
+            hides_records: AtomicBool::default(),
             stop_reason: OnceLock::default(),
             has_client_left,
             timers,
@@ -240,11 +247,24 @@ impl Control {
 
     /// Adds warnings for the records that were skipped or read in part since the previous call.
     pub(crate) fn warn_of_skipped_records(&self) {
-        if let Some((count, first)) = CUT_FRACTIONS.take() {
+        let shown = |(count, first): (u64, String)| {
+            let is_hidden = self.hides_records.load(Relaxed);
+            (
+                count,
+                if is_hidden {
+                    "[hidden]".to_owned()
+                } else {
+                    first
+                },
+            )
+        };
+
+        if let Some((count, first)) = CUT_FRACTIONS.take().map(shown) {
             self.warnings
                 .push(Omission::CutFraction.warning(count, &first));
         }
-        for (what, (count, first)) in std::mem::take(&mut *self.misfits.lock()) {
+        for (what, misfits) in std::mem::take(&mut *self.misfits.lock()) {
+            let (count, first) = shown(misfits);
             self.warnings.push(format!(
                 "in {count} of the records, {what}; the first is {first}"
             ));
@@ -253,7 +273,7 @@ impl Control {
         let Some(skipped) = self.skipped.lock().take() else {
             return;
         };
-        let message = match skipped {
+        let message = match shown(skipped) {
             (1, reason) => format!("skipped 1 record that cannot be read: {reason}"),
             (count, reason) => {
                 format!("skipped {count} records that cannot be read; the first is {reason}")

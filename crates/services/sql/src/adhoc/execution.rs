@@ -1,7 +1,9 @@
 //! One execution of an ad-hoc query: the tables that its caller may see, and its limits.
 
+pub(crate) mod planning;
 mod scan;
 mod view_scan;
+mod views;
 
 use super::{
     control::{Control, error_of},
@@ -13,7 +15,7 @@ use super::{
     topic_ends::TopicEnds,
 };
 use crate::{
-    engine::{Engine, Session},
+    engine::{Engine, Session, objects::ksql_name},
     functions::Functions,
     request::failure::Failure,
     rights::{
@@ -26,7 +28,7 @@ use crate::{
     topology::random_seed,
 };
 use parking_lot::Mutex;
-use postgres_wire::{Database, Relation, SessionState, Signal, TOPICS, codes};
+use postgres_wire::{Database, PUBLIC, Relation, SessionState, Signal, TOPICS, ViewDetails, codes};
 use query::{Error, Options, Result, Scan, ScanRequest, SqlState, Table, Zone};
 use scan::RecordScan;
 use std::{
@@ -39,6 +41,7 @@ use std::{
     time::Duration,
 };
 use view_scan::ViewScan;
+use views::{ConcealedScan, ViewReads};
 use web::Operation::{Describe, Read, Write};
 
 /// After this time, a query on the catalog takes the columns of topics from earlier samples.
@@ -49,7 +52,7 @@ const SAMPLING_TIME: Duration = Duration::from_secs(5);
 pub(crate) struct Execution {
     adhoc: Arc<AdHocQueries>,
     access: Access,
-    pub(super) engine: Arc<Engine>,
+    pub(crate) engine: Arc<Engine>,
     pub(super) session: Arc<Session>,
     pub(super) control: Arc<Control>,
     /// The entry of a query that came over HTTP.
@@ -58,6 +61,7 @@ pub(crate) struct Execution {
     resolved: Mutex<SourceTables>,
     /// The same for the schema `topics`.
     resolved_topics: Mutex<SourceTables>,
+    views: ViewReads,
     admission: OnceLock<Admission>,
     read_bytes: AtomicU64,
     memory: Mutex<Reservation>,
@@ -96,6 +100,7 @@ impl Execution {
             http_session: None,
             resolved: Mutex::default(),
             resolved_topics: Mutex::default(),
+            views: ViewReads::default(),
             admission: OnceLock::default(),
             read_bytes: AtomicU64::default(),
             memory: Mutex::default(),
@@ -119,7 +124,7 @@ impl Execution {
             .map(|()| elapsed)
     }
 
-    pub(super) fn wait<T>(
+    pub(crate) fn wait<T>(
         &self,
         future: Pin<&mut (dyn Future<Output = Result<T, Failure>> + '_)>,
     ) -> Result<T> {
@@ -154,7 +159,7 @@ impl Execution {
         Ok(None)
     }
 
-    fn has(&self, rights: &[web::Right]) -> Result<Vec<bool>> {
+    pub(crate) fn has(&self, rights: &[web::Right]) -> Result<Vec<bool>> {
         self.wait(pin!(async { Ok(self.access.caller.has(rights).await?) }))
     }
 
@@ -211,6 +216,12 @@ impl Execution {
                 .cloned()
         };
 
+        if self.prefers_topic(name)
+            && let Some(topic) = self.bare_topic(name)?
+        {
+            return Ok(Some(topic));
+        }
+
         let mut found = find(&self.engine);
         if found.is_none() {
             self.wait(pin!(
@@ -218,36 +229,62 @@ impl Execution {
                     .log_stream
                     .provide_log_stream(&format!("FROM {}", quoted(name)))
             ))?;
-            found = find(&self.adhoc.engine.current());
+            let latest = self.adhoc.engine.current();
+            // This transaction has dropped or renamed a view that others still see.
+            if latest.objects().view(PUBLIC, name).is_some() {
+                return Ok(None);
+            }
+            found = find(&latest);
         }
 
         match found {
             Some(table) => {
                 Ok((!self.has(&table.rights(Describe))?.contains(&false)).then_some(table))
             }
-            None => self.wait(pin!(self.adhoc.adhoc_tables.topic_table(
-                &self.access,
-                name,
-                TopicName::Bare
-            ))),
+            // The topic of a dropped or renamed view has changes, which must not pass for its rows.
+            None if self.engine.objects().dropped.contains_key(name)
+                || self.engine.objects().by_topic(name).is_some() =>
+            {
+                Ok(None)
+            }
+            None => self.bare_topic(name),
         }
     }
 
+    fn bare_topic(&self, name: &str) -> Result<Option<Arc<SourceTable>>> {
+        self.wait(pin!(self.adhoc.adhoc_tables.topic_table(
+            &self.access,
+            name,
+            TopicName::Bare
+        )))
+    }
+
+    fn prefers_topic(&self, name: &str) -> bool {
+        self.engine
+            .prefers_topic(name, self.access.caller.principal().as_deref())
+    }
+
     fn source_of(&self, table: &Table) -> Arc<SourceTable> {
+        if let Some(source) = self.views.source_of(table) {
+            return source;
+        }
+
         let resolved = if table.schema == TOPICS {
             &self.resolved_topics
         } else {
             &self.resolved
         };
-        Arc::clone(&resolved.lock()[&table.name])
+        Arc::clone(&resolved.lock()[&key_of(table)])
     }
 
     /// Checks rights and limits, and fixes the offsets at which the scans of streams end.
-    async fn admit(&self, tables: &[Arc<SourceTable>]) -> Result<Admission, Failure> {
+    async fn admit(
+        &self,
+        tables: &[Arc<SourceTable>],
+        rights: Vec<web::Right>,
+    ) -> Result<Admission, Failure> {
         let mut ends = BTreeMap::new();
-        self.access
-            .require(tables.iter().flat_map(|table| table.rights(Read)).collect())
-            .await?;
+        self.access.require(rights).await?;
 
         let permits = self
             .adhoc
@@ -277,8 +314,21 @@ impl Execution {
     }
 }
 
+/// Returns the name under which an execution keeps a table that was looked up.
+fn key_of(table: &Table) -> String {
+    match table.schema.as_str() {
+        PUBLIC | TOPICS => table.name.clone(),
+        schema => ksql_name(schema, &table.name),
+    }
+}
+
 impl Database for Execution {
     fn table(&self, name: &str) -> Result<Option<Arc<Table>>> {
+        if let Some(view) = self.engine.objects().view(PUBLIC, name)
+            && !self.prefers_topic(name)
+        {
+            return self.visible_table(view);
+        }
         if let Some(known) = self.resolved.lock().get(name) {
             return Ok(Some(Arc::clone(&known.table)));
         }
@@ -291,8 +341,39 @@ impl Database for Execution {
         }
 
         let mut resolved = self.resolved.lock();
-        let known = resolved.entry(found.table.name.clone()).or_insert(found);
+        let known = resolved.entry(key_of(&found.table)).or_insert(found);
         Ok(Some(Arc::clone(&known.table)))
+    }
+
+    fn schemas(&self) -> Vec<&str> {
+        self.engine
+            .objects()
+            .schemas
+            .keys()
+            .map(String::as_str)
+            .collect()
+    }
+
+    fn may_create_in(&self, schema: &str) -> Result<bool> {
+        Ok(self.roles()?.may_create_in(self.engine.objects(), schema))
+    }
+
+    fn table_in(&self, schema: &str, name: &str) -> Result<Option<Arc<Table>>> {
+        let declared = ksql_name(schema, name);
+        match self.engine.objects().view(schema, name) {
+            Some(view) => self.visible_table(view),
+            None if self.engine.is_declared(&declared) => self.table(&declared),
+            None => Ok(None),
+        }
+    }
+
+    fn view(&self, table: &Table) -> Result<Option<query::View>> {
+        let inlined = self.view_of(table).filter(|it| it.definition.is_none());
+        inlined.map(|view| self.expand(view)).transpose()
+    }
+
+    fn view_details(&self, table: &Table) -> Option<ViewDetails> {
+        self.view_of(table).map(|view| self.details(view))
     }
 
     fn topic(&self, name: &str) -> Result<Option<Arc<Table>>> {
@@ -374,7 +455,9 @@ impl Database for Execution {
                 (_, SourceKind::Stream) => "Stream",
                 (_, SourceKind::Table) => "Table",
             };
-            may_describe.then(|| Relation {
+            let is_listed =
+                may_describe && self.engine.objects().by_ksql_name(&source.name).is_none();
+            is_listed.then(|| Relation {
                 table: Arc::clone(table),
                 listed_columns: table.columns.iter().filter(|it| !it.is_hidden).count(),
                 view: self
@@ -387,7 +470,8 @@ impl Database for Execution {
                 may_insert: may_write && !source.read_only && source.window.is_none(),
             })
         };
-        Ok(tables.values().filter_map(relation).collect())
+        let declared = tables.values().filter_map(relation);
+        Ok(declared.chain(self.view_relations()?).collect())
     }
 
     fn functions(&self) -> (&Functions, i64) {
@@ -427,8 +511,14 @@ impl Database for Execution {
         self.adhoc.counters.queries.fetch_add(1, Relaxed);
         if !tables.is_empty() {
             self.require_setting("ksql.pull.queries.enable")?;
-            let tables: Vec<_> = tables.iter().map(|table| self.source_of(table)).collect();
-            let admission = self.wait(pin!(self.admit(&tables)))?;
+            let mut sources = self.views.sources();
+            let mut rights = Vec::new();
+            for table in tables {
+                rights.extend(self.rights_to_read(table)?);
+                sources.extend(self.view_of(table).is_none().then(|| self.source_of(table)));
+            }
+
+            let admission = self.wait(pin!(self.admit(&sources, rights)))?;
             assert!(
                 self.admission.set(admission).is_ok(),
                 "an execution has one query"
@@ -438,9 +528,20 @@ impl Database for Execution {
     }
 
     fn scan(self: Arc<Self>, request: &ScanRequest) -> Result<Box<dyn Scan>> {
+        if let Some(view) = self.view_of(&request.table)
+            && let Some(definition) = &view.definition
+        {
+            return Ok(self.snapshot(view.id, definition)?.scan(request));
+        }
+
         let table = self.source_of(&request.table);
         if table.origin == Origin::View {
             return Ok(Box::new(ViewScan::open(table, self)?));
+        }
+        if self.control.hides_records.load(Relaxed) {
+            return Ok(Box::new(ConcealedScan(RecordScan::open(
+                table, request, self,
+            )?)));
         }
         Ok(Box::new(RecordScan::open(table, request, self)?))
     }

@@ -42,14 +42,6 @@ pub(crate) async fn start_adhoc(
         .current()
         .substitute(statement, session)
         .map_err(|error| Error::new(SqlState::SYNTAX_ERROR, error))?;
-    let permit = Arc::clone(&adhoc.limits.http_threads)
-        .try_acquire_owned()
-        .map_err(|_| {
-            Error::new(
-                codes::CONFIGURATION_LIMIT_EXCEEDED,
-                format!("{MAX_THREADS} ad-hoc queries run already; try again later"),
-            )
-        })?;
 
     let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
     let (started, start) = oneshot::channel();
@@ -65,8 +57,29 @@ pub(crate) async fn start_adhoc(
         control: Arc::clone(&control),
         sender,
     };
+    spawn_limited(adhoc, &control, move || query.run(&text, purpose, started))?;
+
+    let schema = start.await.map_err(|_| thread_failed())??;
+    Ok(Reply::new((schema, items), control.warnings.clone()))
+}
+
+/// Starts the thread of a statement that came over HTTP, unless too many run.
+pub(crate) fn spawn_limited(
+    adhoc: &AdHocQueries,
+    control: &Control,
+    work: impl FnOnce() + Send + 'static,
+) -> Result<()> {
+    let permit = Arc::clone(&adhoc.limits.http_threads)
+        .try_acquire_owned()
+        .map_err(|_| {
+            Error::new(
+                codes::CONFIGURATION_LIMIT_EXCEEDED,
+                format!("{MAX_THREADS} ad-hoc queries run already; try again later"),
+            )
+        })?;
+
     let run = move || {
-        query.run(&text, purpose, started);
+        work();
         drop(permit);
     };
     control.spawn(Box::new(run)).map_err(|error| {
@@ -74,16 +87,15 @@ pub(crate) async fn start_adhoc(
             codes::SYSTEM_ERROR,
             format!("cannot start a thread: {error}"),
         )
-    })?;
+    })
+}
 
-    // The sender is dropped unused only if the thread has panicked.
-    let schema = start.await.map_err(|_| {
-        Error::new(
-            codes::SYSTEM_ERROR,
-            "the query has failed; the server's log says why",
-        )
-    })??;
-    Ok(Reply::new((schema, items), control.warnings.clone()))
+/// Returns the error for a thread that has panicked before it could respond.
+pub(crate) fn thread_failed() -> Error {
+    Error::new(
+        codes::SYSTEM_ERROR,
+        "the query has failed; the server's log says why",
+    )
 }
 
 struct HttpQuery {

@@ -280,7 +280,13 @@ impl TableCache {
                     Some(source) => Some(SourceTable::new(&shown, oid, source)),
                     None => SourceTable::of_view(&shown, oid, name, engine),
                 };
-                tables.extend(table.map(|table| (shown, Arc::new(table))));
+                let Some(mut table) = table else { continue };
+                if let Some(schema) = engine.objects().schema_of(name) {
+                    let own = Arc::make_mut(&mut table.table);
+                    schema.clone_into(&mut own.schema);
+                    own.name = folded_names(&[&name[schema.len() + 1..]]).concat();
+                }
+                tables.insert(shown, Arc::new(table));
             }
             *cached = (Arc::downgrade(engine), Arc::new(tables));
         }

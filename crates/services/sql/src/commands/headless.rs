@@ -65,7 +65,15 @@ impl HeadlessScript {
         let cluster = &*self.environment.cluster;
         let failed = |error: &Error| Failure::statement(piece, error);
 
-        let mut parsed = parse_statement(&self.engine.current(), piece, session)?;
+        let mut parsed =
+            parse_statement(&self.engine.current(), piece, session).map_err(|error| {
+                let mut failure = Failure::from(error);
+                if matches!(postgres_wire::parse_definition(piece), Ok(Some(_))) {
+                    failure.message += "\nA file of statements has ksqlDB's dialect. Schemas and \
+                        materialized views need a server with a command topic.";
+                }
+                failure
+            })?;
         ignore_window_signs(&mut parsed.statement);
         if !is_allowed(&parsed.statement) {
             return Err(failed(&Error::new(

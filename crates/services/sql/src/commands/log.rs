@@ -144,6 +144,11 @@ impl CommandLog {
         self.applied_offset.send_replace(None);
     }
 
+    /// Returns the time for a new command.
+    pub(super) fn now_ms(&self) -> i64 {
+        self.environment.now()
+    }
+
     /// Waits until no other request of this server writes commands.
     pub(super) async fn lock_for_writing(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.writing.lock().await

@@ -20,6 +20,8 @@ use std::sync::Arc;
 
 /// The first [`PLAN_VERSION`] with operators, views, functions and envelopes.
 const OPERATORS_VERSION: u64 = 2;
+/// The first one with rebuilds and declared timings.
+const REBUILDS_VERSION: u64 = 3;
 
 /// Checks a command against the other servers and the settings of its topics.
 pub(crate) struct FeatureChecks {
@@ -53,7 +55,7 @@ impl FeatureChecks {
         write: &mut Write,
     ) -> Result<(), Failure> {
         if let Some(feature) = engine.newest_feature(write) {
-            return self.require(access, piece, feature, PLAN_VERSION).await;
+            return self.require(access, piece, feature, REBUILDS_VERSION).await;
         }
 
         let Some(query) = write.query() else {
@@ -73,7 +75,7 @@ impl FeatureChecks {
             || has_dead_letters(&command.original_properties);
         if differs
             && let Some(host) =
-                earlier_release(&self.status.host_statuses(access).await, PLAN_VERSION)
+                earlier_release(&self.status.host_statuses(access).await, REBUILDS_VERSION)
         {
             tracing::warn!(
                 "query {} has the rules of the earlier release on {host} until it is rebuilt",
@@ -84,6 +86,17 @@ impl FeatureChecks {
             }
         }
         Ok(())
+    }
+
+    /// Refuses schemas and views in PostgreSQL's dialect while another server lacks them.
+    pub(crate) async fn require_views(&self, access: &Access) -> Result<(), Failure> {
+        self.require(
+            access,
+            "",
+            "schemas and views in PostgreSQL's dialect",
+            PLAN_VERSION,
+        )
+        .await
     }
 
     async fn require(

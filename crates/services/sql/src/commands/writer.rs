@@ -1,6 +1,7 @@
 //! Completes a planned command with what only a running server knows, and writes it.
 use super::{
     log::CommandLog,
+    names::claim_name,
     new_features::{FeatureChecks, envelope_risk, retention_risk},
     rebuilds::check_rebuild,
 };
@@ -68,6 +69,16 @@ impl CommandWriter {
         .await?;
 
         let mut risks = Box::pin(self.features.compaction_risks(&write)).await;
+        risks.extend(
+            Box::pin(claim_name(
+                &self.environment,
+                &self.owners,
+                access,
+                statement,
+                &mut write,
+            ))
+            .await?,
+        );
         risks.extend(envelope_risk(&write));
         risks.extend(retention_risk(&write));
 

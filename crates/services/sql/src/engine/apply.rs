@@ -48,6 +48,9 @@ impl Engine {
                 command.keep_earlier_encoding(&self.catalogue);
                 self.skip_number_of(&command);
                 let done = self.apply_command(&command);
+                if done.is_ok() {
+                    self.note_name(&command);
+                }
                 (command, done)
             }
             Err(error) => {
@@ -133,6 +136,9 @@ impl Engine {
     }
 
     fn apply_command(&mut self, command: &Command) -> Result<CommandResult> {
+        if let Some(applied) = self.apply_object_command(command) {
+            return applied.map(|()| CommandResult::new("Schemas and views changed."));
+        }
         if let Some(applied) = self.apply_rebuild(command) {
             return applied;
         }

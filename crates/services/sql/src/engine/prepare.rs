@@ -22,6 +22,20 @@ impl Engine {
         topics: &Topics,
         now_ms: i64,
     ) -> std::result::Result<Outcome, StatementError> {
+        let outcome = self.decide(parsed, session, topics, now_ms)?;
+        if let Outcome::Write(write) = &outcome {
+            self.check_beside_objects(&write.command)?;
+        }
+        Ok(outcome)
+    }
+
+    fn decide(
+        &self,
+        parsed: &ParsedStatement,
+        session: &mut Session,
+        topics: &Topics,
+        now_ms: i64,
+    ) -> std::result::Result<Outcome, StatementError> {
         let inferred;
         let parsed = match &self.registry {
             None => parsed,

@@ -41,6 +41,15 @@ pub enum Response {
         /// Its offset in the command topic.
         offset: i64,
     },
+    /// A statement about schemas or views has succeeded, with this message.
+    Done(String),
+    /// Rows of text about schemas or views.
+    Rows {
+        /// The names of the columns.
+        columns: Vec<&'static str>,
+        /// A cell for each column.
+        rows: Vec<Vec<String>>,
+    },
     /// SHOW VIEWS: the name and the query of each.
     Views(Vec<(String, String)>),
     /// SHOW STREAMS or SHOW TABLES.

@@ -172,6 +172,8 @@ settings! {
         "How long OVER, window table functions, and joins without WITHIN wait for rows that are out of order. If empty, they do not.";
     Session "mainstem.sql.pull.max.staleness.ms": Type::Integer(0, 60_000), "0",
         "How old the rows may be that a pull query reads from a table's topic. With 0, each query first asks the brokers for new records.";
+    File "mainstem.sql.protect.names": Type::Boolean, "false",
+        "Whether a stream, table or view that has the name of another topic needs Write on that topic. Otherwise it gets a warning.";
     File "mainstem.sql.protect.queries": Type::Boolean, "false",
         "Whether only its owner, and users with Alter on its topic, may change or end a query, stream or table.";
     File "mainstem.sql.protect.schemas": Type::Boolean, "false",

@@ -17,7 +17,15 @@ impl Engine {
                 .catalogue
                 .views()
                 .map(|(name, query)| (name.to_owned(), query.to_string()));
-            return Ok(Outcome::Response(Response::Views(views.collect())));
+            let others = self
+                .objects
+                .views
+                .values()
+                .filter(|it| it.is_plain() && !it.is_in_both_dialects);
+            let others = others.map(|it| (it.ksql_name(), it.query.text.clone()));
+            return Ok(Outcome::Response(Response::Views(
+                views.chain(others).collect(),
+            )));
         };
 
         let mut catalogue = self.catalogue.clone();

@@ -2,7 +2,13 @@
 //!
 //! The statements of a script are parsed one at a time by `commands`, because each can define
 //! variables for the next.
-use super::explanation::explanation;
+use super::{
+    explanation::explanation,
+    views::{
+        routing::{Router, needs_postgres},
+        script,
+    },
+};
 use crate::{
     adhoc::{
         control::Control,
@@ -26,6 +32,7 @@ use crate::{
     rights::access::Access,
     text::{self, Statement},
 };
+use query::definition;
 use std::sync::Arc;
 
 /// Where the statements of both dialects enter the server, from every port.
@@ -42,26 +49,96 @@ pub(crate) struct Entrance {
 
 impl Entrance {
     /// Runs statements other than SELECT and PRINT in order. All are validated before the first one
-    /// runs.
+    /// runs, up to the next statement about schemas or views. `dialect` is that of the entrance.
     pub(crate) async fn run_script(
         &self,
         access: &Access,
         script: &str,
         session: &mut Session,
+        dialect: Dialect,
     ) -> Result<Reply<Vec<StatementResponse>>, ExecutionError> {
         self.accept(session).await?;
         let pieces = split_script(script)?;
         self.log_stream.provide_log_stream(script).await?;
 
+        let mut responses = Vec::new();
+        let mut rest = &pieces[..];
+        loop {
+            let (count, outcome) = Box::pin(self.run_first(access, rest, session, dialect)).await;
+            match outcome {
+                Ok(more) => responses.extend(more),
+                Err(mut error) => {
+                    responses.append(&mut error.responses);
+                    return Err(ExecutionError { responses, ..error });
+                }
+            }
+
+            rest = &rest[count..];
+            if rest.is_empty() {
+                return Ok(responses.into());
+            }
+        }
+    }
+
+    /// Runs one statement about views, or all of ksqlDB's before the next. Returns how many.
+    async fn run_first(
+        &self,
+        access: &Access,
+        pieces: &[&str],
+        session: &mut Session,
+        dialect: Dialect,
+    ) -> (usize, Result<Vec<StatementResponse>, ExecutionError>) {
+        let engine = self.engine.current();
+        let router = Router::for_http(&engine, session, dialect);
+        let count = router.count_ksql(pieces);
+
+        if let (0, Some(piece)) = (count, pieces.first()) {
+            let outcome = match router.route(piece) {
+                Ok(Some(request)) => {
+                    script::run(&self.adhoc, &self.executor, access, session, request).await
+                }
+                other => other.map(|_| None),
+            };
+            return match outcome {
+                Ok(Some(response)) => (1, Ok(vec![response])),
+                Ok(None) => (1, self.run_in_ksql(access, &pieces[..1], session).await),
+                Err(error) => (1, Err(script::failure(piece, &error).into())),
+            };
+        }
+        (
+            count,
+            self.run_in_ksql(access, &pieces[..count], session).await,
+        )
+    }
+
+    /// Runs a statement that its port has found to be ksqlDB's.
+    pub(crate) async fn run_statement(
+        &self,
+        access: &Access,
+        statement: &str,
+        session: &mut Session,
+    ) -> Result<Reply<Vec<StatementResponse>>, ExecutionError> {
+        self.accept(session).await?;
+        let pieces = split_script(statement)?;
+        self.log_stream.provide_log_stream(statement).await?;
+        Ok(self.run_in_ksql(access, &pieces, session).await?.into())
+    }
+
+    async fn run_in_ksql(
+        &self,
+        access: &Access,
+        pieces: &[&str],
+        session: &mut Session,
+    ) -> Result<Vec<StatementResponse>, ExecutionError> {
         // Commands store the settings of their session, and earlier versions do not know this one.
         let dialect = session.properties.remove_entry(DIALECT_SETTING);
-        let responses = self.executor.run_pieces(access, &pieces, session).await;
+        let responses = self.executor.run_pieces(access, pieces, session).await;
         if let Some((name, value)) = dialect
             && !pieces.iter().copied().any(unsets_dialect)
         {
             session.properties.entry(name).or_insert(value);
         }
-        Ok(responses?.into())
+        responses
     }
 
     async fn select_in_ksql(
@@ -111,7 +188,24 @@ impl Entrance {
         session: &Session,
         options: &SelectOptions,
     ) -> Result<Reply<Rows>, Failure> {
-        let dialect = Dialect::chosen(&self.engine.current(), session).or(options.dialect);
+        let engine = self.engine.current();
+        let router = Router::for_http(&engine, session, Dialect::Ksql);
+        let routed = router.route(text).ok().flatten().map(|it| it.statement);
+        if let Some(definition::Statement::Subscribe { view, has_snapshot }) = routed {
+            let (query, session) = router
+                .subscription(&view, has_snapshot)
+                .map_err(|error| script::failure(text, &error))?;
+            return Box::pin(self.select_in_ksql(access, &query, &session, options)).await;
+        }
+
+        let dialect = match Dialect::chosen(&engine, session).or(options.dialect) {
+            Some(Dialect::Auto)
+                if needs_postgres(&engine, text, session, access.caller.principal().as_deref()) =>
+            {
+                Some(Dialect::Postgres)
+            }
+            other => other,
+        };
 
         match dialect.filter(|_| is_adhoc_query(text)) {
             None | Some(Dialect::Ksql) => self.select_in_ksql(access, text, session, options).await,

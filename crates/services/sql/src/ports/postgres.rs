@@ -6,6 +6,7 @@ mod clients;
 mod connection;
 mod results;
 mod statements;
+mod views;
 
 use crate::{
     adhoc::{control::Control, sessions::SHUTDOWN_TIMEOUT},

@@ -236,14 +236,25 @@ impl Statements {
     }
 }
 
-async fn ksql(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
+async fn ksql(
+    server: Server,
+    uri: Uri,
+    headers: HeaderMap,
+    bytes: Bytes,
+) -> RestResult<Json<Value>> {
     let request: Statements = body(&headers, &bytes)?;
     let mut session = request.session();
     if let Some(number) = request.command_sequence_number {
         server.wait_for(number.saturating_add(1)).await?;
     }
+
+    let dialect = if has_flag(&uri, "adhoc") {
+        Dialect::Auto
+    } else {
+        Dialect::Ksql
+    };
     server
-        .execute(&request.ksql, &mut session)
+        .execute_in(dialect, &request.ksql, &mut session)
         .await
         .map(|entities| Json(entities.into()))
 }

@@ -137,6 +137,8 @@ fn entity(statement: &str, response: &Response) -> Value {
                 .collect();
             ("type_list", json!({ "types": types }))
         }
+        Response::Done(message) => ("done", json!({ "message": message })),
+        Response::Rows { columns, rows } => ("rows", json!({ "columns": columns, "rows": rows })),
         Response::Views(all) => (
             "views",
             json!({ "views": array(all, |(name, query)| json!({ "name": name, "query": query })) }),

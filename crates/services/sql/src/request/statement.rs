@@ -82,6 +82,7 @@ pub(crate) fn parse_statement(
 ) -> Result<ParsedStatement, ExecutionError> {
     let failed = |error: Error| ExecutionError::rejected(piece, StatementError::Syntax(error));
     let text = engine.substitute(piece, session).map_err(failed)?;
+    let text = engine.join_qualified_names(text);
     let parsed = text::parse(&text).map_err(failed)?.pop();
     parsed.ok_or_else(|| failed(Error::new("there is no statement")))
 }

@@ -3,6 +3,7 @@
 //!
 //! A stream or table has the rights of its topic, and a connector those of the group
 //! `connect-NAME`. What belongs to no topic needs a right on the cluster.
+use super::roles::Roles;
 use crate::{
     catalogue::{DeclaredTiming, SourceProperties},
     engine::{
@@ -11,7 +12,10 @@ use crate::{
         to_text,
     },
     plan::{DdlCommand, Step},
-    text::{Alteration, Description, Query, QuerySelection, Statement, ViewStatement, quoted},
+    text::{
+        Alteration, Description, FunctionStatement, Query, QuerySelection, Statement,
+        ViewStatement, quoted,
+    },
 };
 use web::{
     Operation::{self, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read},
@@ -23,6 +27,7 @@ use web::{
 pub(crate) fn before_preparing(engine: &Engine, statement: &Statement) -> Vec<Right> {
     let changed = |name: &str| Vec::from_iter(on_source(engine, Operation::Write, name));
     match statement {
+        _ if schema_of_function(engine, statement).is_some() => Vec::new(),
         _ if statement.as_function_text().is_some() => vec![Alter.on_cluster()],
         _ if let Some(ViewStatement::Create { query, .. }) = statement.as_view() => {
             before_selecting(engine, &query)
@@ -80,6 +85,18 @@ pub(crate) fn before_preparing(engine: &Engine, statement: &Statement) -> Vec<Ri
     }
 }
 
+/// Returns the schema of a function in SQL that a statement creates or drops. The right on that
+/// schema takes the place of the right on the cluster. Modules are shared, so they still need that.
+pub(crate) fn schema_of_function<'a>(engine: &'a Engine, statement: &Statement) -> Option<&'a str> {
+    match FunctionStatement::parse_all(statement.as_function_text()?)
+        .ok()?
+        .pop()?
+    {
+        FunctionStatement::Create { definition, .. } if definition.export().is_some() => None,
+        function => engine.objects().schema_of(function.name()),
+    }
+}
+
 /// Returns what a SELECT needs before it is planned, which computes its keys.
 pub(crate) fn before_selecting(engine: &Engine, query: &Query) -> Vec<Right> {
     engine
@@ -115,8 +132,8 @@ pub(crate) fn of_selected(engine: &Engine, selection: &QuerySelection) -> Vec<Ri
     rights
 }
 
-/// Returns what `mainstem.sql.protect.queries` adds: Alter on the topic, unless the caller owns the
-/// query.
+/// Returns what only others than the owner need: Write on the topics of a view, and with
+/// `mainstem.sql.protect.queries`, Alter on those of a view or a query.
 pub(crate) fn of_protection(
     engine: &Engine,
     statement: &Statement,
@@ -125,6 +142,17 @@ pub(crate) fn of_protection(
 ) -> Vec<Right> {
     let is_on = || engine.is_enabled(&Session::default(), "mainstem.sql.protect.queries");
     let is_own = |id: &str| principal.is_some() && engine.owner_of(id).as_deref() == principal;
+
+    if let (Outcome::Write(_), Some(view)) = (outcome, statement.as_view()) {
+        let name = view.name().unwrap_or_default();
+        if principal.is_some() && engine.creator_of(name) == principal {
+            return Vec::new();
+        }
+        let mut rights = on_view(engine, Operation::Write, name);
+        rights.extend(on_view(engine, Alter, name).into_iter().filter(|_| is_on()));
+        return rights;
+    }
+
     let name = match statement {
         _ if !matches!(outcome, Outcome::Write(_)) || !is_on() => return Vec::new(),
         Statement::Terminate(selection)
@@ -145,9 +173,7 @@ pub(crate) fn of_protection(
         Statement::DropSource { name, .. } | Statement::AlterSource { name, .. } => name,
         Statement::CreateSource(create) => &create.name,
         Statement::CreateAs(create) => &create.name,
-        _ if let Some(view) = statement.as_view() => {
-            return on_view(engine, Alter, view.name().unwrap_or_default());
-        }
+
         _ => return Vec::new(),
     };
 
@@ -230,6 +256,10 @@ pub(crate) fn on_source(engine: &Engine, operation: Operation, name: &str) -> Op
 
 /// Returns the rights on the topics that a view reads, if there is one with this name.
 fn on_view(engine: &Engine, operation: Operation, name: &str) -> Vec<Right> {
+    if let Some(view) = engine.postgres_view(name) {
+        return Roles::default().reads(engine, view).rights(operation);
+    }
+
     let sources = engine
         .catalogue()
         .view(name)
@@ -370,12 +400,8 @@ fn of_query<'a>(engine: &Engine, names: impl Iterator<Item = &'a String>) -> Vec
 fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Right> {
     let Some(plan) = &write.command.plan else {
         return match statement {
-            _ if let Some(view) = statement.as_view() => {
-                let mut rights = on_view(engine, Operation::Write, view.name().unwrap_or_default());
-                if let ViewStatement::Create { query, .. } = view {
-                    rights.extend(before_selecting(engine, &query));
-                }
-                rights
+            _ if statement.as_view().is_some() || statement.as_function_text().is_some() => {
+                before_preparing(engine, statement)
             }
             _ if statement.as_alteration().is_some() => before_preparing(engine, statement),
             Statement::Resume(queries) => {

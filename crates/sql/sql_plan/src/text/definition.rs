@@ -334,8 +334,11 @@ impl Parser<'_> {
         let token = self.peek();
         let name = self.name()?.to_uppercase();
 
-        if name.is_empty()
+        // The name of a function in a schema begins with that schema.
+        let own_name = name.split_once('.').map_or(name.as_str(), |(_, own)| own);
+        if own_name.is_empty()
             || !name
+                .replacen('.', "", 1)
                 .bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
         {

@@ -9,6 +9,19 @@ pub(super) fn entity(entity: &Value, width: Option<usize>) -> String {
     match kind {
         "currentStatus" => line(&entity["commandStatus"]["message"]),
         "warning_entity" => format!("Warning: {}", line(&entity["message"])),
+        "done" => line(&entity["message"]),
+        "rows" => {
+            let cells =
+                |row: &Value| Vec::from_iter(row.as_array().into_iter().flatten().map(cell));
+            let rows = Vec::from_iter(entity["rows"].as_array().into_iter().flatten().map(cells));
+            let headings =
+                Vec::from_iter(cells(&entity["columns"]).iter().map(|it| it.to_uppercase()));
+            drawn(
+                &Vec::from_iter(headings.iter().map(String::as_str)),
+                &rows,
+                width,
+            )
+        }
         "streams" => list("streams", SOURCES),
         "tables" => list("tables", SOURCES),
         "views" => list("views", &[("NAME", "name"), ("QUERY", "query")]),

@@ -22,7 +22,10 @@ use rustyline::{
     validate::{ValidationContext, ValidationResult, Validator},
 };
 use serde_json::{Value, json, value::RawValue};
-use sql::text::{self, Nameable, Parsed, Statement};
+use sql::{
+    server::{Endpoint, endpoint_of},
+    text::{self, Nameable, Parsed, Statement},
+};
 use std::{
     collections::BTreeMap,
     fs,
@@ -122,7 +125,14 @@ impl Session {
             Err(_) if sql::server::is_adhoc_query(&substituted) => {
                 return self.select(statement, false).await;
             }
-            parsed => parsed.map_err(|error| syntax_error(&error))?,
+            Err(error) => {
+                return match endpoint_of(&substituted) {
+                    Some(Endpoint::Subscription) => self.select(statement, true).await,
+                    Some(_) => self.print(&self.send(statement).await?),
+                    None => Err(syntax_error(&error)),
+                };
+            }
+            Ok(parsed) => parsed,
         };
 
         let Some(Parsed {
@@ -138,15 +148,7 @@ impl Session {
             _ => {}
         }
 
-        let body = json!({
-            "ksql": statement, "streamsProperties": self.properties, "sessionVariables": self.variables,
-        });
-        let response = self.api.post("/ksql", &body).await?;
-        let is_success = response.is_success();
-        let response = response.json().await?;
-        if !is_success {
-            return Err(server_error(&response));
-        }
+        let response = self.send(statement).await?;
 
         let sets_dialect = match &parsed {
             Statement::SetProperty { name, .. } | Statement::UnsetProperty(name) => {
@@ -159,9 +161,30 @@ impl Session {
             dialect::remember(self.properties.get(dialect::SETTING));
         }
 
+        self.print(&response)
+    }
+
+    /// Runs a statement that has no stream of rows, and returns its responses.
+    async fn send(&self, statement: &str) -> Result<Value, Failure> {
+        let body = json!({
+            "ksql": statement,
+            "streamsProperties": self.properties,
+            "sessionVariables": self.variables,
+        });
+        let response = self.api.post("/ksql?adhoc=true", &body).await?;
+        let is_success = response.is_success();
+        let response = response.json().await?;
+        if is_success {
+            Ok(response)
+        } else {
+            Err(server_error(&response))
+        }
+    }
+
+    fn print(&self, response: &Value) -> Result<(), Failure> {
         if self.format == Format::Json {
             return output::print(
-                &(serde_json::to_string_pretty(&response).unwrap_or_default() + "\n"),
+                &(serde_json::to_string_pretty(response).unwrap_or_default() + "\n"),
             );
         }
 

@@ -1,13 +1,12 @@
 //! The thread of a connection: its socket, its login, and its way to the server.
-use super::{clients::Registration, statements::EngineCall};
+use super::{clients::Registration, statements::EngineCall, views::StatementCall};
 use crate::{
     adhoc::{
         control::{Control, error_of},
         limits::TIMEOUT,
         sessions::SessionEntry,
     },
-    engine::Session,
-    request::reply::Warnings,
+    engine::{Session, object_changes::Edit},
     server::Server,
 };
 use postgres_wire::{
@@ -34,8 +33,8 @@ pub(super) struct ServerBackend {
     /// The settings and variables of ksqlDB's dialect.
     session: Arc<Session>,
     notices: Vec<Error>,
-    /// The warnings of ad-hoc queries. All replies of a connection share this queue.
-    query_warnings: Warnings,
+    /// The changes of schemas and views that wait for COMMIT.
+    edits: Vec<Edit>,
     registration: Registration,
     principal: Option<String>,
     entry: Option<Arc<SessionEntry>>,
@@ -55,7 +54,7 @@ impl ServerBackend {
             credentials: None,
             session: Arc::default(),
             notices: Vec::default(),
-            query_warnings: Warnings::default(),
+            edits: Vec::new(),
             registration,
             principal: None,
             entry: None,
@@ -126,12 +125,21 @@ impl ServerBackend {
             .acting_for(self.transport.caller(self.credentials.as_ref(), call))
     }
 
-    fn engine_call(&mut self) -> EngineCall<'_> {
-        EngineCall {
-            server: self.for_user("statement"),
-            control: &self.control,
-            session: &mut self.session,
-            notices: &mut self.notices,
+    fn call(&mut self) -> StatementCall<'_> {
+        // The settings of the startup message are run before the session is registered.
+        let unregistered = || Arc::new(SessionState::new("", "", 0, 0));
+        StatementCall {
+            state: self
+                .entry
+                .as_ref()
+                .map_or_else(unregistered, |it| Arc::clone(&it.state)),
+            ksql: EngineCall {
+                server: self.for_user("statement"),
+                control: &self.control,
+                session: &mut self.session,
+                notices: &mut self.notices,
+            },
+            edits: &mut self.edits,
         }
     }
 }
@@ -227,20 +235,36 @@ impl Backend for ServerBackend {
             Arc::clone(&self.session),
             Arc::clone(&self.control),
         )?;
-        self.query_warnings = reply.warnings;
-        Ok(Arc::new(reply.content))
+        let mut execution = reply.content;
+        execution.engine = Arc::clone(&execution.engine).with_edits(&self.edits)?;
+        Ok(Arc::new(execution))
     }
 
     fn takes_query(&mut self, query: &str) -> bool {
-        self.engine_call().takes_query(query)
+        self.call().ksql.takes_query(query)
     }
 
     fn describe(&mut self, statement: &str) -> Result<Description> {
-        self.engine_call().describe(statement)
+        self.call().describe(statement)
     }
 
     fn run(&mut self, statement: &str) -> Result<Rows> {
-        self.engine_call().run(statement)
+        self.call().run(statement)
+    }
+
+    fn pending_statements(&self) -> usize {
+        self.edits.len()
+    }
+
+    fn roll_back(&mut self, kept: usize) {
+        self.edits.truncate(kept);
+    }
+
+    fn commit(&mut self) -> Result<()> {
+        if self.edits.is_empty() {
+            return Ok(());
+        }
+        self.call().views().commit()
     }
 
     fn has_variables(&self) -> bool {
@@ -257,7 +281,7 @@ impl Backend for ServerBackend {
 
     fn take_notices(&mut self) -> Vec<Error> {
         self.control.warn_of_skipped_records();
-        while let Some(message) = self.query_warnings.pop() {
+        while let Some(message) = self.control.warnings.pop() {
             self.notices.push(Error::new(codes::WARNING, message));
         }
         std::mem::take(&mut self.notices)

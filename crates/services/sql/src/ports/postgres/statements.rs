@@ -9,6 +9,7 @@ use crate::{
     catalogue::Schema,
     cluster::interface::BoxFuture,
     engine::{Response, Selection, Session, StatementError},
+    entrance::views::routing::needs_postgres,
     request::{
         dialect::{Dialect, reads_records},
         failure::{ExecutionError, Failure, FailureKind},
@@ -22,7 +23,7 @@ use crate::{
 };
 use postgres_wire::{Description, Event, Rows, Subscription, codes};
 use query::{Column, Error, Result, SqlState, Type, Value};
-use std::{fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 use tokio::{sync::mpsc::error::TryRecvError, time::timeout};
 
 /// Maximum size of the settings and variables of a connection.
@@ -68,6 +69,16 @@ impl EngineCall<'_> {
             // Drivers and tools send `SELECT 1` and queries on the catalog, whatever a person chose.
             Some(_) if !reads_records(query, is_declared) => false,
             Some(Dialect::Ksql) => true,
+            Some(Dialect::Auto)
+                if needs_postgres(
+                    &engine,
+                    query,
+                    self.session,
+                    self.server.access.caller.principal().as_deref(),
+                ) =>
+            {
+                false
+            }
             Some(Dialect::Auto) => {
                 let dialect = self
                     .describe(query)
@@ -89,6 +100,9 @@ impl EngineCall<'_> {
         match statement.kind {
             StatementKind::Query => self.subscribe(&statement),
             StatementKind::Inspection | StatementKind::Session | StatementKind::Write => {
+                if statement.kind == StatementKind::Write {
+                    *self.control.flushed_views.lock() = Some(BTreeSet::new());
+                }
                 let reply = self.execute(&statement)?;
                 self.add_warnings(&reply.warnings);
                 self.rows_of(&statement.parsed.statement, &reply.content)
@@ -114,7 +128,7 @@ impl EngineCall<'_> {
         let mut session = Session::clone(self.session);
         let run = components
             .entrance
-            .run_script(access, statement.text, &mut session);
+            .run_statement(access, statement.text, &mut session);
         let outcome = self.control.wait(Box::pin(run));
 
         let is_in_doubt = match &outcome {
@@ -207,7 +221,7 @@ impl EngineCall<'_> {
         }
     }
 
-    fn wait<T>(&self, future: BoxFuture<'_, Result<T, Failure>>) -> Result<T> {
+    pub(super) fn wait<T>(&self, future: BoxFuture<'_, Result<T, Failure>>) -> Result<T> {
         self.control
             .wait(future)?
             .map_err(|failure| error_of(&self.server.access, &failure))

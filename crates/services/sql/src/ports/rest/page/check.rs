@@ -2,6 +2,7 @@
 use crate::{
     commands::dry_run::DryRun,
     engine::{Engine, Session},
+    entrance::views::routing::{Endpoint, Router, endpoint_of},
     request::{dialect::Dialect, statement::is_adhoc_query},
     text::{self, Emit, Error, ParsedStatement, Position, Statement},
 };
@@ -89,11 +90,16 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
     let mut checked = Vec::new();
     let mut start = 0;
     let mut adhoc_queries = 0;
+    // A dry run lacks the views of PostgreSQL's dialect, so it cannot judge what comes after one.
+    let mut follows_view = false;
 
     for (piece, statement) in pieces {
         start += text[start..].find(piece).unwrap_or_default();
         let dialect = Dialect::chosen(&dry_run.engine, &dry_run.session);
         let may_be_adhoc = dialect != Some(Dialect::Ksql) && is_adhoc_query(&statement);
+        let routed =
+            Router::for_http(&dry_run.engine, &dry_run.session, Dialect::Auto).route(&statement);
+        let is_about_views = !matches!(routed, Ok(None));
         let verdict = if may_be_adhoc && dialect == Some(Dialect::Postgres) {
             // The ad-hoc check replaces this error, unless the text has too many queries for it.
             Err(Error::new(format!(
@@ -103,8 +109,10 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
             judge(&statement, dry_run)
         };
 
+        follows_view |= is_about_views && verdict.is_err();
         match verdict {
             Ok(parsed) => checked.push(described(statement, &parsed.statement)),
+            Err(_) if follows_view => checked.push(unjudged(statement)),
             Err(error) => {
                 let at = utf16_length(&text[..start]) + utf16_offset(piece, error.at);
                 let problem = Problem {
@@ -139,6 +147,7 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
 
 fn judge(statement: &str, dry_run: &mut DryRun) -> Result<ParsedStatement, Error> {
     let substituted = dry_run.engine.substitute(statement, &dry_run.session)?;
+    let substituted = dry_run.engine.join_qualified_names(substituted);
     // Positions in a text with other values in it lead nowhere.
     let here = |error: Error| {
         let at = if substituted == statement {
@@ -156,6 +165,22 @@ fn judge(statement: &str, dry_run: &mut DryRun) -> Result<ParsedStatement, Error
     // Some mistakes are about the statement as a whole.
     tried.map_err(|error| here(Error::from(error).at(text::Location(parsed.at))))?;
     Ok(parsed)
+}
+
+/// Says only how to run a statement. Its mistakes show when it runs.
+fn unjudged(text: String) -> CheckResult {
+    if let Some(parsed) = text::parse(&text).unwrap_or_default().pop() {
+        return described(text, &parsed.statement);
+    }
+
+    let is_query = is_adhoc_query(&text);
+    let is_endless = !is_query && endpoint_of(&text) == Some(Endpoint::Subscription);
+    CheckResult {
+        text,
+        has_rows: is_query || is_endless,
+        is_endless,
+        ..CheckResult::default()
+    }
 }
 
 fn described(text: String, statement: &Statement) -> CheckResult {

@@ -1,0 +1,232 @@
+//! Plans the query of a new view: it resolves its names, and compiles it if it is materialized.
+use super::Execution;
+use crate::{
+    adhoc::{tables::Origin, view_source},
+    engine::{
+        definition::ViewSource,
+        objects::{Input, Target, View, ViewColumn, ViewQuery},
+    },
+    functions::Functions,
+    text::SourceKind,
+};
+use incremental::{PlanOptions, ViewPlan};
+use postgres_wire::{Context, codes, shifted, system_table, without_offset};
+use query::{
+    Catalog, Column, Error, Options, Result, SqlState, Table, Type, Zone,
+    definition::{CreateView, Name},
+};
+use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
+use web::{Operation, Right};
+
+/// A materialized view that is ready to be defined.
+pub(crate) struct CompiledView {
+    pub plan: ViewPlan,
+    pub sources: Vec<ViewSource>,
+}
+
+/// A catalog that notes what each name of a query means.
+struct PlanningCatalog<'a> {
+    context: &'a Context,
+    names: RefCell<Vec<(Name, Arc<Table>)>>,
+}
+
+impl Catalog for PlanningCatalog<'_> {
+    fn table(&self, schema: Option<&str>, name: &str) -> Result<Option<Arc<Table>>> {
+        let found = self.context.table(schema, name)?;
+        let name = Name {
+            schema: schema.map(str::to_owned),
+            name: name.to_owned(),
+        };
+
+        let mut names = self.names.borrow_mut();
+        if names.iter().all(|(known, _)| *known != name) {
+            names.extend(found.clone().map(|table| (name, table)));
+        }
+        Ok(found)
+    }
+
+    /// A materialized view needs the rights on all its topics, so it needs no barrier.
+    fn view(&self, table: &Table) -> Result<Option<query::View>> {
+        Ok(self.context.view(table)?.map(|view| query::View {
+            is_barrier: false,
+            ..view
+        }))
+    }
+
+    fn functions(&self, name: &str) -> Vec<&'static str> {
+        self.context.functions(name)
+    }
+
+    fn streaming_functions(&self) -> &Functions {
+        self.context.streaming_functions()
+    }
+
+    fn check_planning(&self) -> Result<()> {
+        self.context.check_planning()
+    }
+}
+
+impl Execution {
+    /// Resolves the names of a view's query, and checks that the caller may run it.
+    pub(crate) fn resolve_query(
+        &self,
+        context: &Context,
+        create: &CreateView,
+        zone: String,
+    ) -> Result<ViewQuery> {
+        let catalog = PlanningCatalog {
+            context,
+            names: RefCell::default(),
+        };
+        let statement = query::prepare(&create.query, &[], &catalog, &context.options())
+            .map_err(|error| shifted(error, create.query_offset))?;
+        if !statement.parameters().is_empty() {
+            return Err(Error::new(
+                SqlState::UNDEFINED_PARAMETER,
+                "a view cannot have parameters",
+            ));
+        }
+
+        let mut inputs = Vec::new();
+        for (Name { schema, name }, table) in catalog.names.take() {
+            let target = self.target_of(&table);
+            if !matches!(target, Target::System { .. }) {
+                self.require(self.rights_to_read(&table)?)?;
+            }
+            let visible = table.columns.iter().filter(|it| !it.is_hidden);
+            inputs.push(Input {
+                schema,
+                name,
+                target,
+                columns: visible.map(|it| it.name.clone()).collect(),
+            });
+        }
+
+        Ok(ViewQuery {
+            text: create.query.clone(),
+            zone,
+            columns: named_columns(statement.columns(), &create.columns)?,
+            inputs,
+            options: create.options.clone(),
+        })
+    }
+
+    fn target_of(&self, table: &Table) -> Target {
+        if let Some(view) = self.view_of(table) {
+            return view.target();
+        }
+        if system_table(&table.schema, &table.name).is_some() {
+            return Target::System {
+                schema: table.schema.clone(),
+                name: table.name.clone(),
+            };
+        }
+
+        let found = self.source_of(table);
+        match found.origin {
+            Origin::Declaration | Origin::View => Target::Declared(found.source.name.clone()),
+            Origin::Topic => Target::Topic(found.source.topic.clone()),
+            Origin::Records => Target::Records(found.source.topic.clone()),
+        }
+    }
+
+    /// Compiles a view of this execution's engine that has no definition yet, so that its name
+    /// stands for its query. A grant is not enough for that: the caller must read the topics.
+    pub(crate) fn compile(
+        &self,
+        context: &Context,
+        view: &View,
+        partitions: u32,
+    ) -> Result<CompiledView> {
+        let is_append_only = |table: &Table| {
+            self.views
+                .source_of(table)
+                .is_some_and(|it| it.source.kind == SourceKind::Stream)
+        };
+        let catalog = PlanningCatalog {
+            context,
+            names: RefCell::default(),
+        };
+        let options = Options {
+            zone: Zone::parse(&view.query.zone)?,
+            ..context.options()
+        };
+        let plan = incremental::compile(
+            &format!("TABLE {}", view.full_name()),
+            &catalog,
+            &options,
+            &PlanOptions {
+                partitions,
+                is_append_only: &is_append_only,
+            },
+        )
+        .map_err(|error| without_offset(&error))?;
+
+        let mut sources = Vec::new();
+        for source in plan.sources() {
+            let (source, rights) = self.stored_source(&source.table)?;
+            self.require(rights)?;
+            sources.push(source);
+        }
+        Ok(CompiledView { plan, sources })
+    }
+
+    fn stored_source(&self, table: &Table) -> Result<(ViewSource, Vec<Right>)> {
+        if let Some(upstream) = self.view_of(table).and_then(|it| it.definition.as_ref()) {
+            return Ok((
+                ViewSource::of_view(upstream),
+                vec![Operation::Read.on_topic(&upstream.topic)],
+            ));
+        }
+
+        let Some(source) = self.views.source_of(table) else {
+            let message = format!(
+                "a materialized view cannot read {}.{}, which has no topic",
+                table.schema, table.name
+            );
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                .with_hint("Create a plain view."));
+        };
+        Ok((
+            view_source::stored(&source)?,
+            source.rights(Operation::Read),
+        ))
+    }
+}
+
+fn named_columns(columns: &[Column], names: &[String]) -> Result<Vec<ViewColumn>> {
+    if names.len() > columns.len() {
+        return Err(Error::new(
+            SqlState::SYNTAX_ERROR,
+            "too many column names were specified",
+        ));
+    }
+
+    let mut seen = BTreeSet::new();
+    let mut named = Vec::new();
+    for (index, column) in columns.iter().enumerate() {
+        let name = names.get(index).unwrap_or(&column.name);
+        if !seen.insert(name) {
+            let error = Error::new(
+                SqlState::DUPLICATE_COLUMN,
+                format!("column \"{name}\" specified more than once"),
+            );
+            return Err(error.with_hint("Give it another name with AS."));
+        }
+        if matches!(
+            column.kind,
+            Type::Record | Type::Void | Type::Array(Type::Record)
+        ) {
+            return Err(Error::new(
+                codes::INVALID_TABLE_DEFINITION,
+                format!("column \"{name}\" has pseudo-type {}", column.kind),
+            ));
+        }
+        named.push(ViewColumn {
+            name: name.clone(),
+            type_oid: column.kind.oid(),
+            modifier: column.modifier,
+        });
+    }
+    Ok(named)
+}

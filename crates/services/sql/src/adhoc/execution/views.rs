@@ -1,0 +1,272 @@
+//! The views in PostgreSQL's dialect, as one query sees and reads them.
+use super::{Execution, key_of, scan::RecordScan};
+use crate::{
+    adhoc::tables::SourceTable,
+    engine::{
+        definition::Definition,
+        objects::{Target, View, ViewId},
+    },
+    materialized::copy::ViewSnapshot,
+    rights::{
+        access::Access,
+        roles::{Roles, role_of},
+    },
+    tables::inference::TopicName,
+};
+use parking_lot::Mutex;
+use postgres_wire::{Index, Relation, ViewDetails, codes, system_table};
+use query::{Error, Result, Scan, SqlState, Table, Value, ViewInput, Zone, definition::Kind};
+use std::{
+    collections::BTreeMap,
+    pin::pin,
+    sync::{Arc, OnceLock, atomic::Ordering::Relaxed},
+};
+use web::{Operation, Owners, Right};
+
+/// What an execution has looked up for views.
+#[derive(Default)]
+pub(super) struct ViewReads {
+    roles: OnceLock<Roles>,
+    /// The tables behind plain views. The caller may have no right to name them.
+    sources: Mutex<BTreeMap<Target, Arc<SourceTable>>>,
+    /// All scans of a materialized view see the same epoch.
+    snapshots: Mutex<BTreeMap<ViewId, ViewSnapshot>>,
+}
+
+impl ViewReads {
+    pub(super) fn sources(&self) -> Vec<Arc<SourceTable>> {
+        self.sources.lock().values().cloned().collect()
+    }
+
+    pub(super) fn source_of(&self, table: &Table) -> Option<Arc<SourceTable>> {
+        self.sources
+            .lock()
+            .values()
+            .find(|it| *it.table == *table)
+            .cloned()
+    }
+}
+
+impl Execution {
+    /// Returns the reader of the cluster's ACLs, if there is a cluster.
+    pub(crate) fn owners(&self) -> Option<&Owners> {
+        Some(self.adhoc.tables.queries.applications()?.owners())
+    }
+
+    pub(crate) fn roles(&self) -> Result<&Roles> {
+        if let Some(roles) = self.views.roles.get() {
+            return Ok(roles);
+        }
+        let roles = self.wait(pin!(Roles::of(&self.access, self.owners())))?;
+        Ok(self.views.roles.get_or_init(|| roles))
+    }
+
+    pub(crate) fn require(&self, rights: Vec<Right>) -> Result<()> {
+        self.wait(pin!(self.access.require(rights)))
+    }
+
+    pub(crate) fn may_see(&self, view: &View) -> Result<bool> {
+        Ok(self.roles()?.manages(self.engine.objects(), view)
+            || self.may(Operation::Describe, view)?)
+    }
+
+    fn may(&self, operation: Operation, view: &View) -> Result<bool> {
+        let rights = self.roles()?.reads(&self.engine, view).rights(operation);
+        Ok(!self.has(&rights)?.contains(&false))
+    }
+
+    pub(super) fn view_of(&self, table: &Table) -> Option<&View> {
+        let view = self.engine.objects().view(&table.schema, &table.name)?;
+        (view.oid() == table.oid).then_some(&**view)
+    }
+
+    pub(super) fn visible_table(&self, view: &View) -> Result<Option<Arc<Table>>> {
+        if !self.may_see(view)? {
+            return Ok(None);
+        }
+
+        // A subscription needs to know how ksqlDB's dialect spells the columns.
+        if let Some(declared) = self.declared(&view.ksql_name()) {
+            self.resolved
+                .lock()
+                .insert(key_of(&declared.table), declared);
+        }
+        Ok(Some(Arc::new(view.table())))
+    }
+
+    /// Returns what the caller needs to read a table that a statement names. It fails if a view is
+    /// granted by an owner who has lost a right.
+    pub(super) fn rights_to_read(&self, table: &Table) -> Result<Vec<Right>> {
+        let Some(view) = self.view_of(table) else {
+            return Ok(self.source_of(table).rights(Operation::Read));
+        };
+
+        let roles = self.roles()?;
+        let reads = roles.reads(&self.engine, view);
+        roles.check_grantors(&reads).map_err(|reason| {
+            Error::new(
+                codes::INSUFFICIENT_PRIVILEGE,
+                format!("permission denied for view {}: {reason}", view.name),
+            )
+        })?;
+        self.control
+            .hides_records
+            .fetch_or(reads.uses_grant, Relaxed);
+        Ok(reads.rights(Operation::Read))
+    }
+
+    /// Returns the query of a view with the tables that it reads. Rights are checked when it runs.
+    pub(super) fn expand(&self, view: &View) -> Result<query::View> {
+        let mut inputs = Vec::new();
+        for input in &view.query.inputs {
+            // The binder reports a topic that was deleted.
+            inputs.extend(self.table_of(&input.target)?.map(|table| ViewInput {
+                schema: input.schema.clone(),
+                name: input.name.clone(),
+                table,
+                columns: input.columns.clone(),
+            }));
+        }
+
+        Ok(query::View {
+            query: view.query.text.clone(),
+            zone: Zone::parse(&view.query.zone)?,
+            inputs,
+            is_barrier: !view.privileges.grantees.is_empty()
+                && !self.roles()?.owns(&view.privileges),
+        })
+    }
+
+    fn table_of(&self, target: &Target) -> Result<Option<Arc<Table>>> {
+        if let Some(view) = self.engine.objects().by_target(target) {
+            return Ok(Some(Arc::new(view.table())));
+        }
+        if let Some(known) = self.views.sources.lock().get(target) {
+            return Ok(Some(Arc::clone(&known.table)));
+        }
+
+        let server = Access::unrestricted(&self.adhoc.engine);
+        let topic = |name: &str, naming| {
+            self.wait(pin!(
+                self.adhoc.adhoc_tables.topic_table(&server, name, naming)
+            ))
+        };
+        let found = match target {
+            Target::View(_) => None,
+            Target::System { schema, name } => return Ok(system_table(schema, name)),
+            Target::Declared(name) => self.declared(name),
+            // Rights are checked for this spelling of the topic, so no other may take its place.
+            Target::Topic(name) => {
+                topic(name, TopicName::Bare)?.filter(|it| it.source.topic == *name)
+            }
+            Target::Records(name) => {
+                topic(name, TopicName::Qualified)?.filter(|it| it.source.topic == *name)
+            }
+        };
+
+        Ok(found.map(|source| {
+            let table = Arc::clone(&source.table);
+            self.views.sources.lock().insert(target.clone(), source);
+            table
+        }))
+    }
+
+    fn declared(&self, name: &str) -> Option<Arc<SourceTable>> {
+        let tables = self.adhoc.adhoc_tables.of(&self.engine);
+        tables.values().find(|it| it.source.name == name).cloned()
+    }
+
+    /// Returns the rows of a materialized view. They include what this session has written.
+    pub(super) fn snapshot(&self, id: ViewId, definition: &Definition) -> Result<ViewSnapshot> {
+        if let Some(known) = self.views.snapshots.lock().get(&id) {
+            return Ok(known.clone());
+        }
+
+        let views = &self.adhoc.materialized;
+        let flushed = &self.control.flushed_views;
+        if flushed
+            .lock()
+            .as_ref()
+            .is_some_and(|all| !all.contains(&id))
+        {
+            self.control
+                .wait_checking(views.flush(definition), &|| self.check())??;
+            flushed.lock().get_or_insert_default().insert(id);
+        }
+
+        let snapshot = self
+            .control
+            .wait_checking(views.snapshot(definition), &|| self.check())??;
+        for warning in &snapshot.warnings {
+            self.control.warnings.push(warning.clone());
+        }
+        self.views.snapshots.lock().insert(id, snapshot.clone());
+        Ok(snapshot)
+    }
+
+    /// Returns the views that the catalog lists.
+    pub(super) fn view_relations(&self) -> Result<Vec<Relation>> {
+        let mut relations = Vec::new();
+        for view in self.engine.objects().views.values() {
+            if self.may_see(view)? {
+                relations.push(Relation {
+                    // The key of a view can be NULL, so it is no primary key.
+                    table: Arc::new(Table {
+                        key: Vec::new(),
+                        ..view.table()
+                    }),
+                    listed_columns: view.query.columns.len(),
+                    view: (view.kind != Kind::Table).then(|| view.query.text.clone()),
+                    comment: view.notes.comment.clone(),
+                    may_select: self.may(Operation::Read, view)?,
+                    may_insert: false,
+                });
+            }
+        }
+        Ok(relations)
+    }
+
+    pub(super) fn details(&self, view: &View) -> ViewDetails {
+        let oid_of = |target: &Target| match (self.engine.objects().by_target(target), target) {
+            (Some(view), _) => Some(view.oid()),
+            (None, Target::Declared(name)) => self.declared(name).map(|it| it.table.oid),
+            _ => None,
+        };
+        let position = |name: &String| view.query.columns.iter().position(|it| it.name == *name);
+        let indexes = view.notes.indexes.iter().map(|(name, index)| Index {
+            name: name.clone(),
+            is_unique: index.is_unique,
+            columns: index.columns.iter().filter_map(position).collect(),
+        });
+
+        ViewDetails {
+            kind: view.kind,
+            owner: view.privileges.owner().map(|it| role_of(it.principal())),
+            grantees: view
+                .privileges
+                .grantees
+                .iter()
+                .map(|it| role_of(it))
+                .collect(),
+            inputs: view.inputs().filter_map(|it| oid_of(&it.target)).collect(),
+            indexes: indexes.collect(),
+            comments: view.notes.column_comments.clone(),
+        }
+    }
+}
+
+/// A scan whose errors quote no record, because a granted view may hide that one.
+pub(super) struct ConcealedScan(pub RecordScan);
+
+impl Scan for ConcealedScan {
+    fn next(&mut self, row: &mut [Value]) -> Result<bool> {
+        const DATA_CLASS: &str = "22";
+        self.0.next(row).map_err(|error| {
+            if !error.code().0.starts_with(DATA_CLASS) {
+                return error;
+            }
+            Error::new(SqlState::DATA_EXCEPTION, "a record cannot be read")
+                .with_hint("This session has read a granted view. Its owner sees the reason.")
+        })
+    }
+}

@@ -1,0 +1,108 @@
+//! Puts the replacement of a materialized view in its place, once it has caught up.
+//!
+//! Every server waits for that, so a swap outlives the session and the server that began it. The
+//! first command counts, and the others find nothing left to change.
+use super::{log::CommandLog, objects::commit};
+use crate::{
+    context::catalog::SharedEngine,
+    engine::{
+        Engine,
+        definition::Definition,
+        object_changes::Edit,
+        objects::{Objects, View},
+    },
+    materialized::views::{Goal, MaterializedViews},
+};
+use query::Result;
+use std::{sync::Arc, time::Duration};
+use tokio::time::{sleep, timeout};
+
+/// How long a server waits after a failure, and before it looks whether a swap is still wanted.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How a replacement ends.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Ending {
+    Swap,
+    Cancel,
+}
+
+/// Starts to wait for each replacement that an earlier engine lacks.
+pub(super) fn attend(
+    before: &Engine,
+    engine: &Arc<SharedEngine>,
+    commands: &Arc<CommandLog>,
+    views: &Arc<MaterializedViews>,
+) {
+    let present = engine.current();
+    for next in present
+        .objects()
+        .views
+        .values()
+        .filter_map(|it| it.replacement.as_ref())
+    {
+        if replaced_by(before.objects(), &next.definition).is_none() {
+            tokio::spawn(Box::pin(swap_when_built(
+                next.definition.clone(),
+                Arc::clone(engine),
+                Arc::clone(commands),
+                Arc::clone(views),
+            )));
+        }
+    }
+}
+
+async fn swap_when_built(
+    next: Definition,
+    engine: Arc<SharedEngine>,
+    commands: Arc<CommandLog>,
+    views: Arc<MaterializedViews>,
+) {
+    while replaced_by(engine.current().objects(), &next).is_some() {
+        let outcome = match timeout(RETRY_INTERVAL, Box::pin(views.wait(&next, Goal::Built))).await
+        {
+            Ok(Ok(())) => end(&engine, &commands, &next, Ending::Swap).await,
+            Ok(Err(error)) => Err(error),
+            Err(_) => continue,
+        };
+        if let Err(error) = outcome {
+            tracing::warn!(
+                "the view of the topic {} is not replaced yet: SQLSTATE {}",
+                next.topic,
+                error.code().0
+            );
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+}
+
+/// Ends a replacement, unless it has ended already.
+pub(crate) async fn end(
+    engine: &Arc<SharedEngine>,
+    commands: &CommandLog,
+    next: &Definition,
+    ending: Ending,
+) -> Result<()> {
+    let present = engine.current();
+    let Some(mut view) = replaced_by(present.objects(), next).cloned() else {
+        return Ok(());
+    };
+    if let (Some(replacement), Ending::Swap) = (view.replacement.take(), ending) {
+        view.query = replacement.query;
+        view.definition = Some(replacement.definition);
+    }
+
+    let mut objects = present.objects().clone();
+    objects.put(view);
+    commit(
+        engine,
+        commands,
+        &[Edit::new("", present.objects(), &objects)],
+    )
+    .await
+}
+
+fn replaced_by<'a>(objects: &'a Objects, next: &Definition) -> Option<&'a View> {
+    let view = objects.by_topic(&next.topic)?;
+    (view.replacement.as_ref()?.definition.generation == next.generation).then_some(&**view)
+}

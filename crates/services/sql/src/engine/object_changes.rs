@@ -1,0 +1,394 @@
+//! Changes of schemas and views, and the command that makes those of a transaction at once.
+//!
+//! A statement edits a copy of the objects, and becomes an [`Edit`]. A transaction is a list of
+//! these. It takes no locks: it fails if somebody else has changed an object that it changes too.
+use super::{
+    Command, CommandId, Engine, Session, Write,
+    definition::{Definition, ViewRole, WantedView},
+    objects::{Objects, Privileges, Target, View, ViewId},
+};
+use crate::{
+    plan::DdlCommand,
+    text::{self, ViewStatement},
+};
+use postgres_wire::{PUBLIC, codes};
+use query::{Error, Result, SqlState};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use web::Operation;
+
+/// The entry among the server's settings in a command that has its [`Changes`].
+const CHANGES: &str = "mainstem.objects.v1";
+
+/// The new state of each object that changes. A dropped one has none.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Changes {
+    schemas: BTreeMap<String, Option<Privileges>>,
+    views: BTreeMap<ViewId, Option<View>>,
+    time_ms: i64,
+    deleted_topic: Option<String>,
+}
+
+impl Changes {
+    fn between(old: &Objects, new: &Objects) -> Self {
+        Self {
+            schemas: difference(&old.schemas, &new.schemas),
+            views: difference(&old.views, &new.views),
+            time_ms: 0,
+            deleted_topic: None,
+        }
+    }
+}
+
+/// What one statement has changed.
+#[derive(Clone, Debug)]
+pub(crate) struct Edit {
+    pub statement: String,
+    /// The topic of DELETE TOPIC.
+    pub deleted_topic: Option<String>,
+    before: Changes,
+    after: Changes,
+}
+
+impl Edit {
+    pub(crate) fn new(statement: &str, old: &Objects, new: &Objects) -> Self {
+        Self {
+            statement: statement.to_owned(),
+            deleted_topic: None,
+            before: Changes::between(new, old),
+            after: Changes::between(old, new),
+        }
+    }
+}
+
+impl Engine {
+    pub(crate) fn objects(&self) -> &Objects {
+        &self.objects
+    }
+
+    /// Returns the engine as a transaction sees it.
+    pub(crate) fn with_edits(self: Arc<Self>, edits: &[Edit]) -> Result<Arc<Self>> {
+        if edits.is_empty() {
+            return Ok(self);
+        }
+
+        let mut engine = Self::clone(&self);
+        for Edit { before, after, .. } in edits {
+            if conflicts(&engine.objects.schemas, &before.schemas, &after.schemas)
+                || conflicts(&engine.objects.views, &before.views, &after.views)
+            {
+                let message = "another session has changed the same schema or view";
+                return Err(Error::new(codes::SERIALIZATION_FAILURE, message)
+                    .with_hint("Run the transaction again."));
+            }
+            engine.change_objects(after)?;
+        }
+        Ok(Arc::new(engine))
+    }
+
+    /// Returns the command of a transaction, unless that changes nothing.
+    pub(crate) fn object_command(
+        self: &Arc<Self>,
+        edits: &[Edit],
+        time_ms: i64,
+    ) -> Result<Option<Write>> {
+        let edited = Arc::clone(self).with_edits(edits)?;
+        let changes = Changes {
+            time_ms,
+            deleted_topic: edits.iter().find_map(|it| it.deleted_topic.clone()),
+            ..Changes::between(&self.objects, &edited.objects)
+        };
+        if changes.schemas.is_empty() && changes.views.is_empty() {
+            return Ok(None);
+        }
+        Self::clone(self).change_objects(&changes)?;
+
+        // The text is for people. An earlier release fails at its first word, and so applies none.
+        let mut text = "BEGIN;\n".to_owned();
+        for edit in edits.iter().filter(|it| !it.statement.is_empty()) {
+            text.extend([edit.statement.trim_end_matches(';'), ";\n"]);
+        }
+
+        let mut command = self.command(&(text + "COMMIT;"), &Session::default(), None);
+        command.store(
+            CHANGES,
+            serde_json::to_string(&changes).expect("all keys are text or numbers"),
+        );
+        Ok(Some(Write {
+            id: CommandId::new("catalog", &self.next_offset.to_string(), "commit"),
+            command,
+            creates: None,
+            deletes: changes.deleted_topic,
+        }))
+    }
+
+    /// Applies a command if it is about schemas and views.
+    pub(super) fn apply_object_command(
+        &mut self,
+        command: &Command,
+    ) -> Option<Result<(), text::Error>> {
+        let changes = match serde_json::from_str::<Changes>(&command.stored(CHANGES)?) {
+            Ok(changes) => changes,
+            Err(error) => {
+                return Some(Err(text::Error::new(format!(
+                    "the command cannot be read: {error}"
+                ))));
+            }
+        };
+
+        let earlier = (self.objects.clone(), self.catalogue.clone());
+        Some(self.change_objects(&changes).map_err(|error| {
+            (self.objects, self.catalogue) = earlier;
+            text::Error::new(error.message())
+        }))
+    }
+
+    /// After an error, the engine is changed in part.
+    fn change_objects(&mut self, changes: &Changes) -> Result<()> {
+        let old_views: Vec<_> = changes
+            .views
+            .keys()
+            .filter_map(|id| self.objects.views.get(id).cloned())
+            .collect();
+        for (name, schema) in &changes.schemas {
+            if schema.is_some() != self.objects.has_schema(name) {
+                self.check_schema_is_empty(name)?;
+            }
+        }
+        for view in changes.views.values().flatten() {
+            self.check_name_is_free(view)?;
+        }
+
+        update(&mut self.objects.schemas, &changes.schemas);
+        update(&mut self.objects.views, &changes.views);
+        self.publish_to_ksql(&old_views, changes)
+            .map_err(|error| Error::new(codes::DEPENDENT_OBJECTS_STILL_EXIST, error))?;
+        self.check_objects()?;
+
+        for view in &old_views {
+            if let Some(topic) = view.topic() {
+                self.objects
+                    .dropped
+                    .insert(topic.to_owned(), (Arc::clone(view), changes.time_ms));
+            }
+        }
+        let taken = changes.views.values().flatten().filter_map(View::topic);
+        for topic in taken.chain(changes.deleted_topic.as_deref()) {
+            self.objects.dropped.remove(topic);
+        }
+        Ok(())
+    }
+
+    /// Checks that nothing of ksqlDB's dialect has a name in a schema that is created or dropped.
+    fn check_schema_is_empty(&self, schema: &str) -> Result<()> {
+        let prefix = super::objects::ksql_name(schema, "");
+        let sources = self.catalogue.sources().map(|it| it.name.clone());
+        let views = self.catalogue.views().map(|(name, _)| name.to_owned());
+        let functions = self.functions().iter().map(|it| it.name.to_uppercase());
+        let mut names = sources.chain(views).chain(functions);
+
+        match names
+            .find(|name| name.starts_with(&prefix) && self.objects.by_ksql_name(name).is_none())
+        {
+            Some(name) => Err(Error::new(
+                codes::DEPENDENT_OBJECTS_STILL_EXIST,
+                format!("{name} has a name in the schema \"{schema}\""),
+            )
+            .with_hint("Drop that stream, table or function first.")),
+            None => Ok(()),
+        }
+    }
+
+    fn check_name_is_free(&self, view: &View) -> Result<()> {
+        let is_taken =
+            |name: &str| self.is_declared(name) && self.objects.by_ksql_name(name).is_none();
+        if !view.is_in_both_dialects
+            && (is_taken(&view.ksql_name()) || (view.schema == PUBLIC && is_taken(&view.name)))
+        {
+            return Err(duplicate(&view.name));
+        }
+        Ok(())
+    }
+
+    /// Checks what must hold after every change, also after those of two sessions.
+    fn check_objects(&self) -> Result<()> {
+        let mut names = BTreeSet::new();
+        let mut topics = BTreeSet::new();
+        let is_missing = |target: &Target| match target {
+            Target::View(id) => !self.objects.views.contains_key(id),
+            Target::Declared(name) => !self.is_declared(name),
+            Target::Topic(_) | Target::Records(_) | Target::System { .. } => false,
+        };
+
+        for view in self.objects.views.values() {
+            if !names.insert(view.ksql_name()) {
+                return Err(duplicate(&view.name));
+            }
+            if let Some(topic) = view.topic().filter(|topic| !topics.insert(*topic)) {
+                return Err(Error::new(
+                    codes::DUPLICATE_TABLE,
+                    format!("another view has the topic {topic}"),
+                ));
+            }
+            if !self.objects.has_schema(&view.schema) {
+                return Err(missing_schema(&view.schema));
+            }
+            if let Some(input) = view.inputs().find(|it| is_missing(&it.target)) {
+                return Err(Error::new(
+                    codes::DEPENDENT_OBJECTS_STILL_EXIST,
+                    format!(
+                        "{} depends on \"{}\", which is dropped",
+                        view.full_name(),
+                        input.name
+                    ),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps ksqlDB's catalog in step. It refuses to lose what its queries and views read.
+    fn publish_to_ksql(
+        &mut self,
+        old_views: &[Arc<View>],
+        changes: &Changes,
+    ) -> Result<(), text::Error> {
+        let mut removed_views = Vec::new();
+        for old in old_views {
+            let name = old.ksql_name();
+            let new = self.objects.by_ksql_name(&name);
+            if old.is_in_both_dialects && !new.is_some_and(|it| it.is_in_both_dialects) {
+                removed_views.push(ViewStatement::Drop {
+                    name,
+                    if_exists: true,
+                });
+            } else if !old.is_plain()
+                && new.is_none_or(|it| it.is_plain())
+                && self.is_declared(&name)
+            {
+                self.catalogue
+                    .apply(&DdlCommand::DropSource { source_name: name })?;
+            }
+        }
+
+        // These views can read each other, so each round drops those that have no reader left.
+        for _ in 0..removed_views.len() {
+            removed_views.retain(|it| self.catalogue.apply_view(it).is_err());
+        }
+        if let Some(refused) = removed_views.first() {
+            self.catalogue.apply_view(refused)?;
+        }
+
+        for view in changes.views.values().flatten() {
+            if let Some(definition) = &view.definition {
+                self.catalogue
+                    .publish(definition.public_table(&view.ksql_name()))?;
+            }
+            if let Some(next) = &view.replacement {
+                self.catalogue
+                    .clone()
+                    .publish(next.definition.public_table(&view.ksql_name()))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns each generation of a materialized view that must run or keep its state.
+    pub(crate) fn materialized_views(&self) -> Vec<WantedView> {
+        let mut all = Vec::new();
+        for view in self.objects.views.values() {
+            all.extend(
+                view.definition
+                    .iter()
+                    .map(|it| wanted(view, it, ViewRole::Publishing)),
+            );
+            all.extend(
+                view.replacement
+                    .iter()
+                    .map(|it| wanted(view, &it.definition, ViewRole::Building)),
+            );
+        }
+        for (view, time_ms) in self.objects.dropped.values() {
+            all.extend(view.definition.iter().map(|it| WantedView {
+                dropped_at_ms: Some(*time_ms),
+                ..wanted(view, it, ViewRole::Suspended)
+            }));
+        }
+        all
+    }
+}
+
+fn wanted(view: &View, definition: &Definition, role: ViewRole) -> WantedView {
+    let reads = definition
+        .source_topics()
+        .into_iter()
+        .map(|topic| Operation::Read.on_topic(topic));
+    WantedView {
+        name: view.full_name().to_string(),
+        definition: Arc::new(definition.clone()),
+        role,
+        owner: view.privileges.owner.clone(),
+        needed: reads
+            .chain([Operation::Write.on_topic(&definition.topic)])
+            .collect(),
+        dropped_at_ms: None,
+    }
+}
+
+pub(crate) fn duplicate(name: &str) -> Error {
+    Error::new(
+        codes::DUPLICATE_TABLE,
+        format!("relation \"{name}\" already exists"),
+    )
+}
+
+pub(crate) fn missing_schema(name: &str) -> Error {
+    Error::new(
+        SqlState::INVALID_SCHEMA_NAME,
+        format!("schema \"{name}\" does not exist"),
+    )
+}
+
+fn difference<K: Clone + Ord, V: Clone + PartialEq>(
+    old: &BTreeMap<K, Arc<V>>,
+    new: &BTreeMap<K, Arc<V>>,
+) -> BTreeMap<K, Option<V>> {
+    let mut changed = BTreeMap::new();
+    for key in old.keys().chain(new.keys()) {
+        match (old.get(key), new.get(key)) {
+            (Some(old), Some(new)) if Arc::ptr_eq(old, new) || old == new => {}
+            (_, new) => {
+                changed.insert(key.clone(), new.map(|it| V::clone(it)));
+            }
+        }
+    }
+    changed
+}
+
+fn update<K: Clone + Ord, V: Clone>(
+    all: &mut BTreeMap<K, Arc<V>>,
+    changed: &BTreeMap<K, Option<V>>,
+) {
+    for (key, value) in changed {
+        match value {
+            Some(value) => all.insert(key.clone(), Arc::new(value.clone())),
+            None => all.remove(key),
+        };
+    }
+}
+
+/// Two sessions that make the same change, such as dropping one view, do not conflict.
+fn conflicts<K: Ord, V: PartialEq>(
+    present: &BTreeMap<K, Arc<V>>,
+    before: &BTreeMap<K, Option<V>>,
+    after: &BTreeMap<K, Option<V>>,
+) -> bool {
+    before.iter().any(|(key, before)| {
+        let present = present.get(key).map(|it| &**it);
+        present != before.as_ref() && present != after[key].as_ref()
+    })
+}

@@ -1,0 +1,12 @@
+//! Runs the statements about schemas and views, which have PostgreSQL's dialect.
+//!
+//! `routing` tells them from ksqlDB's. They run on the thread of an ad-hoc query, and block. A
+//! `session` keeps the edits of its transaction: `editor` makes one for each statement, and `commit`
+//! writes them all and waits for the materialized views. `script` does the same for HTTP.
+mod commit;
+mod editor;
+pub(crate) mod inspection;
+pub(crate) mod routing;
+pub(crate) mod scope;
+pub(super) mod script;
+pub(crate) mod session;

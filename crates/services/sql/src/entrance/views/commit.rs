@@ -1,0 +1,245 @@
+//! Ends a transaction: defines its materialized views, writes one command, and waits for them.
+//!
+//! Topics are named only now, because tools create a view under a temporary name and rename it.
+use super::scope::{Client, Scope};
+use crate::{
+    commands::{
+        objects,
+        view_swaps::{self, Ending},
+    },
+    engine::{
+        Session,
+        object_changes::Edit,
+        objects::{Objects, Replacement, View},
+    },
+    materialized::{creation::NewView, views::Goal},
+    rights::read_only::check_topic,
+};
+use postgres_wire::{PUBLIC, codes};
+use query::{Error, Result, SqlState, definition::Kind};
+use std::sync::Arc;
+use web::Operation;
+
+const QUERY_LIMIT: &str = "ksql.query.persistent.active.limit";
+
+pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
+    let committed = client.adhoc.engine.current();
+    let mut scope = client.scope(&edits)?;
+    let mut defined = Vec::new();
+
+    while let Some(view) = next_to_define(scope.objects()) {
+        let view = define(&scope, committed.objects(), view)?;
+        if edits
+            .iter()
+            .any(|it| it.deleted_topic.as_deref() == view.topic())
+        {
+            return Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                format!("this transaction deletes the topic of {}", view.full_name()),
+            )
+            .with_hint("Commit the DROP first."));
+        }
+
+        let mut changed = scope.objects().clone();
+        changed.put(view.clone());
+        edits.push(Edit::new("", scope.objects(), &changed));
+        scope = scope.with(&changed)?;
+        defined.push(view);
+    }
+
+    let write = objects::commit(&client.adhoc.engine, &client.adhoc.commands, &edits);
+    client
+        .control
+        .wait(write)
+        .map_err(|error| error.with_hint("The transaction may have taken effect."))??;
+    for edit in edits.iter().filter(|it| !it.statement.is_empty()) {
+        client
+            .access
+            .caller
+            .audit_step(true, || crate::text::without_literals(&edit.statement));
+    }
+
+    for view in &defined {
+        await_rows(client, view).inspect_err(|_| {
+            client.warn(format!(
+                "{0} exists; DESCRIBE {0} EXTENDED shows its state",
+                view.full_name()
+            ))
+        })?;
+    }
+    Ok(())
+}
+
+/// Returns a materialized view without a definition that reads no other such view.
+fn next_to_define(objects: &Objects) -> Option<View> {
+    let waiting = || {
+        objects
+            .views
+            .values()
+            .filter(|it| !it.is_plain() && it.definition.is_none())
+    };
+    let readers =
+        Vec::from_iter(waiting().flat_map(|it| objects.dependents(it.target(), |_| true)));
+    waiting()
+        .find(|it| readers.iter().all(|reader| reader.id != it.id))
+        .map(|it| View::clone(it))
+}
+
+fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View> {
+    let (compiled, options) = scope.compile(&view)?;
+    let replaced = committed.views.get(&view.id);
+    let topic = match (replaced.and_then(|it| it.topic()), &options.topic) {
+        (Some(old), Some(new)) if old != new => {
+            let error = Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                format!("a replacement keeps the topic {old}"),
+            );
+            return Err(error.with_hint(format!("To move the view to {new}, drop it first.")));
+        }
+        (Some(old), _) => old.to_owned(),
+        (None, chosen) => {
+            check_limit(scope)?;
+            chosen
+                .clone()
+                .unwrap_or_else(|| default_topic(scope.objects(), &view))
+        }
+    };
+
+    let previous = claim_topic(scope, &topic)?;
+    let new = NewView {
+        plan: compiled.plan,
+        sources: compiled.sources,
+        options,
+        is_frozen: view.kind == Kind::Table,
+        previous: previous.and_then(|it| it.definition.clone()).map(Arc::new),
+        dropped_at_ms: committed.dropped.get(&topic).map(|(_, time_ms)| *time_ms),
+        topic,
+    };
+    let client = scope.client;
+    let (definition, warnings) = client
+        .control
+        .wait(client.adhoc.materialized.define(new))??;
+    for warning in warnings {
+        client.warn(warning);
+    }
+
+    if view.kind == Kind::Table {
+        // A table keeps its rows, whatever becomes of the relations that they came from.
+        view.query.inputs.clear();
+    }
+    Ok(
+        match replaced.filter(|old| old.definition.as_ref() != Some(&definition)) {
+            Some(old) => View {
+                replacement: Some(Replacement {
+                    query: view.query,
+                    definition,
+                }),
+                query: old.query.clone(),
+                definition: old.definition.clone(),
+                ..view
+            },
+            None => View {
+                definition: Some(definition),
+                ..view
+            },
+        },
+    )
+}
+
+/// Returns `NAME` or `SCHEMA-NAME`, with a number if a view that was renamed still has that topic.
+fn default_topic(objects: &Objects, view: &View) -> String {
+    let name = view
+        .name
+        .replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_");
+    let first = if view.schema == PUBLIC {
+        name
+    } else {
+        format!("{}-{name}", view.schema)
+    };
+
+    let numbered = (2..).map(|number: u32| format!("{first}-{number}"));
+    std::iter::once(first.clone())
+        .chain(numbered)
+        .find(|topic| objects.by_topic(topic).is_none())
+        .expect("some name is free")
+}
+
+/// Checks that the caller may publish to a topic, and returns the view that did so before.
+fn claim_topic<'a>(scope: &'a Scope<'_>, topic: &str) -> Result<Option<&'a View>> {
+    check_topic(topic).map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
+    scope.execution.require(vec![
+        Operation::Create.on_topic(topic),
+        Operation::Write.on_topic(topic),
+    ])?;
+
+    let objects = scope.objects();
+    let roles = scope.execution.roles()?;
+    let previous = objects.dropped.get(topic).map(|(view, _)| &**view);
+    let is_declared = previous.is_none()
+        && scope
+            .engine()
+            .catalogue()
+            .sources()
+            .any(|it| it.topic == topic);
+    if is_declared || objects.by_topic(topic).is_some() {
+        let error = Error::new(
+            codes::DUPLICATE_TABLE,
+            format!("another stream, table or view has the topic {topic}"),
+        );
+        return Err(error.with_hint("Choose another with WITH (kafka_topic = '...')."));
+    }
+
+    // The new view deletes the rows of the earlier one.
+    if previous.is_some_and(|it| !roles.manages(objects, it)) {
+        scope
+            .execution
+            .require(vec![Operation::Delete.on_topic(topic)])?;
+    }
+    Ok(previous)
+}
+
+/// A materialized view counts as a persistent query.
+fn check_limit(scope: &Scope<'_>) -> Result<()> {
+    let engine = scope.engine();
+    let views = scope
+        .objects()
+        .views
+        .values()
+        .filter(|it| it.kind == Kind::MaterializedView);
+    match engine.number::<usize>(&Session::default(), QUERY_LIMIT) {
+        Some(limit) if engine.queries().count() + views.count() > limit => Err(Error::new(
+            codes::CONFIGURATION_LIMIT_EXCEEDED,
+            format!("{QUERY_LIMIT} allows {limit} persistent queries and materialized views"),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Waits until a view equals its query. A replacement that fails is given up.
+fn await_rows(client: &Client, view: &View) -> Result<()> {
+    let Client { adhoc, control, .. } = client;
+    let next = view.replacement.as_ref().map(|it| &it.definition);
+
+    if let Some(next) = next {
+        let built = control.wait(adhoc.materialized.wait(next, Goal::Built))?;
+        let ending = if built.is_ok() {
+            Ending::Swap
+        } else {
+            Ending::Cancel
+        };
+        control.wait(view_swaps::end(
+            &adhoc.engine,
+            &adhoc.commands,
+            next,
+            ending,
+        ))??;
+        built?;
+    }
+
+    let Some(definition) = next.or(view.definition.as_ref()) else {
+        return Ok(());
+    };
+    control.wait(adhoc.materialized.wait(definition, Goal::Published))??;
+    // A view that resumes has published before, and must still catch up.
+    control.wait(adhoc.materialized.flush(definition))?
+}

@@ -1,0 +1,258 @@
+//! Creates schemas, views and indexes.
+use super::{Editor, require_column, require_kind, unsupported};
+use crate::{
+    engine::{
+        object_changes::duplicate,
+        objects::{Index, Notes, View, ViewQuery, ksql_name},
+    },
+    topology::random_seed,
+};
+use postgres_wire::{PUBLIC, codes, is_built_in_schema};
+use query::{
+    Error, Result, SqlState,
+    definition::{CreateIndex, CreateView, Existing, Kind, Name},
+};
+use std::sync::Arc;
+use web::Operation;
+
+impl Editor<'_> {
+    pub(super) fn create_schema(
+        &mut self,
+        name: &str,
+        owner: Option<&str>,
+        existing: Existing,
+    ) -> Result<String> {
+        if is_built_in_schema(name) || self.objects.has_schema(name) {
+            if existing == Existing::Keep {
+                return Ok(format!("The schema {name} exists already."));
+            }
+            return Err(Error::new(
+                codes::DUPLICATE_SCHEMA,
+                format!("schema \"{name}\" already exists"),
+            ));
+        }
+
+        // Names in ksqlDB's dialect and the names of topics begin with it.
+        let is_plain = name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+        let is_similar = self
+            .objects
+            .schemas
+            .keys()
+            .any(|it| it.eq_ignore_ascii_case(name));
+        if !is_plain || is_similar || name.starts_with("pg_") {
+            let error = Error::new(
+                codes::INVALID_NAME,
+                format!("unacceptable schema name \"{name}\""),
+            );
+            return Err(error.with_hint(
+                "Use letters, digits, _ and -. It cannot begin with pg_, or differ from another \
+                 only in case.",
+            ));
+        }
+        if !self.roles.is_administrator() {
+            self.scope
+                .execution
+                .require(vec![Operation::Create.on_topic(format!("{name}-"))])?;
+        }
+
+        let mut schema = self.roles.new_privileges();
+        if let Some(role) = owner {
+            schema.owner = self.new_owner(role)?;
+        }
+        self.objects
+            .schemas
+            .insert(name.to_owned(), Arc::new(schema));
+        Ok(format!("Created the schema {name}."))
+    }
+
+    pub(super) fn create_view(&mut self, create: &CreateView) -> Result<String> {
+        let schema = self.schema_for(&create.name);
+        let name = &create.name.name;
+        let old = self.objects.view(&schema, name).map(|it| View::clone(it));
+        let is_taken = old.is_some() || self.scope.engine().is_declared(&ksql_name(&schema, name));
+
+        let (view, verb) = match (create.existing, old) {
+            (Existing::Keep, _) if is_taken => {
+                return Ok(format!("{} exists already.", create.name));
+            }
+            (Existing::Replace, Some(old)) => (self.replace(old, create)?, "Replaced"),
+            _ if is_taken => return Err(duplicate(name)),
+            _ => {
+                self.claim(&schema, name)?;
+                (self.new_view(create)?, "Created")
+            }
+        };
+        self.objects.put(view.clone());
+
+        // The plan is made at COMMIT, but a mistake belongs to this statement.
+        let changed = self.scope.with(&self.objects)?;
+        if view.is_plain() {
+            let read = changed
+                .context
+                .prepare(&format!("TABLE {}", view.full_name()), &[]);
+            read.map_err(|error| postgres_wire::without_offset(&error))?;
+        } else {
+            changed.compile(&view)?;
+        }
+        Ok(format!(
+            "{verb} the {} {}.",
+            view.kind.noun(),
+            view.full_name()
+        ))
+    }
+
+    /// Returns a view that is not in the catalog yet.
+    pub(crate) fn new_view(&self, create: &CreateView) -> Result<View> {
+        Ok(View {
+            id: random_seed(),
+            schema: self.schema_for(&create.name),
+            name: create.name.name.clone(),
+            kind: create.kind,
+            privileges: self.roles.new_privileges(),
+            query: self.query_of(create)?,
+            is_in_both_dialects: false,
+            definition: None,
+            replacement: None,
+            notes: Notes::default(),
+        })
+    }
+
+    fn schema_for(&self, name: &Name) -> String {
+        let mut path = self.scope.client.state.search_path().into_iter();
+        name.schema
+            .clone()
+            .or_else(|| path.find(|it| self.objects.has_schema(it)))
+            .unwrap_or_else(|| PUBLIC.to_owned())
+    }
+
+    fn query_of(&self, create: &CreateView) -> Result<ViewQuery> {
+        // Every granted view is a security barrier.
+        if create.kind == Kind::View
+            && let Some((name, _)) = create
+                .options
+                .iter()
+                .find(|(name, _)| name != "security_barrier")
+        {
+            return Err(Error::new(
+                SqlState::INVALID_PARAMETER_VALUE,
+                format!("a plain view has no option {name}"),
+            ));
+        }
+        self.scope.execution.resolve_query(
+            &self.scope.context,
+            create,
+            self.scope.client.state.zone_name(),
+        )
+    }
+
+    fn replace(&mut self, mut view: View, create: &CreateView) -> Result<View> {
+        self.require_manager(&view)?;
+        require_kind(&view, create.kind)?;
+        let query = self.query_of(create)?;
+
+        let readers = self.objects.dependents(view.target(), |_| true);
+        let is_read = |other: &View| query.inputs.iter().any(|it| it.target == other.target());
+        if is_read(&view) || readers.iter().any(|it| is_read(it)) {
+            return Err(Error::new(
+                SqlState::INVALID_RECURSION,
+                format!("the view {} would read itself", view.full_name()),
+            ));
+        }
+        if view.is_plain() || !readers.is_empty() {
+            require_same_columns(&view, &query)?;
+        }
+
+        self.objects.leave_ksql(&mut view);
+        if view.is_plain() {
+            // The plans of materialized views have the old query in them, so COMMIT makes new ones.
+            for reader in self.objects.dependents(view.target(), View::is_plain) {
+                let query = reader
+                    .replacement
+                    .as_ref()
+                    .map_or(&reader.query, |it| &it.query)
+                    .clone();
+                self.objects.put(View {
+                    query,
+                    definition: None,
+                    replacement: None,
+                    ..View::clone(&reader)
+                });
+            }
+        }
+
+        view.notes.indexes.retain(|_, index| {
+            index
+                .columns
+                .iter()
+                .all(|name| query.columns.iter().any(|it| it.name == *name))
+        });
+        Ok(View {
+            query,
+            definition: None,
+            replacement: None,
+            ..view
+        })
+    }
+
+    pub(super) fn create_index(&mut self, create: &CreateIndex) -> Result<String> {
+        let mut view = self.scope.visible(&create.relation)?;
+        self.require_manager(&view)?;
+        if view.is_plain() {
+            return Err(unsupported(format!(
+                "cannot create an index on the plain view {}",
+                view.name
+            )));
+        }
+        create
+            .columns
+            .iter()
+            .try_for_each(|name| require_column(&view, name))?;
+
+        let default = || format!("{}_{}_idx", view.name, create.columns.join("_"));
+        let name = Name {
+            schema: Some(view.schema.clone()),
+            name: create.name.clone().unwrap_or_else(default),
+        };
+        if self.view_with_index(&name).is_some() {
+            if create.existing == Existing::Keep || create.name.is_none() {
+                return Ok(format!("{name} exists already."));
+            }
+            return Err(duplicate(&name.name));
+        }
+
+        self.scope.client.warn(
+            "an index is only recorded: it makes no query faster, and enforces no uniqueness",
+        );
+        view.notes.indexes.insert(
+            name.name.clone(),
+            Index {
+                is_unique: create.is_unique,
+                columns: create.columns.clone(),
+            },
+        );
+        self.objects.put(view);
+        Ok(format!("Recorded the index {name}."))
+    }
+}
+
+fn require_same_columns(view: &View, query: &ViewQuery) -> Result<()> {
+    let mut new = query.columns.iter();
+    let Some(lost) = view
+        .query
+        .columns
+        .iter()
+        .find(|old| new.next() != Some(*old))
+    else {
+        return Ok(());
+    };
+
+    let message = format!(
+        "cannot drop, rename or change the type of column \"{}\" of {}",
+        lost.name,
+        view.full_name()
+    );
+    Err(Error::new(codes::INVALID_TABLE_DEFINITION, message)
+        .with_hint("Add columns at the end, or drop the view first."))
+}

@@ -1,0 +1,118 @@
+//! Drops schemas, views and indexes.
+use super::{Editor, require_kind, unsupported};
+use crate::{engine::objects::View, rights::roles::Roles};
+use postgres_wire::codes;
+use query::{
+    Error, Result,
+    definition::{Kind, Name},
+};
+use web::Operation;
+
+impl Editor<'_> {
+    /// Drops objects that exist.
+    pub(super) fn remove(&mut self, kind: Kind, names: &[&Name], cascades: bool) -> Result<String> {
+        if names.is_empty() {
+            return Ok(format!("There is no such {}.", kind.noun()));
+        }
+
+        let before = self.scope.objects();
+        let mut dependents = Vec::new();
+        for name in names {
+            match kind {
+                Kind::Index => self.remove_index(name)?,
+                Kind::Schema => {
+                    self.own_schema(&name.name)?;
+                    self.objects.schemas.remove(&name.name);
+                    for view in before.views.values().filter(|it| it.schema == name.name) {
+                        dependents.push(view.clone());
+                        dependents.extend(before.dependents(view.target(), |_| true));
+                    }
+                }
+                _ => {
+                    let Some(view) = self.scope.find(name)? else {
+                        continue;
+                    };
+                    self.require_remover(&view)?;
+                    require_kind(&view, kind)?;
+                    self.objects.views.remove(&view.id);
+                    dependents.extend(before.dependents(view.target(), |_| true));
+                }
+            }
+        }
+
+        let named = Vec::from_iter(names.iter().map(ToString::to_string)).join(", ");
+        for view in dependents {
+            if self.objects.views.remove(&view.id).is_none() {
+                continue;
+            }
+            let dependent = format!("{} {}", view.kind.noun(), view.full_name());
+            if !cascades {
+                let error = Error::new(
+                    codes::DEPENDENT_OBJECTS_STILL_EXIST,
+                    format!("cannot drop {named} because the {dependent} depends on it"),
+                );
+                return Err(error.with_hint("Add CASCADE to drop the dependent objects too."));
+            }
+            self.scope
+                .client
+                .warn(format!("drop cascades to {dependent}"));
+        }
+        Ok(format!("Dropped {named}."))
+    }
+
+    /// A view keeps its streams from being dropped. So whoever may delete one of their topics, which
+    /// would break the view anyway, may drop it.
+    fn require_remover(&self, view: &View) -> Result<()> {
+        let as_plain = View {
+            definition: None,
+            ..view.clone()
+        };
+        let rights = Roles::default()
+            .reads(self.scope.engine(), &as_plain)
+            .rights(Operation::Delete);
+        if self.scope.execution.has(&rights)?.contains(&true) {
+            return Ok(());
+        }
+        self.require_manager(view)
+    }
+
+    fn remove_index(&mut self, name: &Name) -> Result<()> {
+        if let Some(mut view) = self.view_with_index(name) {
+            self.require_manager(&view)?;
+            view.notes.indexes.remove(&name.name);
+            self.objects.put(view);
+        }
+        Ok(())
+    }
+
+    pub(super) fn delete_topic(&mut self, kind: Kind, names: &[&Name]) -> Result<()> {
+        let view = match (kind, names) {
+            (_, []) => return Ok(()),
+            (Kind::MaterializedView | Kind::Table, [name]) => self.scope.visible(name)?,
+            _ => {
+                return Err(unsupported(
+                    "DELETE TOPIC needs one materialized view or table",
+                ));
+            }
+        };
+        let Some(topic) = view.topic() else {
+            return Ok(());
+        };
+        self.scope
+            .execution
+            .require(vec![Operation::Delete.on_topic(topic)])?;
+
+        let mut sources = self.scope.engine().catalogue().sources();
+        if let Some(other) = sources.find(|it| it.topic == topic && it.name != view.ksql_name()) {
+            return Err(Error::new(
+                codes::DEPENDENT_OBJECTS_STILL_EXIST,
+                format!(
+                    "cannot delete the topic {topic}, because {} uses it",
+                    other.name
+                ),
+            ));
+        }
+        self.deleted_topic = Some(topic.to_owned());
+        Ok(())
+    }
+}

@@ -1,0 +1,204 @@
+//! SHOW, DESCRIBE and EXPLAIN for schemas and views. All cells are text.
+use super::{editor::Editor, scope::Scope};
+use crate::{
+    engine::{
+        definition::Definition,
+        objects::{Privileges, View},
+    },
+    materialized::status::ViewStatus,
+    rights::roles::role_of,
+};
+use postgres_wire::PUBLIC;
+use query::{
+    Error, Result, SqlState,
+    definition::{CreateView, Inspection},
+};
+use web::Operation;
+
+type Rows = Vec<Vec<String>>;
+
+/// Those of DESCRIBE are the same as for a stream, so that the text alone decides them.
+pub(crate) fn columns(inspection: &Inspection) -> Vec<&'static str> {
+    match inspection {
+        Inspection::Schemas => vec!["name", "owner", "grantees"],
+        Inspection::MaterializedViews => vec![
+            "name",
+            "state",
+            "topic",
+            "owner",
+            "delay_ms",
+            "state_bytes",
+            "error",
+        ],
+        Inspection::Columns(_) => vec!["name", "type", "role"],
+        Inspection::Details(_) => vec!["property", "value"],
+        Inspection::Plan(_) | Inspection::NewPlan(_) => vec!["QUERY PLAN"],
+    }
+}
+
+pub(super) fn rows(scope: &Scope<'_>, inspection: &Inspection) -> Result<Rows> {
+    let lines = match inspection {
+        Inspection::Schemas => return Ok(schemas(scope)),
+        Inspection::MaterializedViews => return materialized_views(scope),
+        Inspection::Columns(name) => return Ok(columns_of(&scope.visible(name)?)),
+        Inspection::Details(name) => return details(scope, &scope.visible(name)?),
+        Inspection::Plan(name) => plan(scope, &scope.visible(name)?)?,
+        Inspection::NewPlan(create) => new_plan(scope, create)?,
+    };
+    Ok(lines.into_iter().map(|line| vec![line]).collect())
+}
+
+fn schemas(scope: &Scope<'_>) -> Rows {
+    let mut rows = vec![vec![PUBLIC.to_owned(), String::new(), "PUBLIC".to_owned()]];
+    for (name, schema) in &scope.objects().schemas {
+        rows.push(vec![name.clone(), owner(schema), grantees(schema)]);
+    }
+    rows
+}
+
+fn materialized_views(scope: &Scope<'_>) -> Result<Rows> {
+    let mut rows = Vec::new();
+    for view in scope.materialized()? {
+        let Some(definition) = &view.definition else {
+            continue;
+        };
+        let status = status(scope, definition)?;
+        rows.push(vec![
+            view.full_name().to_string(),
+            status.state.to_owned(),
+            definition.topic.clone(),
+            owner(&view.privileges),
+            status.delay_ms.to_string(),
+            status.state_bytes.to_string(),
+            status.error.unwrap_or_default(),
+        ]);
+    }
+    rows.sort();
+    Ok(rows)
+}
+
+fn columns_of(view: &View) -> Rows {
+    let table = view.table();
+    let mut rows = Vec::new();
+    for (index, column) in table.columns.iter().enumerate() {
+        let role = if table.key.contains(&index) {
+            "KEY"
+        } else {
+            ""
+        };
+        rows.push(vec![
+            column.name.clone(),
+            column.kind.format(column.modifier),
+            role.to_owned(),
+        ]);
+    }
+    rows
+}
+
+fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
+    let mut properties = vec![
+        ("name", view.full_name().to_string()),
+        ("kind", view.kind.noun().to_owned()),
+        ("owner", owner(&view.privileges)),
+        ("grantees", grantees(&view.privileges)),
+        ("query", view.query.text.clone()),
+        ("time zone", view.query.zone.clone()),
+    ];
+    properties.extend(
+        columns_of(view)
+            .iter()
+            .map(|cells| ("column", cells.join(" "))),
+    );
+    properties.extend(
+        view.query
+            .options
+            .iter()
+            .map(|(name, value)| ("option", format!("{name} = {value}"))),
+    );
+
+    if let Some(definition) = &view.definition {
+        properties.push(("topic", definition.topic.clone()));
+        properties.push((
+            "history",
+            "Records that retention has deleted since it read them still count.".to_owned(),
+        ));
+        properties.extend(
+            status(scope, definition)?
+                .lines()
+                .into_iter()
+                .map(|line| ("status", line)),
+        );
+    }
+    if let Some(next) = &view.replacement {
+        properties.push(("next query", next.query.text.clone()));
+        properties.extend(
+            status(scope, &next.definition)?
+                .lines()
+                .into_iter()
+                .map(|line| ("next status", line)),
+        );
+    }
+    Ok(properties
+        .into_iter()
+        .map(|(name, value)| vec![name.to_owned(), value])
+        .collect())
+}
+
+fn plan(scope: &Scope<'_>, view: &View) -> Result<Vec<String>> {
+    let Some(definition) = &view.definition else {
+        let error = Error::new(
+            SqlState::WRONG_OBJECT_TYPE,
+            format!("{} is no committed materialized view", view.full_name()),
+        );
+        return Err(error.with_hint("Use EXPLAIN SELECT."));
+    };
+    Ok([
+        definition.plan.explain(),
+        status(scope, definition)?.lines(),
+    ]
+    .concat())
+}
+
+fn new_plan(scope: &Scope<'_>, create: &CreateView) -> Result<Vec<String>> {
+    let mut editor = Editor::new(scope)?;
+    let mut view = editor.new_view(create)?;
+    // Its own name may be taken.
+    view.name = view.id.to_string();
+    editor.objects.put(view.clone());
+
+    let (compiled, _) = scope.with(&editor.objects)?.compile(&view)?;
+    for warning in compiled.plan.warnings() {
+        scope.client.warn(warning);
+    }
+    Ok(compiled.plan.explain())
+}
+
+/// An error can quote a record, so only the readers of all sources see it.
+fn status(scope: &Scope<'_>, definition: &Definition) -> Result<ViewStatus> {
+    let client = scope.client;
+    let mut status = client
+        .control
+        .wait(client.adhoc.materialized.status(definition))?;
+
+    let rights = Vec::from_iter(
+        definition
+            .source_topics()
+            .into_iter()
+            .map(|it| Operation::Read.on_topic(it)),
+    );
+    if status.error.is_some() && scope.execution.has(&rights)?.contains(&false) {
+        status.error = Some("[hidden]".to_owned());
+    }
+    Ok(status)
+}
+
+fn owner(privileges: &Privileges) -> String {
+    privileges
+        .owner()
+        .map(|it| role_of(it.principal()))
+        .unwrap_or_default()
+}
+
+fn grantees(privileges: &Privileges) -> String {
+    Vec::from_iter(privileges.grantees.iter().map(|it| role_of(it))).join(", ")
+}

@@ -1,0 +1,132 @@
+//! Runs the statements about schemas and views of one session, and keeps its uncommitted edits.
+mod dialects;
+
+use super::{commit::commit, editor::Editor, inspection, routing::ViewRequest, scope::Client};
+use crate::{
+    adhoc::control::error_of,
+    commands::executor::Executor,
+    engine::{Response, object_changes::Edit},
+};
+use query::{
+    Error, Result, SqlState,
+    definition::{Change, Name, Statement},
+};
+
+/// The limits of one transaction. Its command must fit into one record anyway.
+const MAX_STATEMENTS: usize = 500;
+const MAX_TEXT_BYTES: usize = 1 << 20;
+
+pub(crate) struct ViewSession<'a> {
+    pub client: Client,
+    pub executor: &'a Executor,
+    pub edits: &'a mut Vec<Edit>,
+}
+
+impl ViewSession<'_> {
+    /// Returns `None` if the statement is ksqlDB's after all.
+    pub(crate) fn run(&mut self, request: &ViewRequest) -> Result<Option<Response>> {
+        let response = match &request.statement {
+            Statement::Change(change) => match (&**change, &request.in_ksql) {
+                (Change::CreateView(create), Some(parsed)) => {
+                    return self.create_in_either(request, create, parsed);
+                }
+                _ => self.change(&request.text, change)?,
+            },
+            Statement::Inspect(asked) => Response::Rows {
+                columns: inspection::columns(asked),
+                rows: inspection::rows(&self.client.scope(self.edits)?, asked)?,
+            },
+            Statement::Flush(name) => self.flush(name.as_ref())?,
+            Statement::Subscribe { .. } => {
+                return Err(Error::new(
+                    SqlState::FEATURE_NOT_SUPPORTED,
+                    "SUBSCRIBE returns rows; send it to /query-stream",
+                ));
+            }
+        };
+        Ok(Some(response))
+    }
+
+    /// Lets all edits take effect together. They are gone also if that fails.
+    pub(crate) fn commit(&mut self) -> Result<()> {
+        if self.edits.is_empty() {
+            return Ok(());
+        }
+        commit(&self.client, std::mem::take(self.edits))
+    }
+
+    fn change(&mut self, text: &str, change: &Change) -> Result<Response> {
+        let bytes: usize = self.edits.iter().map(|it| it.statement.len()).sum();
+        if self.edits.len() >= MAX_STATEMENTS || bytes + text.len() > MAX_TEXT_BYTES {
+            let message = format!(
+                "a transaction can have {MAX_STATEMENTS} such statements, with {MAX_TEXT_BYTES} bytes"
+            );
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+
+        let scope = self.client.scope(self.edits)?;
+        let mut editor = Editor::new(&scope)?;
+        let message = editor.apply(change)?;
+        let edit = editor.finish(text)?;
+
+        if self.edits.is_empty() {
+            self.check_servers()?;
+        }
+        if edit.deleted_topic.is_some() && self.edits.iter().any(|it| it.deleted_topic.is_some()) {
+            return Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                "a transaction can delete only one topic",
+            ));
+        }
+        self.edits.push(edit);
+        Ok(Response::Done(message))
+    }
+
+    /// Fails unless all servers can apply a command about schemas and views.
+    fn check_servers(&self) -> Result<()> {
+        let Client {
+            adhoc,
+            access,
+            control,
+            ..
+        } = &self.client;
+        if adhoc.commands.topic().is_none() {
+            return Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                "this server runs a file of statements, and takes no others",
+            ));
+        }
+        control
+            .wait(self.executor.writer.features.require_views(access))?
+            .map_err(|failure| error_of(access, &failure))
+    }
+
+    fn flush(&self, name: Option<&Name>) -> Result<Response> {
+        let scope = self.client.scope(self.edits)?;
+        let mut views = match name {
+            Some(name) => vec![scope.visible(name)?],
+            None => scope.materialized()?,
+        };
+
+        // A plain view stands for the materialized views that it reads.
+        let mut next = 0;
+        while let Some(view) = views.get(next).cloned() {
+            next += 1;
+            if let Some(definition) = &view.definition {
+                self.client
+                    .control
+                    .wait(self.client.adhoc.materialized.flush(definition))??;
+                continue;
+            }
+            for input in view
+                .inputs()
+                .filter_map(|it| scope.objects().by_target(&it.target))
+            {
+                if views.iter().all(|known| known.id != input.id) {
+                    views.push((**input).clone());
+                }
+            }
+        }
+        Ok(Response::Done("Up to date.".to_owned()))
+    }
+}

@@ -1,0 +1,152 @@
+//! Chooses the dialect of a `CREATE VIEW` that both can parse.
+//!
+//! What ksqlDB's dialect accepts must keep working. With `auto`, such a view stays ksqlDB's. On the
+//! PostgreSQL port it gets both dialects: ksqlDB's statements expand its text, and PostgreSQL's
+//! queries read it by PostgreSQL's rules. Like any statement of ksqlDB's, that acts at once.
+use super::ViewSession;
+use crate::{
+    adhoc::{control::error_of, tables::columns_of},
+    engine::{Engine, Outcome, Response, Session, Topics, objects::View},
+    entrance::views::{
+        commit::commit,
+        editor::Editor,
+        routing::{ViewRequest, needs_postgres},
+    },
+    request::dialect::Dialect,
+    text::{ParsedStatement, ViewStatement},
+};
+use query::{
+    Column, Error, Result, SqlState, Type,
+    definition::{Change, CreateView},
+};
+
+impl ViewSession<'_> {
+    /// Returns `None` if the view is ksqlDB's alone, or if that dialect explains its mistake better.
+    pub(super) fn create_in_either(
+        &mut self,
+        request: &ViewRequest,
+        create: &CreateView,
+        parsed: &ParsedStatement,
+    ) -> Result<Option<Response>> {
+        let engine = self.client.adhoc.engine.current();
+        let mut session = Session::clone(&self.client.session);
+        let principal = self.client.access.caller.principal();
+        let in_postgres = Change::CreateView(create.clone());
+        if !self.edits.is_empty()
+            || needs_postgres(&engine, &create.query, &session, principal.as_deref())
+        {
+            return self.change(&request.text, &in_postgres).map(Some);
+        }
+
+        match engine.prepare(parsed, &mut session, &Topics::new(), 0) {
+            Ok(Outcome::Write(_)) if request.dialect.is_none() => {
+                match self.postgres_reading(&engine, create, parsed) {
+                    Ok(view) => self.create_in_both(view, parsed).map(Some),
+                    Err(reason) => {
+                        if reason.code() == SqlState::QUERY_CANCELED {
+                            return Err(reason);
+                        }
+                        self.client.warn(format!("the view has ksqlDB's dialect. To get PostgreSQL's, name it public.{}. There, {reason}", create.name));
+                        Ok(None)
+                    }
+                }
+            }
+            Ok(_) => Ok(None),
+            Err(_) => match self.change(&request.text, &in_postgres) {
+                Err(error)
+                    if matches!(
+                        error.code(),
+                        SqlState::SYNTAX_ERROR | SqlState::UNDEFINED_TABLE
+                    ) =>
+                {
+                    Ok(None)
+                }
+                Ok(response) if request.dialect == Some(Dialect::Auto) => {
+                    self.client.warn(
+                        "the view has PostgreSQL's dialect, because ksqlDB's refuses its query",
+                    );
+                    Ok(Some(response))
+                }
+                outcome => outcome.map(Some),
+            },
+        }
+    }
+
+    /// Returns the view in PostgreSQL's dialect, if its readers get the same names and types.
+    fn postgres_reading(
+        &self,
+        engine: &Engine,
+        create: &CreateView,
+        parsed: &ParsedStatement,
+    ) -> Result<View> {
+        let differs = |what: &str| Error::new(SqlState::DATATYPE_MISMATCH, what);
+        let scope = self.client.scope(&[])?;
+        let mut view = Editor::new(&scope)?.new_view(create)?;
+        let query = match parsed.statement.as_view() {
+            Some(ViewStatement::Create { name, query, .. }) if name == view.ksql_name() => query,
+            _ => return Err(differs("its quoted name has another meaning")),
+        };
+
+        // A view that no pull query can read has no readers on this port so far.
+        if let Ok(query) = engine.catalogue().without_views(&query)
+            && let Ok(selection) = engine.select_without_key(&query, &Session::default())
+        {
+            let (old, new) = (columns_of(&selection.schema), view.table().columns);
+            if old.len() != new.len() || !old.iter().zip(&new).all(|(old, new)| is_alike(old, new))
+            {
+                return Err(differs("its columns have other names or types"));
+            }
+        }
+
+        self.check_servers()?;
+        if let Some(old) = engine.objects().view(&view.schema, &view.name)
+            && scope.execution.roles()?.owns(&old.privileges)
+        {
+            view = View {
+                query: view.query,
+                ..View::clone(old)
+            };
+        }
+        Ok(View {
+            is_in_both_dialects: true,
+            ..view
+        })
+    }
+
+    fn create_in_both(&self, view: View, parsed: &ParsedStatement) -> Result<Response> {
+        let client = &self.client;
+        // The text has the values of all variables already.
+        let mut session = Session {
+            properties: client.session.properties.clone(),
+            ..Session::default()
+        };
+
+        let responses = client.control.wait(self.executor.run_pieces(
+            &client.access,
+            &[parsed.text.as_str()],
+            &mut session,
+        ))?;
+        for response in responses.map_err(|error| error_of(&client.access, &error.failure))? {
+            for warning in response.warning_messages() {
+                client.warn(warning);
+            }
+        }
+
+        let scope = client.scope(&[])?;
+        let mut editor = Editor::new(&scope)?;
+        editor.objects.put(view);
+        commit(client, vec![editor.finish("")?])?;
+        Ok(Response::Done("View created".to_owned()))
+    }
+}
+
+/// Whether a column keeps its name, and its type unless that is a number which gets wider.
+fn is_alike(old: &Column, new: &Column) -> bool {
+    let is_wider = matches!(
+        (old.kind, new.kind),
+        (Type::Int4, Type::Int8)
+            | (Type::Int4 | Type::Int8 | Type::Float8, Type::Numeric)
+            | (Type::Int4 | Type::Int8, Type::Float8)
+    );
+    old.name == new.name && (old.kind == new.kind || is_wider)
+}

@@ -1,0 +1,120 @@
+//! Describes and runs the statements about schemas and views, and hands all others to the engine.
+use super::{results, statements::EngineCall};
+use crate::{
+    engine::{Engine, Response, object_changes::Edit},
+    entrance::views::{
+        inspection,
+        routing::{Router, ViewRequest},
+        scope::Client,
+        session::ViewSession,
+    },
+};
+use postgres_wire::{Description, Rows, SessionState};
+use query::{
+    Column, Result, Type,
+    definition::{Name, Statement},
+};
+use std::sync::Arc;
+
+/// One statement that is no query of PostgreSQL's dialect.
+pub(super) struct StatementCall<'a> {
+    pub ksql: EngineCall<'a>,
+    pub state: Arc<SessionState>,
+    pub edits: &'a mut Vec<Edit>,
+}
+
+impl StatementCall<'_> {
+    pub(super) fn describe(&self, text: &str) -> Result<Description> {
+        let Some(request) = self.route(text)? else {
+            return self.ksql.describe(text);
+        };
+        let names = match &request.statement {
+            Statement::Subscribe { view, has_snapshot } => {
+                let (query, _) = self
+                    .router(&*self.engine()?)
+                    .subscription(view, *has_snapshot)?;
+                return self.ksql.describe(&query);
+            }
+            Statement::Inspect(asked) => Some(inspection::columns(asked)),
+            Statement::Change(_) | Statement::Flush(_) => None,
+        };
+
+        Ok(Description {
+            columns: names.map(|all| {
+                all.iter()
+                    .map(|name| Column::new(name, Type::Text))
+                    .collect()
+            }),
+            is_write: matches!(request.statement, Statement::Change(_)),
+        })
+    }
+
+    pub(super) fn run(&mut self, text: &str) -> Result<Rows> {
+        let Some(request) = self.route(text)? else {
+            return self.ksql.run(text);
+        };
+        if let Statement::Subscribe { view, has_snapshot } = &request.statement {
+            return self.subscribe(view, *has_snapshot);
+        }
+
+        let rows = match self.views().run(&request)? {
+            None => return self.ksql.run(text),
+            Some(Response::Rows { rows, .. }) => rows,
+            Some(_) => Vec::new(),
+        };
+        Ok(Rows::Complete(
+            rows.iter()
+                .map(|row| row.iter().map(|cell| results::text(cell)).collect())
+                .collect(),
+        ))
+    }
+
+    pub(super) fn views(&mut self) -> ViewSession<'_> {
+        let server = &self.ksql.server;
+        let client = Client {
+            adhoc: Arc::clone(&server.components.adhoc),
+            access: server.access.clone(),
+            session: Arc::clone(self.ksql.session),
+            control: Arc::clone(self.ksql.control),
+            state: Arc::clone(&self.state),
+        };
+        ViewSession {
+            client,
+            executor: &server.components.entrance.executor,
+            edits: self.edits,
+        }
+    }
+
+    fn subscribe(&mut self, view: &Name, has_snapshot: bool) -> Result<Rows> {
+        let (query, session) = self
+            .router(&*self.engine()?)
+            .subscription(view, has_snapshot)?;
+        let mut call = EngineCall {
+            server: self.ksql.server.clone(),
+            control: self.ksql.control,
+            session: &mut Arc::new(session),
+            notices: self.ksql.notices,
+        };
+        call.run(&query)
+    }
+
+    fn route(&self, text: &str) -> Result<Option<ViewRequest>> {
+        self.router(&*self.engine()?).route(text)
+    }
+
+    fn engine(&self) -> Result<Arc<Engine>> {
+        let server = &self.ksql.server;
+        self.ksql
+            .wait(Box::pin(server.components.commands.ready()))?;
+        server.components.engine.current().with_edits(self.edits)
+    }
+
+    fn router<'e>(&'e self, engine: &'e Engine) -> Router<'e> {
+        Router {
+            engine,
+            session: self.ksql.session,
+            search_path: self.state.search_path(),
+            dialect: None,
+        }
+    }
+}
