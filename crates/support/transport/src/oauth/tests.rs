@@ -1,4 +1,5 @@
 use super::{cache::RefreshSchedule, *};
+use crate::settings::ENDPOINT_URL;
 use crate::{Sasl, sasl::TokenProvider, settings};
 use base64::{
     Engine as _,
