@@ -12,11 +12,14 @@ mod groups;
 mod log;
 mod nameable;
 mod old_names;
+mod parallel;
 mod producers;
 mod rebalances;
 mod replay;
 mod stats;
 mod timeouts;
+#[cfg(feature = "prost")]
+mod typed;
 
 use client::{Cluster, Config};
 use std::time::Duration;

@@ -486,3 +486,32 @@ async fn slow_calls_of_one_partition_make_no_record_late_behind_a_repartition() 
     application.stop().await.unwrap();
     assert_eq!(crate::table(&records).len(), RECORDS as usize);
 }
+
+#[tokio::test]
+async fn a_call_that_always_times_out_goes_to_the_policy_after_its_attempts() {
+    let short = Duration::from_millis(1);
+    let concurrency = Concurrency::of(4)
+        .timeout(short)
+        .backoff(short, short)
+        .max_attempts(3);
+    let topology = through(|stream| {
+        stream.map_values_async(concurrency, |_, value| async move {
+            if value == "endless" {
+                std::future::pending::<()>().await;
+            }
+            Text::Ok(value)
+        })
+    });
+    let mut rig = Rig::with(
+        &topology,
+        true,
+        ErrorPolicy::always(Decision::DeadLetter("dead".into())),
+    );
+    for value in ["endless", "last"] {
+        rig.offer("in", "k", Some(value), 0);
+    }
+
+    rig.finish();
+    assert_eq!(rig.values("dead"), ["endless"]);
+    assert_eq!(rig.values("out"), ["last"]);
+}

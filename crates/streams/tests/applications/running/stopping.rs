@@ -3,7 +3,9 @@
 use super::{copy, count, keys, metric, place, send_at, settings, start};
 use crate::{LIMIT, last, table, wait_for};
 use mainstem_streams::{
-    Application, BoxError, Concurrency, Config, Health, State, prelude::*, serde::Str,
+    Application, BoxError, Concurrency, Config, Health, State,
+    prelude::*,
+    serde::{Str, Unavailable},
     shutdown_signal,
 };
 use std::{
@@ -215,4 +217,46 @@ async fn runs_until_a_signal() {
         .await
         .unwrap();
     application.run_until(signal).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn neither_rare_outages_nor_a_slow_call_at_the_stop_repeat_finished_calls() {
+    let place = place(1).await;
+    place.send("in", keys(300)).await;
+    let attempts = Arc::new(AtomicUsize::new(0));
+    let successes = Arc::new(AtomicUsize::new(0));
+
+    // The first instance hangs at its call number 201.
+    for limit in [200, 300] {
+        let counters = (Arc::clone(&attempts), Arc::clone(&successes));
+        let call = move |_, value: String| {
+            let (attempts, successes) = counters.clone();
+            async move {
+                if successes.load(Ordering::Relaxed) == limit {
+                    std::future::pending::<()>().await;
+                }
+                if attempts.fetch_add(1, Ordering::Relaxed) % 50 == 7 {
+                    anyhow::bail!(Unavailable::new("away"));
+                }
+                successes.fetch_add(1, Ordering::Relaxed);
+                Ok(value)
+            }
+        };
+        let builder = StreamsBuilder::new();
+        builder
+            .stream("in", Consumed::with(Str, Str))
+            .map_values_async(Concurrency::of(1), call)
+            .to("out", Produced::with(Str, Str));
+
+        let config = Config {
+            commit_interval: NEVER,
+            ..place.config("app")
+        };
+        let application = start(&builder.build().unwrap(), config, &[]).await;
+        place
+            .read_until("out", |records| records.len() >= limit)
+            .await;
+        application.stop().await.unwrap();
+    }
+    assert_eq!(place.read("out").await, place.read("in").await);
 }
