@@ -205,6 +205,28 @@ class Cases(unittest.TestCase):
         self.capture("partial", self.database.debezium("partial") | settings)
         self.worker.wait_for_status("partial", "only the changed fields")
 
+    def test_a_copy_goes_on_where_it_has_stopped(self) -> None:
+        """A document that is too large stops the task between ids of different types."""
+        for name, source in [("resume", self.database.source), ("again", self.database.debezium)]:
+            ids = [*range(50), *(f"{it:02}" for it in range(50)), bson.ObjectId()]
+            self.client[name].a.insert_one({})
+            collection = self.client[name].c
+            collection.insert_many({"_id": it} for it in reversed(ids))
+            collection.update_one({"_id": 40}, {"$set": {"text": "x" * 2_000_000}})
+            batches = {"poll.max.batch.size" if name == "resume" else "max.batch.size": 5}
+            self.create(name, source(name) | batches | {"topic.prefix": "p"})
+            self.worker.wait_for_status(name, "max.request.size")
+            self.worker.stop(name)
+
+            collection.delete_one({"_id": 40})
+            self.worker.request("PUT", f"/connectors/{name}/resume")
+
+            def keys(name: str = name) -> list[bytes]:
+                return [it.key() for it in self.broker.read(f"p.{name}.c", 100)]
+
+            until("all documents", lambda keys=keys: len(set(keys())) == len(ids))
+            self.assertEqual((keys().count(keys()[0]), self.broker.count(f"p.{name}.a")), (1, 1))
+
     def test_a_replaced_collection_is_a_warning(self) -> None:
         self.capture("out", self.database.debezium("out") | {"collection.include.list": "out.c"})
         self.client.out.staging.insert_one({"_id": 1})

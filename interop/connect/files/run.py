@@ -16,6 +16,7 @@ import faults
 import formats
 import tables
 import warehouse
+import worker_limits
 from servers import Folder, Worker, mini_dfs, seaweedfs
 
 from suitekit.checks import run_check
@@ -76,6 +77,7 @@ def main(is_long: bool, folder: Path) -> None:
             check(faults.the_blocks_of_an_open_file_tear_no_row, worker, stores[0])
             check(faults.many_open_parquet_files, folder, local)
             check(faults.many_files, folder, local)
+            check(worker_limits.a_dense_response_stays_within_the_memory, folder)
             if s3:
                 check(faults.an_outage_of_s3, worker, s3)
                 check(faults.a_silent_s3_shows_in_the_status, worker, s3)

@@ -1,5 +1,9 @@
 """Changes of a PostgreSQL table for which its events lack rows or values."""
 
+import os
+import re
+import subprocess
+
 import psycopg
 from capture import postgres, source
 from readers import rows
@@ -49,6 +53,15 @@ def accept_loss(stage: Stage, table: str, words: str) -> None:
             http("POST", f"{stage.worker.url}/connectors/{table}/accept-loss")[0] in range(200, 300)
         ),
     )
+
+
+def follow_advice(stage: Stage, table: str) -> None:
+    def advice() -> re.Match[str] | None:
+        return re.search("`mainstem (connect snapshot .*?)`", str(stage.worker.tasks(table)))
+
+    until("advice", advice)
+    words = advice()[1].split()
+    subprocess.check_output([os.environ["MAINSTEM_BINARY"], *words, "--url", stage.worker.url])
 
 
 def changes_without_rows_are_applied_or_stop_the_task(stage: Stage) -> None:
@@ -104,6 +117,10 @@ def changes_without_rows_are_applied_or_stop_the_task(stage: Stage) -> None:
             if loss:
                 accept_loss(stage, table, loss)
             await_copy(stage, database, table)
+        database.execute("ALTER TABLE spread ADD active bool NOT NULL DEFAULT true")
+        database.execute("UPDATE spread SET m = 0 WHERE id = 1")
+        follow_advice(stage, "spread")
+        await_copy(stage, database, "spread")
         database.execute("TRUNCATE spread")
         accept_loss(stage, "spread", "was truncated")
         for name in ["db", *TABLES]:

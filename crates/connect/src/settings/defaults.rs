@@ -108,3 +108,23 @@ pub(crate) fn doubts(
         .map(warning)
         .collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_default_stays_unless_the_setting_is_given() {
+        let pairs = [
+            ("connector.class", "HttpSourceConnector"),
+            ("value.converter", "AvroConverter"),
+        ];
+        let mut settings =
+            Settings::from(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        assert_eq!(kept(UNKNOWN, &settings)["mainstem.value.type"], "struct");
+        assert!(kept(CURRENT, &settings).is_empty());
+
+        settings.insert("mainstem.value.type".to_owned(), "auto".to_owned());
+        assert!(kept(UNKNOWN, &settings).is_empty());
+    }
+}

@@ -4,7 +4,8 @@ use connect::{
     config_def::Settings,
     conformance::{
         Disruption, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink,
-        check_sink_disruption, check_source, check_source_disruption,
+        check_sink_as_guest, check_sink_disruption, check_source, check_source_as_guest,
+        check_source_disruption,
     },
     record::{Record, SinkRecord},
 };
@@ -183,4 +184,11 @@ async fn the_check_finds_a_silent_gap_of_a_sink() {
         Moment::Stopped,
     )
     .await;
+}
+
+#[tokio::test]
+async fn the_connectors_for_one_file_are_good_guests() {
+    check_source_as_guest(&file::source(), &mut Lines::new()).await;
+    let empty = async |lines: &mut Lines| fs::write(lines.path(), "").unwrap();
+    check_sink_as_guest(&file::sink(), &mut Lines::new(), empty).await;
 }

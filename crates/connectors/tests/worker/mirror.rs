@@ -3,7 +3,10 @@
 use client::{Admin, Cluster};
 use connect_api::{
     config_def::Settings,
-    conformance::{Disruption, Moment, Outcome, SourceSystem, System, check_source_disruption},
+    conformance::{
+        Disruption, Moment, Outcome, SourceSystem, System, check_source_as_guest,
+        check_source_disruption,
+    },
     record::Record,
 };
 use schema::data::Value;
@@ -148,4 +151,14 @@ fn no_change_of_the_source_goes_unnoticed() {
             scope.spawn(move || check(Disruption::OtherCluster, moment, "another cluster"));
         }
     });
+}
+
+#[test]
+fn the_mirror_is_a_good_guest() {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let ([plugin, ..], mut clusters) = (connectors::mirror::plugins(), Clusters::new());
+    runtime.block_on(check_source_as_guest(&plugin, &mut clusters));
 }

@@ -3,8 +3,8 @@
 use connect_api::{
     config_def::Settings,
     conformance::{
-        Disruption, Moment, Outcome, Relay, SinkSystem, SourceSystem, System,
-        check_sink_disruption, check_source_disruption,
+        Disruption, Moment, Outcome, Relay, SinkSystem, SourceSystem, System, check_sink_as_guest,
+        check_sink_disruption, check_source_as_guest, check_source_disruption,
     },
     plugin::ConnectorPlugin,
     record::Record,
@@ -197,4 +197,14 @@ async fn the_sink_skips_nothing() {
             assert!(is_right, "{disruption:?} while {moment:?}: {outcome:?}");
         }
     }
+}
+
+#[tokio::test]
+#[ignore = "needs MongoDB; run by cargo xtask interop mongodb-faults"]
+async fn all_three_are_good_guests() {
+    for plugin in [mongodb::source(), mongodb::debezium_source()] {
+        check_source_as_guest(&plugin, &mut ReplicaSet::start().await).await;
+    }
+    let empty = async |set: &mut ReplicaSet| set.disrupt(Disruption::Recreate).await;
+    check_sink_as_guest(&mongodb::sink(), &mut ReplicaSet::start().await, empty).await;
 }

@@ -5,8 +5,8 @@ use super::{Pairs, plugin, settings, sink, source};
 use connect_api::{
     config_def::Settings,
     conformance::{
-        Disruption, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink_disruption,
-        check_source_disruption,
+        Disruption, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink_as_guest,
+        check_sink_disruption, check_source_as_guest, check_source_disruption,
     },
     record::Record,
 };
@@ -133,4 +133,15 @@ async fn a_sink_takes_no_offset_of_another_topic() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn source_and_sink_are_good_guests() {
+    check_source_as_guest(&plugin("FsSource"), &mut Folder::new(&[source::FS])).await;
+
+    let mut folder = Folder::new(&[sink::SINK, &[("flush.size", "5")]]);
+    let empty = async |folder: &mut Folder| {
+        fs::remove_dir_all(folder.live.path().join("topics")).unwrap();
+    };
+    check_sink_as_guest(&plugin("HdfsSink"), &mut folder, empty).await;
 }

@@ -11,8 +11,8 @@ use connect::{
     conformance::{
         Disruption::{self, OtherCluster, Recreate, RecreateTopic, Restore, Silence},
         Moment::{self, Running, Stopped},
-        Outcome, Relay, SinkSystem, SourceSystem, System, check_sink_disruption,
-        check_source_disruption,
+        Outcome, Relay, SinkSystem, SourceSystem, System, check_sink_as_guest,
+        check_sink_disruption, check_source_as_guest, check_source_disruption,
     },
     record::Record,
 };
@@ -241,6 +241,39 @@ async fn another_history_is_noticed(which: Which) {
     .await;
 }
 on_each_server!(another_history_is_noticed);
+
+async fn each_connector_is_a_good_guest(which: Which) {
+    let start = async |connector| {
+        let database = database(which).await;
+        let system = Numbers {
+            connector,
+            which,
+            relay: relay(&database).await,
+            database,
+        };
+        system.create_table().await;
+        system
+    };
+
+    let mut captured = start(Connector::Capture).await;
+    check_source_as_guest(plugin(&captured.settings()), &mut captured).await;
+    check_source_as_guest(
+        &runner::source_plugin(),
+        &mut start(Connector::Source).await,
+    )
+    .await;
+
+    let truncate = async |system: &mut Numbers| {
+        system.database.run("TRUNCATE numbers").await;
+    };
+    check_sink_as_guest(
+        &runner::sink_plugin(),
+        &mut start(Connector::Sink).await,
+        truncate,
+    )
+    .await;
+}
+on_each_server!(each_connector_is_a_good_guest);
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PostgreSQL and MariaDB; run by cargo xtask interop databases"]

@@ -10,7 +10,7 @@ use connect::{
     config_def::Settings,
     conformance::{
         Disruption::{self, OtherCluster, Recreate, RecreateTopic, Restore, Silence},
-        Moment, Outcome, Relay, SinkSystem, System, check_sink_disruption,
+        Moment, Outcome, Relay, SinkSystem, System, check_sink_as_guest, check_sink_disruption,
     },
     loss::CommittedPosition,
     record::Record,
@@ -115,6 +115,9 @@ pub(super) async fn check<S: SinkSystem>(
         .into_iter()
         .flat_map(|it| [(it, Moment::Running), (it, Moment::Stopped)]);
     join_all(cases.map(&case)).await;
+
+    let empty = async |system: &mut S| system.disrupt(Recreate).await;
+    Box::pin(check_sink_as_guest(&plugin, &mut start().await, empty)).await;
 }
 
 /// An index with external versions.
@@ -235,6 +238,18 @@ async fn each_sink_writes_all_new_records_or_stops() {
         check(firebase::realtime_sink(), tree, &[Silence]),
         check(snowflake::sink(), table, &[Restore, Silence, OtherCluster]),
     );
+
+    // `TRUNCATE` leaves the channels with their offsets.
+    let truncate = async |service: &mut Service<snowflake_server::Snowflake>| {
+        service
+            .state
+            .lock()
+            .unwrap()
+            .tables
+            .values_mut()
+            .for_each(Vec::clear);
+    };
+    check_sink_as_guest(&snowflake::sink(), &mut table().await, truncate).await;
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use connect::{
     config_def::Settings,
     conformance::{
         Disruption, Moment, Outcome, Relay, SourceSystem, System, check_source,
-        check_source_disruption,
+        check_source_as_guest, check_source_disruption,
     },
     record::Record,
 };
@@ -268,5 +268,12 @@ async fn pages_that_cannot_be_followed_are_a_warning() {
         }
         assert_eq!(count, 6, "{mode}");
         assert!(task.progress().warnings[0].contains(warning), "{mode}");
+    }
+}
+
+#[tokio::test]
+async fn the_source_is_a_good_guest() {
+    for mode in MODES {
+        check_source_as_guest(&source(), &mut Service::start(mode).await).await;
     }
 }

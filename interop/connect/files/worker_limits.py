@@ -1,0 +1,87 @@
+"""What a worker keeps from its connectors: its memory, and the defaults of a new release."""
+
+import functools
+import json
+import threading
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+from servers import Worker
+from topics import consume, create, produce
+
+from suitekit.waiting import until
+from suitekit.web import http
+
+PLAIN_JSON = {"value.converter": "JsonConverter", "value.converter.schemas.enable": "false"}
+# Each record grows to 5 MB.
+GROWTH = {
+    "transforms": "wrap,grow",
+    "transforms.wrap.type": "HoistField$Value",
+    "transforms.wrap.field": "note",
+    "transforms.grow.type": "Sql",
+    "transforms.grow.select": f"REPLACE(LPAD(note, 5000, 'b'), 'b', '{'x' * 1000}') AS note",
+    "value.converter": "StringConverter",
+}
+MAX_MEMORY_MIB = 450
+
+
+def records_that_grow_stay_within_the_memory(folder: Path) -> None:
+    (folder / "notes").write_text("a\n" * 150)
+    create("notes")
+    produce("notes", [b"a"] * 150)
+    sink = {"connector.class": "FileStreamSink", "topics": "notes", "file": str(folder / "grown")}
+    source = {"connector.class": "FileStreamSource", "topic": "grown", "file": f"{folder}/notes"}
+
+    with Worker(folder / "growth", {}) as worker:
+        worker.create("grown-sink", sink | GROWTH)
+        until("output", lambda: any(it.stat().st_size for it in folder.glob("grown")))
+        worker.delete("grown-sink")
+        worker.create("grown-source", source | GROWTH)
+        until("refusal", lambda: "max.request.size" in str(worker.tasks("grown-source")))
+        assert worker.peak_memory_mib() < MAX_MEMORY_MIB, worker.peak_memory_mib()
+    (folder / "grown").unlink()
+
+
+def a_dense_response_stays_within_the_memory(folder: Path) -> None:
+    (folder / "dense.json").write_text(f"[{'0,' * 4_000_000}0]")
+    handler = functools.partial(SimpleHTTPRequestHandler, directory=folder)
+    server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    source = {
+        "connector.class": "HttpSourceConnector",
+        "url": f"http://127.0.0.1:{server.server_port}/dense.json",
+        "topic.name.pattern": "dense",
+    }
+
+    create("dense")
+    with Worker(folder / "dense", {}) as worker:
+        worker.create("dense", source | PLAIN_JSON)
+        consume("dense", 1)
+        assert worker.peak_memory_mib() < MAX_MEMORY_MIB, worker.peak_memory_mib()
+
+
+def only_a_connector_of_unknown_age_is_warned_of_new_defaults(folder: Path) -> None:
+    create("aged")
+    produce("aged", [None])
+    stored = {"offset.storage.file.filename": "offsets"}
+
+    def warnings(worker: Worker) -> str:
+        sink = {
+            "connector.class": "FileStreamSink",
+            "topics": "aged",
+            "file": str(folder / "aged"),
+            "value.converter": "io.confluent.connect.protobuf.ProtobufConverter",
+            "value.converter.schema.registry.url": worker.url,
+        }
+        worker.create("aged", sink)
+        until("task", lambda: [it["state"] for it in worker.tasks("aged")] == ["RUNNING"])
+        url = f"{worker.url}/connectors/aged"
+        until("commit", lambda: b"kafka_offset" in http("GET", f"{url}/offsets")[1])
+        found = json.dumps(worker.tasks("aged"))
+        worker.delete("aged")
+        return found
+
+    # The last worker has only the group's offsets, as after an earlier release.
+    for settings, is_warned in [(stored, False), (stored, False), ({}, True)]:
+        with Worker(folder / "defaults", settings) as worker:
+            assert ("wrapper.for.raw.primitives" in warnings(worker)) == is_warned
