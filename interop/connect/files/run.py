@@ -90,6 +90,8 @@ def main(is_long: bool, folder: Path) -> None:
                 check_all(ON_A_FOLDER + ON_EACH_STORE, worker, local)
                 if on_s3:
                     on_s3.result()
+            check(worker_limits.records_that_grow_stay_within_the_memory, folder)
+            check(worker_limits.only_a_connector_of_unknown_age_is_warned_of_new_defaults, folder)
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from servers import Worker
-from topics import consume, create, produce
+from topics import await_records, create, produce
 
 from suitekit.waiting import until
 from suitekit.web import http
@@ -18,7 +18,7 @@ GROWTH = {
     "transforms": "wrap,grow",
     "transforms.wrap.type": "HoistField$Value",
     "transforms.wrap.field": "note",
-    "transforms.grow.type": "Sql",
+    "transforms.grow.type": "io.mainstem.connect.transforms.Sql",
     "transforms.grow.select": f"REPLACE(LPAD(note, 5000, 'b'), 'b', '{'x' * 1000}') AS note",
     "value.converter": "StringConverter",
 }
@@ -56,7 +56,7 @@ def a_dense_response_stays_within_the_memory(folder: Path) -> None:
     create("dense")
     with Worker(folder / "dense", {}) as worker:
         worker.create("dense", source | PLAIN_JSON)
-        consume("dense", 1)
+        await_records("dense", 1)
         assert worker.peak_memory_mib() < MAX_MEMORY_MIB, worker.peak_memory_mib()
 
 

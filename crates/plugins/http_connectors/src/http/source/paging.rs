@@ -399,19 +399,26 @@ fn follow_chain(
 }
 
 /// Leaves out one item for each checksum that was seen, so that equal records keep their number.
-fn unseen(items: Vec<Value>, checksums: &[u64], seen: &[u64]) -> Vec<Value> {
+fn unseen(mut items: Vec<Value>, checksums: &[u64], seen: &[u64]) -> Vec<Value> {
     let mut counts = HashMap::<u64, usize>::new();
     for checksum in seen {
         *counts.entry(*checksum).or_default() += 1;
     }
-    let mut new = Vec::new();
-    for (item, checksum) in items.into_iter().zip(checksums) {
-        match counts.get_mut(checksum) {
-            Some(count) if *count > 0 => *count -= 1,
-            _ => new.push(item),
+
+    let mut checksums = checksums.iter();
+    items.retain(|_| {
+        match checksums
+            .next()
+            .and_then(|checksum| counts.get_mut(checksum))
+        {
+            Some(count) if *count > 0 => {
+                *count -= 1;
+                false
+            }
+            _ => true,
         }
-    }
-    new
+    });
+    items
 }
 
 /// Whether an offset begins with a date, or may be the seconds or milliseconds since 1970.
