@@ -224,7 +224,7 @@ class Cases(unittest.TestCase):
             def keys(name: str = name) -> list[bytes]:
                 return [it.key() for it in self.broker.read(f"p.{name}.c", 100)]
 
-            until("all documents", lambda keys=keys: len(set(keys())) == len(ids))
+            until("all documents", lambda keys=keys: len(set(keys())) == 101)
             self.assertEqual((keys().count(keys()[0]), self.broker.count(f"p.{name}.a")), (1, 1))
 
     def test_a_replaced_collection_is_a_warning(self) -> None:

@@ -107,7 +107,7 @@ pub(super) fn extract(value: Value, pointer: &str) -> Option<Value> {
                 let mut entries = entries.into_iter();
                 Some(
                     entries
-                        .rfind(|(key, _)| key.as_str() == Some(name.as_str()))?
+                        .find(|(key, _)| key.as_str() == Some(name.as_str()))?
                         .1,
                 )
             }
