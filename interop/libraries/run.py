@@ -21,7 +21,7 @@ def compare_speed(program: Path, jars: Path, bootstrap: str) -> None:
     ours = int(processes.run(program, *arguments))
     source = Path(__file__).with_name("WorkersPerf.java")
     theirs = int(processes.run("java", "-cp", jars / "*", source, *arguments))
-    print(f"records a second: {ours}, and {theirs} with Parallel Consumer", file=sys.stderr)
+    print(f"figure: records a second: {ours}, and {theirs} with Parallel Consumer", file=sys.stderr)
     assert ours > theirs
 
 

@@ -115,5 +115,5 @@ def check(program: Path, bootstrap: str, protocol: str, how: signal.Signals) -> 
     processes.stop(instance)
     judge.shutdown()
 
-    print(f"{judge.repeated} of {RECORDS} calls were repeated", file=sys.stderr)
+    print(f"figure: {judge.repeated} of {RECORDS} calls were repeated", file=sys.stderr)
     assert how == signal.SIGKILL or judge.repeated < RECORDS / 100

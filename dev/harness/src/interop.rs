@@ -32,6 +32,7 @@ pub(crate) mod iceberg;
 mod java;
 mod java_worker;
 mod kcat;
+mod libraries;
 pub mod librdkafka;
 mod million;
 mod mirror;

@@ -3,9 +3,9 @@
 use super::{
     acls, backup, batches, capture, chaos, client, cloud, cluster, compaction, configs, connect,
     converters, coordinators, databases, deployment, disks, dist, files, folder, functions,
-    iceberg, java, java_worker, kcat, librdkafka, million, mirror, mixed, mongodb, page, pipeline,
-    postgres_clients, programs, provision::Need, registry, released, schemas, search, security,
-    session::Session, shells, sql, streams, systems, tools, tutorials,
+    iceberg, java, java_worker, kcat, libraries, librdkafka, million, mirror, mixed, mongodb, page,
+    pipeline, postgres_clients, programs, provision::Need, registry, released, schemas, search,
+    security, session::Session, shells, sql, streams, systems, tools, tutorials,
 };
 use anyhow::Result;
 use std::time::Duration;
@@ -54,6 +54,24 @@ pub(super) const SUITES: &[Suite] = &[
         minutes: 8,
         waits: true,
         run: client::run,
+    },
+    Suite {
+        name: "libraries",
+        about: "a service built from the packaged crates, its speed, and the tokens for Amazon MSK",
+        always: false,
+        needs: &[Need::Kafka, Need::PythonClient],
+        minutes: 18,
+        waits: false,
+        run: libraries::run,
+    },
+    Suite {
+        name: "public-api",
+        about: "cargo-semver-checks on the libraries, against the last release",
+        always: false,
+        needs: &[],
+        minutes: 18,
+        waits: false,
+        run: libraries::run_public_api,
     },
     Suite {
         name: "systems",
