@@ -20,6 +20,10 @@ use std::collections::BTreeMap;
 pub(super) struct CaptureChecks {
     /// By topic.
     sources: BTreeMap<String, SourceColumns>,
+    /// The most fields that a row without a schema has had, by topic.
+    widths: BTreeMap<String, usize>,
+    /// Says that such rows have got another field.
+    pub(super) new_column: Option<String>,
 }
 
 impl CaptureChecks {
@@ -33,6 +37,10 @@ impl CaptureChecks {
         let Change::Write(row) = event.change else {
             return Ok(());
         };
+
+        if row.schema.is_none() && event.source.is_some() {
+            self.check_width(event, topic, members(row).count());
+        }
 
         // Debezium names the rows of relational databases so.
         let Some(schema) = row
@@ -93,6 +101,22 @@ impl CaptureChecks {
             plan.accepted
                 .check(&format!("{}.{column} {cause}", table.name), &message)
         })
+    }
+
+    /// Without a schema, nothing tells whether a new column has a default. So this only warns.
+    fn check_width(&mut self, event: &Event<'_>, topic: &str, width: usize) {
+        let known = self.widths.get(topic).copied();
+        if Some(width) <= known {
+            return;
+        }
+
+        self.widths.insert(topic.to_owned(), width);
+        if let Some(name) = known.and(event.logical_name()) {
+            self.new_column = Some(format!(
+                "{name} has a new column, which is null in earlier rows; if it has a default, run \
+                 `mainstem connect snapshot {name}`"
+            ));
+        }
     }
 
     pub(super) fn warning(&self, plan: &Plan) -> Option<String> {

@@ -182,6 +182,7 @@ impl Writers {
             warnings.extend(writer.upkeep.failure.clone());
             warnings.extend(writer.tombstone_warning.clone());
             warnings.extend(writer.checks.warning(plan));
+            warnings.extend(writer.checks.new_column.clone());
             if writer.has_shifted_times {
                 warnings.push(format!(
                     "times with an offset are converted to UTC for columns of {name} that have no \

@@ -100,3 +100,28 @@ async fn s3_tables_keeps_its_own_rules_for_snapshots() {
         assert_eq!(properties.contains("history.expire"), has_rule, "{service}");
     }
 }
+
+#[tokio::test]
+async fn a_new_column_without_a_schema_names_the_command() {
+    let change = |row: Record| {
+        let source = Value::map([
+            ("connector", "mysql"),
+            ("name", "shop"),
+            ("db", "d"),
+            ("table", "t"),
+        ]);
+        let fields = [
+            ("op", Value::from("c")),
+            ("source", source),
+            ("after", row.value.value),
+        ];
+        Record {
+            key: row.key,
+            ..Record::new("t", Data::schemaless(Value::map(fields)))
+        }
+    };
+    let mut lake = Lake::new(&[TABLE, UPSERTS]).await;
+    let rows = [record(1, &[]), record(2, &[("active", true.into())])];
+    lake.write(rows.map(change).into()).await.unwrap();
+    assert!(lake.task.progress().warnings[0].contains("connect snapshot shop.d.t"));
+}
