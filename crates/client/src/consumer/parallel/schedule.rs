@@ -1,7 +1,7 @@
 //! Pure: holds the unfinished records, and decides which one is handled next.
 //!
-//! Records that must keep their order share a queue, and only its first one can run. Of all that
-//! can run, the oldest is next, so that the committed offsets advance.
+//! Records that must keep their order share a queue, and only its first one can run. Retries come
+//! first, and then the oldest record, so that the committed offsets advance.
 use super::{Order, progress::Progress};
 use crate::{TopicPartition, attempts::Attempts, consumer::ConsumedRecord};
 use bytes::Bytes;
@@ -12,7 +12,8 @@ use std::{
 
 /// After so many outages without a success in between, the service counts as down.
 const OUTAGES_UNTIL_DOWN: u32 = 100;
-/// A service that is down gets only one call in this time.
+/// A service that is down gets only one retry in this time. First attempts go on, because it may
+/// be down for only some records.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Numbers the records in the order in which they were read.
@@ -56,8 +57,8 @@ pub(super) struct Schedule {
     /// The records that wait for their next attempt, by its time.
     delayed: BTreeSet<(Instant, JobId)>,
     outages_in_a_row: u32,
-    /// While the service is down: the time of the next call, and the first record to consider.
-    next_probe: Option<(Instant, JobId)>,
+    /// The earliest time of the next retry, while the service is down.
+    next_probe: Option<Instant>,
 }
 
 impl Schedule {
@@ -110,35 +111,28 @@ impl Schedule {
 
     /// Takes the record whose call begins next.
     pub(super) fn take_next(&mut self, now: Instant) -> Option<JobId> {
-        while let Some(&(due, id)) = self.delayed.first()
-            && due <= now
-        {
-            self.delayed.pop_first();
-            self.ready.insert(id);
-        }
-
         loop {
-            let id = match self.next_probe {
-                None => *self.ready.first()?,
-                Some((due, _)) if now < due => return None,
-                // Records take turns, because the service may be down for only some of them.
-                Some((_, from)) => *self.ready.range(from..).next().or(self.ready.first())?,
-            };
-            self.ready.remove(&id);
-            if self.partitions[&self.jobs[&id].record.at].is_draining {
-                continue;
+            let id = self.take_retry(now).or_else(|| self.ready.pop_first())?;
+            if !self.partitions[&self.jobs[&id].record.at].is_draining {
+                return Some(id);
             }
-            if self.outages_in_a_row >= OUTAGES_UNTIL_DOWN {
-                self.next_probe = Some((now + PROBE_INTERVAL, JobId(id.0 + 1)));
-            }
-            return Some(id);
         }
     }
 
-    /// Returns when [`Schedule::take_next`] has a record again, even if no call ends.
+    fn take_retry(&mut self, now: Instant) -> Option<JobId> {
+        if now < self.wake_at()? {
+            return None;
+        }
+        if self.outages_in_a_row >= OUTAGES_UNTIL_DOWN {
+            self.next_probe = Some(now + PROBE_INTERVAL);
+        }
+        self.delayed.pop_first().map(|(_, id)| id)
+    }
+
+    /// Returns when the next retry is due.
     pub(super) fn wake_at(&self) -> Option<Instant> {
-        let probe = self.next_probe.filter(|_| !self.ready.is_empty());
-        probe.or(self.delayed.first().copied()).map(|(due, _)| due)
+        let (due, _) = self.delayed.first()?;
+        self.next_probe.max(Some(*due))
     }
 
     pub(super) fn retry_at(&mut self, id: JobId, due: Instant) {
