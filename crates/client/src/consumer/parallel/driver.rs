@@ -240,7 +240,7 @@ impl Driver {
                 continue;
             }
             progress.advance(position.offset);
-            let checkpoint = progress.checkpoint(max_metadata_bytes);
+            let checkpoint = progress.checkpoint(position.leader_epoch, max_metadata_bytes);
             unlisted += checkpoint.unlisted;
             offsets.insert(at, checkpoint.offset);
         }

@@ -2,7 +2,10 @@
 //!
 //! Records that must keep their order share a queue, and only its first one can run. Retries come
 //! first, and then the oldest record, so that the committed offsets advance.
-use super::{Order, progress::Progress};
+use super::{
+    Order,
+    progress::{NO_EPOCH, Progress},
+};
 use crate::{TopicPartition, attempts::Attempts, consumer::ConsumedRecord};
 use bytes::Bytes;
 use std::{
@@ -84,7 +87,10 @@ impl Schedule {
             .partitions
             .get_mut(&record.at)
             .expect("a partition is added before its records");
-        if !backlog.progress.read(record.offset) {
+        if !backlog
+            .progress
+            .read(record.offset, record.leader_epoch.unwrap_or(NO_EPOCH))
+        {
             return;
         }
         let record = detached(record);
