@@ -3,7 +3,15 @@
 //! [`Consumer::process`](crate::Consumer::process) and the async operators of the Streams library
 //! share these rules.
 use crate::Backoff;
-use std::{error::Error, fmt, time::Duration};
+use std::{
+    error::Error,
+    fmt,
+    sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
+};
+
+/// If so many records time out without a success in between, the service hangs.
+const TIMEOUTS_OF_AN_OUTAGE: u32 = 10;
 
 /// Any error of a program's own function.
 pub type BoxError = Box<dyn Error + Send + Sync>;
@@ -114,9 +122,44 @@ impl Attempts {
     }
 }
 
+/// Tells a service that hangs from single records that take too long.
+#[derive(Debug, Default)]
+pub struct Timeouts {
+    records_in_a_row: AtomicU32,
+}
+
+impl Timeouts {
+    /// Notes that a call has succeeded.
+    pub fn reset(&self) {
+        self.records_in_a_row.store(0, Ordering::Relaxed);
+    }
+
+    /// Returns the error for a timeout after the `earlier` attempts of its record.
+    pub fn error(&self, earlier: Attempts, message: String) -> BoxError {
+        let new_records = u32::from(earlier.count() == 0);
+        let before = self
+            .records_in_a_row
+            .fetch_add(new_records, Ordering::Relaxed);
+        if before.saturating_add(new_records) >= TIMEOUTS_OF_AN_OUTAGE {
+            Unavailable::new(message).into()
+        } else {
+            message.into()
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn timeouts_of_many_records_are_an_outage_until_a_call_succeeds() {
+        let timeouts = Timeouts::default();
+        let is_outage = || Unavailable::marks(&*timeouts.error(Attempts::default(), String::new()));
+        assert_eq!((1..100).find(|_| is_outage()), Some(TIMEOUTS_OF_AN_OUTAGE));
+        timeouts.reset();
+        assert!(!is_outage());
+    }
 
     #[test]
     fn outages_use_up_no_attempts_however_they_are_wrapped() {

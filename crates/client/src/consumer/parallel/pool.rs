@@ -5,7 +5,7 @@ use super::{
     schedule::{JobId, Schedule},
 };
 use crate::{
-    BoxError, Chain, Cluster, Error, FOREVER, TopicPartition, Unavailable,
+    BoxError, Chain, Cluster, Error, FOREVER, TopicPartition, Unavailable, attempts::Timeouts,
     consumer::ConsumedRecord, future::BoxFuture,
 };
 use std::{
@@ -26,6 +26,7 @@ pub(super) type Handler =
 
 enum Outcome {
     Call(Result<(), BoxError>),
+    TimedOut,
     DeadLetter(Result<(), Error>),
 }
 
@@ -39,6 +40,7 @@ pub(super) struct Pool {
     dead_letters: Option<Arc<DeadLetters>>,
     tasks: JoinSet<Outcome>,
     running: HashMap<task::Id, (JobId, AbortHandle)>,
+    timeouts: Timeouts,
     next_warning: Instant,
 }
 
@@ -54,6 +56,7 @@ impl Pool {
             dead_letters: topic.map(|topic| Arc::new(DeadLetters::new(cluster, topic))),
             tasks: JoinSet::new(),
             running: HashMap::new(),
+            timeouts: Timeouts::default(),
             next_warning: Instant::now(),
         }
     }
@@ -142,6 +145,7 @@ impl Pool {
         match ended.map(|(_, outcome)| outcome) {
             Ok(Outcome::Call(Ok(()))) => {
                 self.summary.handled += 1;
+                self.timeouts.reset();
                 self.schedule.finish(id);
             }
             Ok(Outcome::DeadLetter(Ok(()))) => {
@@ -149,6 +153,13 @@ impl Pool {
                 self.schedule.finish(id);
             }
             Ok(Outcome::Call(Err(error))) => self.fail(id, &*error),
+            Ok(Outcome::TimedOut) => {
+                let limit = self.workers.timeout;
+                let message =
+                    format!("the call took longer than {limit:?}; `Workers::timeout` allows more");
+                let error = self.timeouts.error(self.schedule.job(id).attempts, message);
+                self.fail(id, &*error);
+            }
             Ok(Outcome::DeadLetter(Err(error))) if error.is_retriable() || error.is_timeout() => {
                 self.fail(id, &Unavailable::new(error));
             }
@@ -195,7 +206,5 @@ impl Pool {
 
 async fn call(handler: Handler, record: ConsumedRecord, limit: Duration) -> Outcome {
     let result = timeout(limit, handler(record)).await;
-    Outcome::Call(result.unwrap_or_else(|_| {
-        Err(format!("the call took longer than {limit:?}; `Workers::timeout` allows more").into())
-    }))
+    result.map_or(Outcome::TimedOut, Outcome::Call)
 }

@@ -9,7 +9,7 @@ use crate::model::{
 };
 use client::{
     Backoff,
-    attempts::{Attempts, RetryPolicy},
+    attempts::{Attempts, RetryPolicy, Timeouts},
 };
 use std::{
     collections::HashMap,
@@ -143,6 +143,7 @@ struct Shared {
     micros: AtomicU64,
     /// How many attempts were repeated.
     retries: AtomicU64,
+    timeouts: Timeouts,
 }
 
 #[derive(Default)]
@@ -201,6 +202,7 @@ impl Caller {
             unfinished: 0.into(),
             micros: 0.into(),
             retries: 0.into(),
+            timeouts: Timeouts::default(),
         });
         Self {
             node,
@@ -316,7 +318,7 @@ impl Shared {
 
         loop {
             let (kind, error) = match self
-                .run(guard(ErrorKind::Process, &mut attempt)?, limits)
+                .run(guard(ErrorKind::Process, &mut attempt)?, limits, attempts)
                 .await
             {
                 Err(Failure::Record(kind, error)) => (kind, error),
@@ -348,6 +350,7 @@ impl Shared {
         &self,
         mut work: BoxFuture<Result<Results, BoxError>>,
         limits: Concurrency,
+        earlier: Attempts,
     ) -> Result<Results, Failure> {
         let timeout = limits.timeout;
         let _permit = self
@@ -367,12 +370,16 @@ impl Shared {
         let before = self.micros.load(Ordering::Relaxed);
         self.micros
             .store(took.max(before - before / 8).max(1), Ordering::Relaxed);
+
+        if matches!(result, Ok(Ok(_))) {
+            self.timeouts.reset();
+        }
         result.unwrap_or_else(|_| {
             let error = format!(
                 "the call took longer than {timeout:?}; `Concurrency::timeout` allows more"
             );
             Err(match limits.retries.max_attempts {
-                Some(_) => Failure::process(error),
+                Some(_) => Failure::process(self.timeouts.error(earlier, error)),
                 None => Failure::process(Unavailable::new(error)),
             })
         })
