@@ -4,7 +4,7 @@
 //! calls as tasks, and `driver` joins it with the consumer.
 //!
 //! Invariants: a record is committed only after its call has succeeded or its dead letter is
-//! written. No call of a partition runs any more when the partition is handed over.
+//! written. The calls of a partition have ended or are cancelled before it is handed over.
 mod dead_letters;
 mod driver;
 mod pool;

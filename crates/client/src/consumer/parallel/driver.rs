@@ -169,6 +169,13 @@ impl Driver {
     async fn add(&mut self, batch: FetchedBatch) -> Result<(), Error> {
         let partition = [batch.at.clone()];
         let [at] = &partition;
+        if self.pool.workers.dead_letter_topic.as_ref() == Some(&at.topic) {
+            self.pool.failure = Some(ProcessError::Setup(
+                "the consumer reads its own dead letter queue; leave that out of its subscription",
+            ));
+            return self.consumer.seek(at, batch.from);
+        }
+
         let first = batch.from.max(batch.batch().base_offset.0);
         if first < self.progress(at, first).next() {
             tracing::warn!(partition = %at, offset = first, "the log was truncated or replaced; handling it again from its unfinished records on");
@@ -268,7 +275,7 @@ impl Driver {
                     if error.code() == Some(ErrorCode::OFFSET_METADATA_TOO_LARGE)
                         && self.max_metadata_bytes > 0 =>
                 {
-                    self.note_failed_commit(&error)?
+                    self.note_failed_commit(&error)?;
                 }
                 result => return result,
             }

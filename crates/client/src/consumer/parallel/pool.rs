@@ -20,6 +20,8 @@ use tokio::{
 
 /// An outage fails many calls, so only one in this time is logged as a warning.
 const WARNING_INTERVAL: Duration = Duration::from_secs(1);
+/// A cancelled call ends at its next await. Only one that blocks takes longer than this.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) type Handler =
     Arc<dyn Fn(ConsumedRecord) -> BoxFuture<'static, Result<(), BoxError>> + Send + Sync>;
@@ -105,7 +107,18 @@ impl Pool {
                 "cancelling unfinished calls; their records will be handled again"
             );
             calls.iter().for_each(AbortHandle::abort);
-            self.wait_for(&mut calls).await;
+            if timeout(CANCEL_TIMEOUT, self.wait_for(&mut calls))
+                .await
+                .is_err()
+            {
+                tracing::warn!(
+                    calls = calls.len(),
+                    "leaving calls behind that block their threads"
+                );
+                for call in calls {
+                    self.running.remove(&call.id());
+                }
+            }
         }
     }
 
@@ -137,10 +150,9 @@ impl Pool {
 
     fn take(&mut self, ended: Result<(task::Id, Outcome), JoinError>) {
         let task = ended.as_ref().map_or_else(JoinError::id, |(task, _)| *task);
-        let (id, _) = self
-            .running
-            .remove(&task)
-            .expect("each task is listed when it starts");
+        let Some((id, _)) = self.running.remove(&task) else {
+            return;
+        };
 
         match ended.map(|(_, outcome)| outcome) {
             Ok(Outcome::Call(Ok(()))) => {
@@ -198,7 +210,7 @@ impl Pool {
         } else if now >= self.next_warning {
             self.next_warning = now + WARNING_INTERVAL;
             let all_failures = self.summary.failed_attempts;
-            tracing::warn!(%partition, offset, attempts, all_failures, %error, "a call has failed, and will be repeated");
+            tracing::warn!(%partition, offset, attempts, all_failures, %error, "repeating a failed call; the records behind it wait");
         }
         self.schedule.retry_at(id, now + pause.unwrap_or_default());
     }

@@ -59,6 +59,9 @@ pub(super) fn login(jaas: Option<&str>) -> Result<Sasl, Error> {
         ]
         .map(|name| options.remove(name));
     }
+    if config.keys[0].is_some() {
+        config.providers = vec![Provider::Keys];
+    }
     if options.remove("awsStsRegion").is_some() {
         tracing::warn!(
             "`awsStsRegion` has no effect: a role is assumed in the cluster's region, or at `AWS_ENDPOINT_URL_STS`"
