@@ -11,6 +11,7 @@ from unittest import mock
 from urllib.parse import parse_qs
 
 from aws_msk_iam_sasl_signer import MSKAuthTokenProvider
+
 from suitekit import processes
 
 SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 17, 18, 36

@@ -8,11 +8,12 @@ import tempfile
 from pathlib import Path
 
 from packages import ROOT
+
 from suitekit import processes
 from suitekit.checks import run_check
 
 RELEASE = "ea6f424b"
-CHECKER = "cargo-semver-checks@0.47.0"
+CHECKER = "cargo-semver-checks@0.51.0"
 LIBRARIES = ("client", "streams", "connect_api", "schema", "test_broker")
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 import msk
 import service
 from packages import Project
+
 from suitekit import processes
 from suitekit.checks import run_check
 

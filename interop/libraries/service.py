@@ -14,6 +14,7 @@ from pathlib import Path
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
+
 from suitekit import processes
 from suitekit.waiting import until
 
