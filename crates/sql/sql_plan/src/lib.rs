@@ -8,7 +8,7 @@
 //!
 //! [`eval`] compiles and runs expressions, [`functions`] has the table of all functions, and
 //! [`json`] reads and writes values as JSON. [`envelope`] reads the JSON that Connect writes with a
-//! schema.
+//! schema. [`shared`] has what PostgreSQL's dialect computes in the same way.
 //!
 //! Invariants: an expression is compiled once, and its error in one row is NULL in that row. Each
 //! statement is printed as ksqlDB prints it.
@@ -26,4 +26,5 @@ pub mod functions;
 pub mod inferred;
 pub mod json;
 pub mod plan;
+pub mod shared;
 pub mod text;

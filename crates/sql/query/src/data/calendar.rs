@@ -1,7 +1,11 @@
-//! The Gregorian calendar, and the text of dates and times. The year 0 is 1 BC.
+//! The range and the text of dates and times. The year 0 is 1 BC.
 use crate::{
     Error, Result, Value,
     error::{error, fail},
+};
+
+pub(crate) use sql_plan::shared::calendar::{
+    CYCLE_DAYS, Date, iso_week, month_length, month_start, weekday,
 };
 
 pub(crate) const SECOND: i64 = 1_000_000;
@@ -10,11 +14,6 @@ pub(crate) const HOUR: i64 = 60 * MINUTE;
 pub(crate) const DAY: i64 = 24 * HOUR;
 /// The Julian day of 1970-01-01. Day 0 is the earliest date.
 pub(crate) const JULIAN_EPOCH: i64 = 2_440_588;
-/// The calendar repeats after 400 years.
-pub(crate) const CYCLE_DAYS: i64 = 146_097;
-/// The days from 0000-03-01 to 1970-01-01. In a year that starts in March, the leap day is the
-/// last.
-const MARCH_EPOCH: i64 = 719_468;
 
 pub(crate) const MONTHS: [&str; 12] = [
     "January",
@@ -40,81 +39,19 @@ pub(crate) const WEEKDAYS: [&str; 7] = [
     "Sunday",
 ];
 
-/// A date by its fields.
-#[derive(Clone, Copy)]
-pub(crate) struct Date {
-    pub year: i64,
-    pub month: i64,
-    pub day: i64,
-}
-
-impl Date {
-    pub(crate) fn from_days(days: i64) -> Self {
-        // Until the last step, years begin in March and everything counts from 0.
-        let cycle = (days + MARCH_EPOCH).div_euclid(CYCLE_DAYS);
-        let day_of_cycle = (days + MARCH_EPOCH).rem_euclid(CYCLE_DAYS);
-
-        // There is a leap day every 4 years, but not every 100, but again every 400.
-        let leap_days =
-            day_of_cycle / 1460 - day_of_cycle / 36_524 + day_of_cycle / (CYCLE_DAYS - 1);
-        let year = (day_of_cycle - leap_days) / 365;
-        let day_of_year = day_of_cycle - (365 * year + year / 4 - year / 100);
-
-        // From March on, the lengths of months repeat every 5 months, which have 153 days.
-        let month = (5 * day_of_year + 2) / 153;
-        let day = day_of_year - (153 * month + 2) / 5;
-
-        let is_january_or_february = month >= 10;
-        Self {
-            year: cycle * 400 + year + i64::from(is_january_or_february),
-            month: (month + 2) % 12 + 1,
-            day: day + 1,
-        }
+/// Returns the days since 1970, if the date exists.
+pub(crate) fn to_days(date: Date) -> Result<i64> {
+    let Date { year, month, day } = date;
+    if year.abs() > 6_000_000
+        || !(1..=12).contains(&month)
+        || !(1..=month_length(year, month)).contains(&day)
+    {
+        fail!(
+            DATETIME_FIELD_OVERFLOW,
+            "date field value out of range: {year}-{month:02}-{day:02}"
+        );
     }
-
-    /// Returns the days since 1970, if the date exists.
-    pub(crate) fn to_days(self) -> Result<i64> {
-        let Self { year, month, day } = self;
-        if year.abs() > 6_000_000
-            || !(1..=12).contains(&month)
-            || !(1..=month_length(year, month)).contains(&day)
-        {
-            fail!(
-                DATETIME_FIELD_OVERFLOW,
-                "date field value out of range: {year}-{month:02}-{day:02}"
-            );
-        }
-        Ok(month_start(year, month) + day - 1)
-    }
-}
-
-/// The first day of a month. Months outside of 1 to 12 are in other years.
-pub(crate) fn month_start(year: i64, month: i64) -> i64 {
-    // As in `Date::from_days`, the year begins in March.
-    let year = year + (month - 3).div_euclid(12);
-    let month = (month - 3).rem_euclid(12);
-
-    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    let day_of_year = (153 * month + 2) / 5;
-    365 * year + leap_days + day_of_year - MARCH_EPOCH
-}
-
-pub(crate) fn month_length(year: i64, month: i64) -> i64 {
-    month_start(year, month + 1) - month_start(year, month)
-}
-
-/// The days since Monday.
-pub(crate) fn weekday(days: i64) -> i64 {
-    // 1970-01-01 was a Thursday.
-    (days + 3).rem_euclid(7)
-}
-
-/// The year and the week of ISO 8601.
-pub(crate) fn iso_week(days: i64) -> (i64, i64) {
-    // A week belongs to the year of its Thursday.
-    let thursday = days - weekday(days) + 3;
-    let year = Date::from_days(thursday).year;
-    (year, (thursday - month_start(year, 1)) / 7 + 1)
+    Ok(month_start(year, month) + day - 1)
 }
 
 /// Splits a timestamp into days and the time of day.

@@ -72,7 +72,7 @@ pub(super) fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Value> {
     } else {
         date.year
     };
-    let days = Date { year, ..date }.to_days()?;
+    let days = calendar::to_days(Date { year, ..date })?;
 
     match kind {
         Type::Date => calendar::date(days),

@@ -4,6 +4,7 @@
 //! a call of `like_escape`.
 use super::{Call, Entries, adapter::strict, string::lowercase};
 use crate::{Result, error::fail};
+use sql_plan::shared::like::{DANGLING_ESCAPE, matches};
 
 pub(super) const FUNCTIONS: Entries = &[
     ("~~(T, text) bool for text bpchar", strict!(like)),
@@ -18,42 +19,12 @@ pub(super) const FUNCTIONS: Entries = &[
 ];
 
 /// Matches a text against a pattern whose escape character is the backslash.
-///
-/// After a mismatch, the last `%` takes one more character. Earlier ones never need to.
 fn like(call: &Call<'_>, text: &str, pattern: &str) -> Result<bool> {
-    let mut text = text.chars();
-    let mut pattern = pattern.chars();
-    // The rest of the text and of the pattern after the last `%`.
-    let mut retry = None;
-
-    loop {
-        let is_match = match pattern.next() {
-            Some('%') if pattern.as_str().is_empty() => return Ok(true),
-            Some('%') => {
-                retry = Some((text.clone(), pattern.clone()));
-                true
-            }
-            wanted if text.as_str().is_empty() => return Ok(wanted.is_none()),
-            Some('\\') if pattern.as_str().is_empty() => {
-                fail!(
-                    INVALID_ESCAPE_SEQUENCE,
-                    "LIKE pattern must not end with escape character"
-                )
-            }
-            Some('\\') => text.next() == pattern.next(),
-            wanted => text.next() == wanted || wanted == Some('_'),
-        };
-
-        if !is_match {
-            let Some((start, rest)) = &mut retry else {
-                return Ok(false);
-            };
-            call.session
-                .steps((start.as_str().len() - text.as_str().len()) / 16)?;
-            start.next();
-            text = start.clone();
-            pattern = rest.clone();
-        }
+    match matches(text, pattern, Some('\\'), |read| {
+        call.session.steps(read.len() / 16)
+    })? {
+        Some(is_match) => Ok(is_match),
+        None => fail!(INVALID_ESCAPE_SEQUENCE, "{DANGLING_ESCAPE}"),
     }
 }
 

@@ -4,7 +4,7 @@ use crate::{Result, Type, Value, error::fail, plan::Expr};
 use sql_plan::{
     eval::{Program, Scope, compile},
     functions::{Functions, ParameterType},
-    text::{Field, SqlType, parse_expression, quoted_if_needed},
+    text::{self, Expression, Field, Location, SqlType},
 };
 use std::sync::Arc;
 
@@ -19,17 +19,21 @@ pub(crate) fn find(functions: &Functions, name: &str, arguments: &[Expr]) -> Opt
         .or(functions.get(name))
         .filter(|it| !it.is_aggregate() && !it.is_table())?;
 
-    // The other engine compiles only expressions. So the call is written as `NAME(A0, A1, ...)`,
-    // over a row that holds the arguments.
+    // The other engine compiles expressions over a row. Here, that row holds the arguments.
     let names: Vec<_> = (0..arguments.len())
         .map(|index| format!("A{index}"))
         .collect();
-    let call = parse_expression(&format!(
-        "{}({})",
-        quoted_if_needed(&function.name),
-        names.join(", ")
-    ))
-    .ok()?;
+    let at = Location::default();
+    let columns = names.iter().map(|name| Expression::Column {
+        source: None,
+        name: name.clone(),
+        at,
+    });
+    let call = Expression::Call(text::Call {
+        name: function.name.clone(),
+        arguments: columns.collect(),
+        at,
+    });
 
     // The first attempt declares no parameter types.
     let mut overloads = std::iter::once(&[][..]).chain(

@@ -4,7 +4,9 @@ use super::{
     adapter::{Typed, Variadic, called_on_null, strict},
 };
 use crate::{Result, Value, error::fail};
-use std::collections::BTreeSet;
+use sql_plan::shared::strings::{
+    self, btrim, left, length, ltrim, position, reverse, right, rtrim, slice, split, split_after,
+};
 
 pub(super) const FUNCTIONS: Entries = &[
     (
@@ -80,10 +82,6 @@ fn concat_ws(
     call.join(&mut texts, separator).map(Some)
 }
 
-fn length(text: &str) -> usize {
-    text.chars().count()
-}
-
 fn octet_length(bytes: &[u8]) -> usize {
     bytes.len()
 }
@@ -124,38 +122,6 @@ fn initcap(text: &str) -> String {
     out
 }
 
-fn btrim<'t>(text: &'t str, characters: Option<&str>) -> &'t str {
-    text.trim_matches(is_trimmed(characters))
-}
-
-fn ltrim<'t>(text: &'t str, characters: Option<&str>) -> &'t str {
-    text.trim_start_matches(is_trimmed(characters))
-}
-
-fn rtrim<'t>(text: &'t str, characters: Option<&str>) -> &'t str {
-    text.trim_end_matches(is_trimmed(characters))
-}
-
-/// Returns a test for the characters to trim, which by default are spaces.
-fn is_trimmed(characters: Option<&str>) -> impl Fn(char) -> bool {
-    /// Searching a longer list for each character would take quadratic time.
-    const MAX_SEARCHED_BYTES: usize = 256;
-
-    let characters = characters.unwrap_or(" ");
-    let mut set = BTreeSet::<char>::new();
-    if characters.len() > MAX_SEARCHED_BYTES {
-        set.extend(characters.chars());
-    }
-
-    move |next| {
-        if set.is_empty() {
-            characters.contains(next)
-        } else {
-            set.contains(&next)
-        }
-    }
-}
-
 fn lpad(call: &Call<'_>, text: &str, width: i64, fill: Option<&str>) -> Result<String> {
     let (text, _) = split_after(text, width);
     Ok(padding(call, text, width, fill)? + text)
@@ -194,36 +160,12 @@ fn substring(source: &Value, position: i64, count: Option<i64>) -> Result<Value>
         return Ok(Value::Bytes(bytes[clamp(start)..clamp(end)].into()));
     }
 
-    let (up_to_end, _) = split_after(source.as_str(), end);
-    let (_, part) = split_after(up_to_end, start);
-    Ok(part.into())
+    Ok(slice(source.as_str(), start, end).into())
 }
 
 /// Subscripts of a `name` count from 0.
 fn character_at(name: &str, index: i64) -> Option<String> {
     name.chars().nth(index as usize).map(String::from)
-}
-
-/// Returns the first `count` characters. A negative count drops as many from the end.
-fn left(text: &str, count: i64) -> &str {
-    let kept = if count < 0 {
-        length(text) as i64 + count
-    } else {
-        count
-    };
-    let (head, _) = split_after(text, kept);
-    head
-}
-
-/// Returns the last `count` characters. A negative count drops as many from the start.
-fn right(text: &str, count: i64) -> &str {
-    let dropped = if count < 0 {
-        -count
-    } else {
-        length(text) as i64 - count
-    };
-    let (_, tail) = split_after(text, dropped);
-    tail
 }
 
 /// Replaces `count` characters from `position` on. By default that is as many as the replacement
@@ -238,12 +180,6 @@ fn overlay(text: &str, replacement: &str, position: i64, count: Option<i64>) -> 
     let (before, _) = split_after(text, start);
     let (_, after) = split_after(text, start + count);
     Ok([before, replacement, after].concat())
-}
-
-/// Returns the position of the first occurrence, or 0.
-fn position(text: &str, part: &str) -> usize {
-    text.split_once(part)
-        .map_or(0, |(before, _)| length(before) + 1)
 }
 
 fn starts_with(text: &str, prefix: &str) -> bool {
@@ -274,22 +210,12 @@ fn repeat(call: &Call<'_>, text: &str, times: i64) -> Result<String> {
     Ok(text.repeat(times))
 }
 
-fn reverse(text: &str) -> String {
-    text.chars().rev().collect()
-}
-
 /// Returns one part, or an empty text. A negative position counts from the end.
 fn split_part<'t>(text: &'t str, separator: &'t str, position: i64) -> Result<&'t str> {
-    let index = match position {
-        0 => fail!(INVALID_PARAMETER_VALUE, "field position must not be zero"),
-        1.. => position - 1,
-        ..0 => split(text, separator).count() as i64 + position,
-    };
-
-    let part = usize::try_from(index)
-        .ok()
-        .and_then(|index| split(text, separator).nth(index));
-    Ok(part.unwrap_or(""))
+    match strings::split_part(text, separator, position) {
+        Some(part) => Ok(part),
+        None => fail!(INVALID_PARAMETER_VALUE, "field position must not be zero"),
+    }
 }
 
 /// Splits a text. Parts that equal `null_text` become NULL.
@@ -336,18 +262,4 @@ fn chr(code_point: i64) -> Result<String> {
         ),
         Some(character) => Ok(character.into()),
     }
-}
-
-/// Splits after a number of characters, or at the nearest end.
-fn split_after(text: &str, count: i64) -> (&str, &str) {
-    match text.char_indices().nth(count.max(0) as usize) {
-        Some((index, _)) => text.split_at(index),
-        None => (text, ""),
-    }
-}
-
-/// Splits at each separator. An empty separator splits nothing.
-fn split<'t>(text: &'t str, separator: &'t str) -> impl Iterator<Item = &'t str> {
-    let max_parts = if separator.is_empty() { 1 } else { usize::MAX };
-    text.splitn(max_parts, separator)
 }

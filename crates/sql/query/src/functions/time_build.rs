@@ -60,7 +60,7 @@ impl DateFields {
             ..0 => year + 1,
             1.. => year,
         };
-        Date { year, month, day }.to_days()
+        calendar::to_days(Date { year, month, day })
     }
 }
 

@@ -1,10 +1,10 @@
 //! Fields, differences and intervals of times, in UTC. A BIGINT counts milliseconds since 1970.
 use super::Call;
 use crate::{
-    eval::{RowError, days},
+    eval::RowError,
+    shared::calendar::{Date, iso_week, month_length, month_start, weekday},
     text::{self, Expression, Interval},
 };
-use jiff::{Timestamp, civil::Date, tz::Offset};
 use schema::data::Value;
 
 type Result<T = Value> = std::result::Result<T, RowError>;
@@ -13,6 +13,8 @@ pub(crate) const DAY_MS: i64 = 86_400_000;
 pub(crate) const OUT_OF_RANGE: &str = "date out of range";
 /// The first Monday of 1970.
 const MONDAY_MS: i64 = 4 * DAY_MS;
+/// Dates with a larger year, before or after the year 0, are out of range.
+const MAX_YEAR: i64 = 9999;
 const UNITS: &str = "YEAR, QUARTER, MONTH, WEEK, DAY, HOUR, MINUTE, SECOND or MILLISECOND";
 
 fn unit(name: &str) -> Result<Interval> {
@@ -58,30 +60,34 @@ fn like(model: &Value, at: i64) -> Result {
 }
 
 fn date(at: i64) -> Result<Date> {
-    let elapsed = jiff::SignedDuration::from_millis(at.saturating_sub(at.rem_euclid(DAY_MS)));
-    Ok(Offset::UTC
-        .to_datetime(Timestamp::UNIX_EPOCH)
-        .date()
-        .checked_add(elapsed)
-        .map_err(|_| OUT_OF_RANGE)?)
+    let date = Date::from_days(at.div_euclid(DAY_MS));
+    check_year(date.year).map(|()| date)
+}
+
+fn check_year(year: i64) -> Result<()> {
+    if year.abs() <= MAX_YEAR {
+        Ok(())
+    } else {
+        Err(OUT_OF_RANGE.into())
+    }
 }
 
 /// Counts from January of the year 0.
 fn month_number(at: i64) -> Result<i64> {
-    date(at).map(|date| i64::from(date.year()) * 12 + i64::from(date.month()) - 1)
+    date(at).map(Date::month_number)
 }
 
 /// Returns the start of a day of a month, or of its last day if it is shorter.
-fn day_of_month(month_number: i64, day: i8) -> Result<i64> {
-    let year = i16::try_from(month_number.div_euclid(12)).map_err(|_| OUT_OF_RANGE)?;
-    let first =
-        Date::new(year, month_number.rem_euclid(12) as i8 + 1, 1).map_err(|_| OUT_OF_RANGE)?;
-    Ok((i64::from(days(first)) + i64::from(day.min(first.days_in_month())) - 1) * DAY_MS)
+fn day_of_month(month_number: i64, day: i64) -> Result<i64> {
+    let year = month_number.div_euclid(12);
+    let month = month_number.rem_euclid(12) + 1;
+    check_year(year)?;
+    Ok((month_start(year, month) + day.min(month_length(year, month)) - 1) * DAY_MS)
 }
 
 fn add_months(at: i64, months: i64) -> Result<i64> {
     Ok(
-        day_of_month(month_number(at)?.saturating_add(months), date(at)?.day())?
+        day_of_month(month_number(at)?.saturating_add(months), date(at)?.day)?
             + at.rem_euclid(DAY_MS),
     )
 }
@@ -105,16 +111,22 @@ pub(super) fn part(call: &mut Call<'_>) -> Result {
         name if matches!(call.values[1], Value::Time(_)) => {
             return Err(format!("a TIME has no {name}").into());
         }
-        "YEAR" => date(at)?.year().into(),
-        "QUARTER" => ((date(at)?.month() + 2) / 3).into(),
-        "MONTH" => date(at)?.month().into(),
-        "WEEK" => date(at)?.iso_week_date().week().into(),
-        "ISOYEAR" => date(at)?.iso_week_date().year().into(),
-        "DOY" => date(at)?.day_of_year().into(),
-        "DOW" => date(at)?.weekday().to_sunday_zero_offset().into(),
-        "ISODOW" => date(at)?.weekday().to_monday_one_offset().into(),
-        _ => date(at)?.day().into(),
+        name => date_field(name, date(at)?, at.div_euclid(DAY_MS)),
     }))
+}
+
+fn date_field(name: &str, date: Date, days: i64) -> i64 {
+    match name {
+        "YEAR" => date.year,
+        "QUARTER" => (date.month + 2) / 3,
+        "MONTH" => date.month,
+        "WEEK" => iso_week(days).1,
+        "ISOYEAR" => iso_week(days).0,
+        "DOY" => days - month_start(date.year, 1) + 1,
+        "DOW" => (weekday(days) + 1) % 7,
+        "ISODOW" => weekday(days) + 1,
+        _ => date.day,
+    }
 }
 
 pub(super) fn truncate(call: &mut Call<'_>) -> Result {

@@ -4,7 +4,7 @@ use super::{
     Call, Form, Function, Functions, NEEDS_COMPILING, Origin, calendar, each, form, function,
     lenient, ruled,
 };
-use crate::eval::RowError;
+use crate::{eval::RowError, shared::strings};
 use schema::data::Value;
 
 type Result = std::result::Result<Value, RowError>;
@@ -205,7 +205,7 @@ fn of_text() -> Vec<Function> {
     };
 
     let characters = form("(text STRING) -> INTEGER", |call| {
-        count(call.text(0)?.chars().count())
+        count(strings::length(call.text(0)?))
     });
     let bytes = form("(bytes BYTES) -> INTEGER", |call| {
         count(call.bytes(0)?.len())
@@ -237,51 +237,29 @@ fn of_text() -> Vec<Function> {
         trimming(
             "BTRIM",
             "Removes spaces or other characters from both ends.",
-            |call| trim(call, true, true),
+            |call| trim(call, strings::btrim),
         ),
         trimming(
             "LTRIM",
             "Removes spaces or other characters from the start.",
-            |call| trim(call, true, false),
+            |call| trim(call, strings::ltrim),
         ),
         trimming(
             "RTRIM",
             "Removes spaces or other characters from the end.",
-            |call| trim(call, false, true),
+            |call| trim(call, strings::rtrim),
         ),
         one(
             "LEFT",
             "The first characters; with a negative count, all but the last.",
             counted,
-            |call| {
-                let (text, count) = (call.text(0)?, call.integer(1)?);
-                Ok(slice(
-                    text,
-                    0,
-                    if count < 0 {
-                        length(text) + count
-                    } else {
-                        count
-                    },
-                ))
-            },
+            |call| Ok(strings::left(call.text(0)?, call.integer(1)?).into()),
         ),
         one(
             "RIGHT",
             "The last characters; with a negative count, all but the first.",
             counted,
-            |call| {
-                let (text, count) = (call.text(0)?, call.integer(1)?);
-                Ok(slice(
-                    text,
-                    if count < 0 {
-                        count.saturating_neg()
-                    } else {
-                        length(text) - count
-                    },
-                    i64::MAX,
-                ))
-            },
+            |call| Ok(strings::right(call.text(0)?, call.integer(1)?).into()),
         ),
         one("REPEAT", "Repeats a string.", counted, |call| {
             let (text, count) = (
@@ -295,7 +273,7 @@ fn of_text() -> Vec<Function> {
             "REVERSE",
             "Reverses the characters.",
             "(text STRING) -> STRING",
-            |call| Ok(call.text(0)?.chars().rev().collect::<String>().into()),
+            |call| Ok(strings::reverse(call.text(0)?).into()),
         ),
         one(
             "STARTS_WITH",
@@ -313,21 +291,17 @@ fn of_text() -> Vec<Function> {
             "STRPOS",
             "The position of a part from 1, or 0. Also written `POSITION(part IN text)`.",
             "(text STRING, part STRING) -> INTEGER",
-            |call| {
-                let text = call.text(0)?;
-                count(
-                    text.find(call.text(1)?)
-                        .map_or(0, |at| text[..at].chars().count() + 1),
-                )
-            },
+            |call| count(strings::position(call.text(0)?, call.text(1)?)),
         ),
         one(
             "SPLIT_INDEX",
             "The part between delimiters at an index from 0, or NULL.",
             indexed,
             |call| {
-                Ok(part(call.text(0)?, call.text(1)?, call.integer(2)?)
-                    .map_or(Value::Null, Value::from))
+                Ok(
+                    strings::part(call.text(0)?, call.text(1)?, call.integer(2)?)
+                        .map_or(Value::Null, Value::from),
+                )
             },
         ),
         one(
@@ -411,20 +385,6 @@ fn count(count: usize) -> Result {
         .map_err(|_| "the count is too large for INTEGER".into())
 }
 
-fn length(text: &str) -> i64 {
-    text.chars().count() as i64
-}
-
-/// Returns the characters between two indexes, which can be outside the text.
-fn slice(text: &str, start: i64, end: i64) -> Value {
-    let index = |index: i64| usize::try_from(index.max(0)).unwrap_or(usize::MAX);
-    text.chars()
-        .take(index(end))
-        .skip(index(start))
-        .collect::<String>()
-        .into()
-}
-
 fn substring(call: &mut Call<'_>) -> Result {
     let start = call.integer(1)?.saturating_sub(1);
     let end = if call.values.len() > 2 {
@@ -435,42 +395,17 @@ fn substring(call: &mut Call<'_>) -> Result {
     if end < start {
         return Err("the length of a substring cannot be negative".into());
     }
-    Ok(slice(call.text(0)?, start, end))
+    Ok(strings::slice(call.text(0)?, start, end).into())
 }
 
-fn trim(call: &Call<'_>, at_start: bool, at_end: bool) -> Result {
-    let characters = if call.values.len() > 1 {
-        call.text(1)?
-    } else {
-        " "
-    };
-    let mut sorted: Vec<u32> = characters.chars().map(u32::from).collect();
-    sorted.sort_unstable();
-    let is_listed = |character: char| sorted.binary_search(&character.into()).is_ok();
-    let text = call
-        .text(0)?
-        .trim_start_matches(|it| at_start && is_listed(it));
-    Ok(text.trim_end_matches(|it| at_end && is_listed(it)).into())
-}
-
-fn part<'a>(text: &'a str, delimiter: &str, index: i64) -> Option<&'a str> {
-    if delimiter.is_empty() {
-        (index == 0).then_some(text)
-    } else {
-        text.split(delimiter).nth(index.try_into().ok()?)
-    }
+fn trim(call: &Call<'_>, trim: for<'t> fn(&'t str, Option<&str>) -> &'t str) -> Result {
+    let characters = (call.values.len() > 1).then(|| call.text(1)).transpose()?;
+    Ok(trim(call.text(0)?, characters).into())
 }
 
 fn split_part(call: &mut Call<'_>) -> Result {
-    let text = call.text(0)?;
-    let delimiter = call.text(1)?;
-    let index = match call.integer(2)? {
-        0 => return Err("the index of a part cannot be 0".into()),
-        index @ 1.. => index - 1,
-        index if delimiter.is_empty() => index + 1,
-        index => text.split(delimiter).count() as i64 + index,
-    };
-    Ok(part(text, delimiter, index).unwrap_or_default().into())
+    let part = strings::split_part(call.text(0)?, call.text(1)?, call.integer(2)?);
+    Ok(part.ok_or("the index of a part cannot be 0")?.into())
 }
 
 fn similar(call: &mut Call<'_>) -> Result {

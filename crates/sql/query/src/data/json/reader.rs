@@ -6,6 +6,7 @@ use crate::{
     data::{input::MAX_ELEMENTS, numeric},
     error::{error, fail},
 };
+use schema::json::{self, Dialect, Token};
 use std::sync::Arc;
 
 const MAX_DEPTH: usize = 200;
@@ -13,16 +14,10 @@ const MAX_DEPTH: usize = 200;
 impl Json {
     /// Reads a document.
     pub fn parse(text: &str) -> Result<Self> {
-        let mut reader = Reader {
-            rest: text,
-            elements: 0,
-        };
+        let mut reader = Reader::new(text);
         let json = reader.value(0)?;
-        if reader.rest.trim_ascii().is_empty() {
-            Ok(json)
-        } else {
-            Err(reader.invalid())
-        }
+        reader.read(|tokens| tokens.finish())?;
+        Ok(json)
     }
 
     /// Applies the limits of [`parse`](Self::parse) to a document that was put together from
@@ -55,50 +50,57 @@ fn count_value(count: &mut usize, depth: usize) -> Result<()> {
 /// Returns the key and the text of each member of an object or an array. The keys in an array are
 /// empty.
 pub(crate) fn members(text: &str) -> Result<Vec<(String, &str)>> {
-    let mut reader = Reader {
-        rest: text,
-        elements: 0,
-    };
     let mut members = Vec::new();
-    let close = if reader.eat("{") {
-        "}"
-    } else if reader.eat("[") {
-        "]"
-    } else {
-        return Ok(members);
-    };
-    reader.container(close, 0, &mut |key, _, text| members.push((key, text)))?;
+    if text.trim_ascii_start().starts_with(['{', '[']) {
+        let mut reader = Reader::new(text);
+        let start = reader.read(|tokens| tokens.token())?;
+        reader.container(&start, 0, &mut |key, _, text| {
+            members.push((key.to_owned(), text))
+        })?;
+    }
     Ok(members)
 }
 
+/// Adds PostgreSQL's limits and errors to the tokenizer that all parts share.
 struct Reader<'a> {
-    rest: &'a str,
+    text: &'a str,
+    tokens: json::Reader<'a>,
     elements: usize,
 }
 
 impl<'a> Reader<'a> {
+    fn new(text: &'a str) -> Self {
+        Self {
+            text,
+            tokens: json::Reader::from_text(text, &Dialect::STANDARD),
+            elements: 0,
+        }
+    }
+
     fn value(&mut self, depth: usize) -> Result<Json> {
         count_value(&mut self.elements, depth)?;
-        Ok(if self.eat("\"") {
-            Json::String(self.string()?.into())
-        } else if self.eat("{") {
-            let mut entries = Vec::new();
-            self.container("}", depth, &mut |key, value, _| {
-                entries.push((key.into(), value));
-            })?;
-            Json::object(entries)
-        } else if self.eat("[") {
-            let mut items = Vec::new();
-            self.container("]", depth, &mut |_, value, _| items.push(value))?;
-            Json::Array(items.into())
-        } else if self.eat("null") {
-            Json::Null
-        } else if self.eat("true") {
-            Json::Bool(true)
-        } else if self.eat("false") {
-            Json::Bool(false)
-        } else {
-            self.number()?
+        Ok(match self.read(|tokens| tokens.token())? {
+            Token::Null => Json::Null,
+            Token::Boolean(value) => Json::Bool(value),
+            Token::String(text) => Json::String(without_nul(&text)?.into()),
+            Token::Number(digits) => {
+                let number = numeric::parse(digits)?;
+                // A short exponent can make a long number.
+                self.elements += numeric::heap_bytes(&number) / 64;
+                Json::Number(Arc::new(number))
+            }
+            Token::Array => {
+                let mut items = Vec::new();
+                self.container(&Token::Array, depth, &mut |_, value, _| items.push(value))?;
+                Json::Array(items.into())
+            }
+            Token::Object => {
+                let mut entries = Vec::new();
+                self.container(&Token::Object, depth, &mut |key, value, _| {
+                    entries.push((key.into(), value));
+                })?;
+                Json::object(entries)
+            }
         })
     }
 
@@ -106,121 +108,53 @@ impl<'a> Reader<'a> {
     /// original text.
     fn container(
         &mut self,
-        close: &str,
+        start: &Token<'_>,
         depth: usize,
-        member: &mut dyn FnMut(String, Json, &'a str),
+        member: &mut dyn FnMut(&str, Json, &'a str),
     ) -> Result<()> {
-        if self.eat(close) {
-            return Ok(());
-        }
+        let mut is_first = true;
         loop {
-            let mut key = String::new();
-            if close == "}" {
-                self.expect("\"")?;
-                key = self.string()?;
-                self.expect(":")?;
-            }
+            let key = match start {
+                Token::Object => self.read(|tokens| tokens.key(&mut is_first))?,
+                _ => self
+                    .read(|tokens| tokens.element(&mut is_first))?
+                    .then(Default::default),
+            };
+            let Some(key) = key else { return Ok(()) };
+            let key = without_nul(&key)?;
 
-            let start = self.rest.trim_ascii_start();
+            let offset = self.tokens.position();
             let value = self.value(depth + 1)?;
-            member(key, value, &start[..start.len() - self.rest.len()]);
-            if !self.eat(",") {
-                return self.expect(close);
-            }
+            member(
+                key,
+                value,
+                self.text[offset..self.tokens.position()].trim_ascii_start(),
+            );
         }
     }
 
-    fn number(&mut self) -> Result<Json> {
-        let length = self
-            .rest
-            .bytes()
-            .take_while(|byte| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E'))
-            .count();
-        let (text, rest) = self.rest.split_at(length);
-        let digits = text.strip_prefix('-').unwrap_or(text);
-
-        // JSON allows no leading zero, and needs a digit on both sides of the point.
-        if matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..])
-            || !digits
-                .split('.')
-                .all(|part| matches!(part.as_bytes(), [b'0'..=b'9', ..]))
-        {
-            return Err(self.invalid());
-        }
-
-        let number = numeric::parse(text)?;
-        // A short exponent can make a long number.
-        self.elements += numeric::heap_bytes(&number) / 64;
-        self.rest = rest;
-        Ok(Json::Number(Arc::new(number)))
-    }
-
-    /// Reads what follows an opening quote.
-    fn string(&mut self) -> Result<String> {
-        let mut text = String::new();
-        loop {
-            let end = self
-                .rest
-                .bytes()
-                .position(|byte| matches!(byte, b'"' | b'\\' | ..b' '))
-                .ok_or_else(|| self.invalid())?;
-            text.push_str(&self.rest[..end]);
-            self.rest = &self.rest[end..];
-            if let Some(rest) = self.rest.strip_prefix('"') {
-                self.rest = rest;
-                return Ok(text);
-            }
-
-            let (next, length) = escape(self.rest).ok_or_else(|| self.invalid())?;
-            if next == '\0' {
-                fail!(
-                    UNTRANSLATABLE_CHARACTER,
-                    "\\u0000 cannot be converted to text"
-                );
-            }
-
-            text.push(next);
-            self.rest = &self.rest[length..];
-        }
-    }
-
-    fn eat(&mut self, token: &str) -> bool {
-        self.rest = self.rest.trim_ascii_start();
-        self.rest
-            .strip_prefix(token)
-            .map(|rest| self.rest = rest)
-            .is_some()
-    }
-
-    fn expect(&mut self, token: &str) -> Result<()> {
-        if self.eat(token) {
-            Ok(())
-        } else {
-            Err(self.invalid())
-        }
+    fn read<T>(
+        &mut self,
+        step: impl FnOnce(&mut json::Reader<'a>) -> Result<T, json::Error>,
+    ) -> Result<T> {
+        step(&mut self.tokens).map_err(|_| self.invalid())
     }
 
     fn invalid(&self) -> Error {
+        let rest = &self.text[self.text.floor_char_boundary(self.tokens.position())..];
         error!(
             INVALID_TEXT_REPRESENTATION,
-            "invalid input syntax for type json at \"{:.30}\"", self.rest
+            "invalid input syntax for type json at \"{rest:.30}\""
         )
     }
 }
 
-/// Returns the character of the escape at the start, and the escape's length.
-fn escape(text: &str) -> Option<(char, usize)> {
-    let letter = text.strip_prefix('\\')?.chars().next()?;
-    if let Some(index) = "\"\\/bfnrt".find(letter) {
-        return Some((b"\"\\/\x08\x0c\n\r\t"[index].into(), 2));
+fn without_nul(text: &str) -> Result<&str> {
+    if text.contains('\0') {
+        fail!(
+            UNTRANSLATABLE_CHARACTER,
+            "\\u0000 cannot be converted to text"
+        );
     }
-
-    // A character beyond 16 bits is written as two escapes `\uXXXX`, of 6 bytes each.
-    let unit = |start: usize| {
-        u16::from_str_radix(text.get(start..start + 6)?.strip_prefix("\\u")?, 16).ok()
-    };
-    let next = char::decode_utf16([unit(0)?, unit(6).unwrap_or(0)])
-        .next()?
-        .ok()?;
-    Some((next, 6 * next.len_utf16()))
+    Ok(text)
 }

@@ -26,7 +26,7 @@ pub(super) fn parse(call: &Call<'_>, text: &str, template: &str) -> Result<Value
     }
 
     let hours = reader.hour_of_day()?;
-    let days = reader.date.to_days()?;
+    let days = calendar::to_days(reader.date)?;
     if call.result_kind() == Type::Date {
         return calendar::date(days);
     }

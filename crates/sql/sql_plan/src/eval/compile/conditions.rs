@@ -2,6 +2,7 @@
 use super::{Program, Result, Scope, alike, compile, folded, literal, run_beside, runs};
 use crate::{
     eval::{RowError, Scratch, operators, widened},
+    shared::like::{DANGLING_ESCAPE, has_dangling_escape, matches},
     text::{Comparison, Error, Expression, Location, SqlType},
 };
 use schema::data::Value;
@@ -182,61 +183,20 @@ fn matches_like(
     (pattern, escape): (&str, Option<char>),
     scratch: &mut Scratch,
 ) -> std::result::Result<bool, RowError> {
-    #[derive(PartialEq)]
-    enum Part {
-        Any,
-        One,
-        Literal(char),
-    }
     scratch
         .budget
         .check(text.len() + 2 * pattern.len(), size_of::<char>())?;
 
-    let mut parts = Vec::new();
-    let mut characters = pattern.chars();
-    while let Some(character) = characters.next() {
-        parts.push(match character {
-            _ if Some(character) == escape => Part::Literal(
-                characters
-                    .next()
-                    .ok_or("LIKE pattern must not end with escape character")?,
-            ),
-            '%' => Part::Any,
-            '_' => Part::One,
-            _ => Part::Literal(character),
-        });
+    if has_dangling_escape(pattern, escape) {
+        return Err(DANGLING_ESCAPE.into());
     }
 
-    let text: Vec<char> = text.chars().collect();
-    // The place behind the last `%`, and where in the text it stopped.
-    let mut place = 0_usize;
-    let mut at = 0_usize;
-    let mut retry = None::<(usize, usize)>;
-    while at < text.len() {
-        match parts.get(place) {
-            Some(Part::Any) => {
-                retry = Some((place + 1, at));
-                place += 1;
-            }
-            Some(Part::One) => (place, at) = (place + 1, at + 1),
-            Some(Part::Literal(character)) if *character == text[at] => {
-                (place, at) = (place + 1, at + 1);
-            }
-            _ => match retry {
-                Some((behind, stopped)) => {
-                    if at > stopped {
-                        scratch
-                            .budget
-                            .count_work((at - stopped) * size_of::<char>())?;
-                    }
-                    (place, at) = (behind, stopped + 1);
-                    retry = Some((behind, stopped + 1));
-                }
-                None => return Ok(false),
-            },
-        }
-    }
-    Ok(parts[place..].iter().all(|part| *part == Part::Any))
+    let count_work = |read: &str| {
+        scratch
+            .budget
+            .count_work(read.chars().count() * size_of::<char>())
+    };
+    Ok(matches(text, pattern, escape, count_work)? == Some(true))
 }
 
 pub(super) fn case(
