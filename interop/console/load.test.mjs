@@ -57,7 +57,7 @@ for (const width of [1360, 360]) {
     assert.equal(await downloaded("CSV"), '"region","total"\r\n"East",1299.99\r\n"West",805.00\r\n');
     assert.deepEqual(JSON.parse(await downloaded("JSON"))[1], { region: "West", total: 805 });
 
-    await ui.press("Keep as table");
+    await ui.press("Keep up to date");
     const statement = ui.dialog.getByLabel("Statement");
     await statement.fill((await statement.inputValue()).replace("kept_result", `kept_${width}`));
     await ui.look("load-keep");
@@ -88,7 +88,7 @@ test("a result says what it leaves out, and which dialect answers", async () => 
 });
 
 test("a link changes nothing", async () => {
-  await Promise.all([page.waitForResponse(/console\/check/), follow("DROP TABLE kept_360;", "bars")]);
+  await Promise.all([page.waitForResponse(/console\/check/), follow("DROP MATERIALIZED VIEW kept_360;", "bars")]);
   await page.locator('.answers[aria-busy="false"]').waitFor();
   await new Client(dev.console).send("POST", "sql/ksql", { ksql: "DESCRIBE kept_360;" });
 });

@@ -9,6 +9,8 @@ const UNTOLD = new Set(["@type", "statementText", "warnings", "type"]);
 
 const SPECIAL = {
   currentStatus: ({ commandStatus }) => ({ message: commandStatus.message }),
+  done: ({ message }) => ({ message }),
+  rows: ({ columns, rows }) => ({ table: { heading: columns, rows } }),
   warning_entity: ({ message }) => ({ message }),
   drop_connector: ({ connectorName }) => ({ message: `Connector ${connectorName} dropped` }),
   assert_topic: ({ topicName, exists }) => ({ message: `Topic ${topicName} ${exists ? "exists" : "does not exist"}` }),

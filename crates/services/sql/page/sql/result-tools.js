@@ -55,7 +55,7 @@ export function resultTools(result, grid) {
     button("CSV", () => save("result.csv", asCsv)),
     button("JSON", () => save("result.json", asJson)),
     button("Copy link", share),
-    button("Keep as table", () => keepDialog(result.statement.text, grid.closest("main"), choice().kind)),
+    button("Keep up to date", () => keepDialog(result.statement.text, grid.closest("main"), choice().kind)),
   ];
   const bar = element(
     "div",

@@ -98,7 +98,7 @@ export class Runner {
 
   async #runOne(statement, signal, choice) {
     if (statement.hasRows) return this.#select(statement, signal, choice);
-    const response = await askSql("/ksql", statement.text, signal);
+    const response = await askSql("/ksql?adhoc=true", statement.text, signal);
     const entities = await response.json();
     if (statement.sets) remember(statement.sets);
     if (DIALECT in (statement.sets?.properties ?? {})) chooseDialect(statement.sets.properties[DIALECT]);

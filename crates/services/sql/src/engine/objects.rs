@@ -268,6 +268,13 @@ impl Objects {
         found
     }
 
+    /// Returns the views that count as persistent queries.
+    pub(crate) fn running_views(&self) -> impl Iterator<Item = &Arc<View>> {
+        self.views
+            .values()
+            .filter(|it| it.kind == Kind::MaterializedView && it.definition.is_some())
+    }
+
     pub(crate) fn put(&mut self, view: View) {
         self.views.insert(view.id, Arc::new(view));
     }

@@ -314,7 +314,7 @@ impl Engine {
         let limit = self.number(&Session::default(), "ksql.query.persistent.active.limit");
         if let (Some(query), Some(limit)) = (&plan.query_plan, limit)
             && !self.queries.contains_key(&query.query_id)
-            && self.queries.len() >= limit
+            && self.queries.len() + self.objects.running_views().count() >= limit
         {
             return Err(StatementError::TooManyQueries(limit));
         }

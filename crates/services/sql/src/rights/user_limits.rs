@@ -3,7 +3,7 @@
 use super::access::Access;
 use crate::{
     context::{blocking::blocking, catalog::SharedEngine, environment::Environment},
-    engine::{Session, Write, find_setting, to_text},
+    engine::{Engine, Session, Write, find_setting, to_text},
     request::failure::{Failure, FailureKind},
 };
 use config::policy::Notice;
@@ -174,19 +174,8 @@ impl UserLimits {
             return Ok(None);
         }
         let engine = self.engine.current();
-        let principal = access.caller.principal();
-        let setting = "mainstem.sql.user.max.persistent.queries";
         let replaced = write.query().map(|query| query.query_id.as_str());
-        let count = engine
-            .queries()
-            .filter(|(id, _)| Some(*id) != replaced && engine.owner_of(id) == principal)
-            .count();
-        if count >= self.user_limit(setting) {
-            return Err(Failure::bad_request(format!(
-                "You own {count} persistent queries, and {setting} allows no more. TERMINATE \
-                 one of them."
-            )));
-        }
+        self.check_room(&engine, access, replaced)?;
 
         let properties = &mut write.command.streams_properties;
         let setting = "mainstem.sql.user.max.stream.threads";
@@ -207,6 +196,32 @@ impl UserLimits {
         Ok(Some(Notice::new(
             THREADS,
             format!("the query gets {limit} threads, which is the limit of {setting}"),
+        )))
+    }
+
+    /// Fails unless the caller may own one more persistent query or materialized view.
+    pub(crate) fn check_room(
+        &self,
+        engine: &Engine,
+        access: &Access,
+        replaced: Option<&str>,
+    ) -> Result<(), Failure> {
+        let principal = access.caller.principal();
+        let setting = "mainstem.sql.user.max.persistent.queries";
+        let queries = engine
+            .queries()
+            .filter(|(id, _)| Some(*id) != replaced && engine.owner_of(id) == principal);
+        let views = engine.objects().running_views().filter(|view| {
+            view.privileges.owner().map(|it| it.principal().to_owned()) == principal
+        });
+
+        let count = queries.count() + views.count();
+        if count < self.user_limit(setting) {
+            return Ok(());
+        }
+        Err(Failure::bad_request(format!(
+            "You own {count} persistent queries, and {setting} allows no more. TERMINATE one of \
+             them."
         )))
     }
 

@@ -201,13 +201,21 @@ fn claim_topic<'a>(scope: &'a Scope<'_>, topic: &str) -> Result<Option<&'a View>
 /// A materialized view counts as a persistent query.
 fn check_limit(scope: &Scope<'_>) -> Result<()> {
     let engine = scope.engine();
-    let views = scope
-        .objects()
-        .views
-        .values()
-        .filter(|it| it.kind == Kind::MaterializedView);
+    if !scope.execution.roles()?.is_administrator() {
+        let room = scope
+            .client
+            .adhoc
+            .user_limits
+            .check_room(engine, &scope.client.access, None);
+        room.map_err(|failure| {
+            Error::new(codes::CONFIGURATION_LIMIT_EXCEEDED, failure.message)
+                .with_hint("Materialized views count too.")
+        })?;
+    }
+
+    let views = scope.objects().running_views();
     match engine.number::<usize>(&Session::default(), QUERY_LIMIT) {
-        Some(limit) if engine.queries().count() + views.count() > limit => Err(Error::new(
+        Some(limit) if engine.queries().count() + views.count() >= limit => Err(Error::new(
             codes::CONFIGURATION_LIMIT_EXCEEDED,
             format!("{QUERY_LIMIT} allows {limit} persistent queries and materialized views"),
         )),

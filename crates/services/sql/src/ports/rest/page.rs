@@ -84,12 +84,7 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
 /// mistake.
 async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> Vec<CheckResult> {
     for (index, result) in checked.iter_mut().enumerate() {
-        let CheckResult {
-            text,
-            problem,
-            adhoc,
-            ..
-        } = result;
+        let CheckResult { problem, adhoc, .. } = result;
         let (Some(adhoc), Some(refusal)) = (adhoc, &problem) else {
             continue;
         };
@@ -103,7 +98,7 @@ async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> 
             .entrance
             .check_adhoc(
                 &server.access,
-                text,
+                &adhoc.query,
                 &adhoc.session,
                 Arc::clone(&adhoc.engine),
                 &message,
@@ -115,7 +110,7 @@ async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> 
         };
 
         if let Some((explanation, offset)) = better {
-            *problem = Some(adhoc.problem(text, &explanation, offset));
+            *problem = Some(adhoc.problem(&explanation, offset));
         }
         checked.truncate(index + 1);
         break;

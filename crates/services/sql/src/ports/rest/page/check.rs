@@ -2,10 +2,14 @@
 use crate::{
     commands::dry_run::DryRun,
     engine::{Engine, Session},
-    entrance::views::routing::{Endpoint, Router, endpoint_of},
-    request::{dialect::Dialect, statement::is_adhoc_query},
+    entrance::views::routing::{Endpoint, Router, ViewRequest, endpoint_of},
+    request::{
+        dialect::{DIALECT_SETTING, Dialect},
+        statement::is_adhoc_query,
+    },
     text::{self, Emit, Error, ParsedStatement, Position, Statement},
 };
+use query::definition::{self, Change};
 use serde::Serialize;
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -34,6 +38,8 @@ pub(super) struct CheckResult {
 /// What a query sees after the statements before it.
 #[derive(Debug)]
 pub(super) struct AdHocCheck {
+    /// The statement, or the query of the view that it creates.
+    pub(super) query: String,
     pub(super) engine: Arc<Engine>,
     pub(super) session: Session,
     /// Where it begins in the whole text, in JavaScript's units.
@@ -41,9 +47,9 @@ pub(super) struct AdHocCheck {
 }
 
 impl AdHocCheck {
-    pub(super) fn problem(&self, statement: &str, explanation: &str, offset: usize) -> Problem {
+    pub(super) fn problem(&self, explanation: &str, offset: usize) -> Problem {
         let mut parts = explanation.splitn(2, '\n').map(str::to_owned);
-        let at = self.start + utf16_length(statement.get(..offset).unwrap_or_default());
+        let at = self.start + utf16_length(self.query.get(..offset).unwrap_or_default());
         Problem {
             message: parts.next().unwrap_or_default(),
             advice: parts.next(),
@@ -99,7 +105,7 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
         let may_be_adhoc = dialect != Some(Dialect::Ksql) && is_adhoc_query(&statement);
         let routed =
             Router::for_http(&dry_run.engine, &dry_run.session, Dialect::Auto).route(&statement);
-        let is_about_views = !matches!(routed, Ok(None));
+
         let verdict = if may_be_adhoc && dialect == Some(Dialect::Postgres) {
             // The ad-hoc check replaces this error, unless the text has too many queries for it.
             Err(Error::new(format!(
@@ -109,10 +115,27 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
             judge(&statement, dry_run)
         };
 
-        follows_view |= is_about_views && verdict.is_err();
         match verdict {
             Ok(parsed) => checked.push(described(statement, &parsed.statement)),
             Err(_) if follows_view => checked.push(unjudged(statement)),
+            Err(error) if !matches!(routed, Ok(None)) => {
+                follows_view = true;
+                let at = utf16_length(&text[..start]);
+                let adhoc = routed
+                    .ok()
+                    .flatten()
+                    .and_then(|it| view_check(&it, dry_run, at));
+                let problem = Problem {
+                    at: at + utf16_offset(piece, error.at),
+                    message: error.message,
+                    advice: error.hint,
+                };
+                checked.push(CheckResult {
+                    problem: adhoc.is_some().then_some(problem),
+                    adhoc,
+                    ..unjudged(statement)
+                });
+            }
             Err(error) => {
                 let at = utf16_length(&text[..start]) + utf16_offset(piece, error.at);
                 let problem = Problem {
@@ -122,6 +145,7 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
                 };
                 let has_rows = may_be_adhoc && adhoc_queries < MAX_ADHOC_QUERIES;
                 let adhoc = has_rows.then(|| AdHocCheck {
+                    query: statement.clone(),
                     engine: Arc::new(dry_run.engine.clone()),
                     session: dry_run.session.clone(),
                     start: utf16_length(&text[..start]),
@@ -165,6 +189,30 @@ fn judge(statement: &str, dry_run: &mut DryRun) -> Result<ParsedStatement, Error
     // Some mistakes are about the statement as a whole.
     tried.map_err(|error| here(Error::from(error).at(text::Location(parsed.at))))?;
     Ok(parsed)
+}
+
+/// Returns the check for the query of a new view, whose statement begins at `start`.
+fn view_check(request: &ViewRequest, dry_run: &DryRun, start: usize) -> Option<AdHocCheck> {
+    let definition::Statement::Change(change) = &request.statement else {
+        return None;
+    };
+    let Change::CreateView(create) = &**change else {
+        return None;
+    };
+
+    let mut session = dry_run.session.clone();
+    if request.in_ksql.is_none() {
+        session.properties.insert(
+            DIALECT_SETTING.to_owned(),
+            Dialect::Postgres.name().to_owned(),
+        );
+    }
+    Some(AdHocCheck {
+        query: format!("{};", create.query),
+        engine: Arc::new(dry_run.engine.clone()),
+        session,
+        start: start + utf16_length(&request.text[..create.query_offset]),
+    })
 }
 
 /// Says only how to run a statement. Its mistakes show when it runs.
