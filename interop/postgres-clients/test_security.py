@@ -47,7 +47,7 @@ class Security(Case):
             sasl.enabled.mechanisms=PLAIN
             sasl.mechanism.inter.broker.protocol=PLAIN
             security.inter.broker.protocol=SASL_PLAINTEXT
-            listener.name.sasl_plaintext.plain.sasl.jaas.config={JAAS} user_admin="secret" user_ada="secret";
+            listener.name.sasl_plaintext.plain.sasl.jaas.config={JAAS} user_admin="secret" user_ada="secret" user_bob="secret" user_eve="secret";
             authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
             super.users=User:admin""")
         client = f"bootstrap.servers=127.0.0.1:{kafka}\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={JAAS};"
@@ -259,3 +259,48 @@ class Security(Case):
         change("--remove", "Read", "shop")
         for name in ["push", "pull"]:
             self.fails("42501", "needs the right", ada, f"FETCH {name}")
+
+    def test_views_lend_rights_and_names_have_owners(self) -> None:
+        def change(verb: str, user: str, prefix: str) -> None:
+            rule = ["--operation", "All", "--resource-pattern-type", "prefixed", "--topic", prefix]
+            run(*self.acls, verb, "--allow-principal", f"User:{user}", *rule)
+
+        def is_denied() -> bool:
+            try:
+                eve("TABLE pay.own")
+            except psycopg.errors.InsufficientPrivilege:
+                return True
+            return False
+
+        change("--add", "bob", "pay-")
+        change("--add", "eve", "eve-")
+        bob, eve = self.connect("bob").execute, self.connect("eve").execute
+        topic = "WITH (KAFKA_TOPIC='{}', FORMAT='JSON', PARTITIONS=1)".format
+        self.fails("42501", "pay-", eve, "CREATE SCHEMA pay")
+        bob(f"""
+            CREATE SCHEMA pay;
+            CREATE STREAM pay.slips (who STRING, n STRING) {topic("pay-slips")};
+            INSERT INTO pay.slips VALUES ('eve', '1'), ('ada', 'private');
+            CREATE FUNCTION pay.twice(n INT) RETURNS INT RETURN n * 2;
+            CREATE VIEW pay.own AS SELECT n FROM pay.slips WHERE who IN (SELECT current_user)""")
+        self.fails("42P01", "does not exist", eve, "TABLE pay.own")
+
+        bob("GRANT SELECT ON pay.own TO eve")
+        until(lambda: not is_denied())
+        self.assertEqual(eve("SELECT n FROM pay.own WHERE n::int > 0").fetchall(), [("1",)])
+        for code, text in [
+            ("42P01", "SELECT * FROM pay.own, pay.slips"),
+            ("42501", "DROP VIEW pay.own"),
+            ("42501", "GRANT SELECT ON pay.own TO ada"),
+            ("42501", "CREATE OR REPLACE VIEW pay.own AS SELECT 'x' AS n"),
+            ("42501", "CREATE VIEW pay.mine AS SELECT 1"),
+            ("42501", 'CREATE VIEW public."pay-slips" AS SELECT 1'),
+            ("42000", f"CREATE STREAM pay.mine (n INT) {topic('eve-notes')}"),
+            ("42000", "DROP FUNCTION pay.twice"),
+        ]:
+            self.fails(code, "", eve, text)
+
+        eve(f"CREATE STREAM `pay-slips` (n INT) {topic('eve-notes')}")
+        self.assertEqual(bob('SELECT count(*) FROM "pay-slips"').fetchall(), [(2,)])
+        change("--remove", "bob", "pay-")
+        until(is_denied)

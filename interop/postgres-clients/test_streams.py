@@ -173,7 +173,7 @@ class Streams(Case):
         self.assertEqual([row[0] for row in self.rows("DESCRIBE doubled")], ["K", "M"])
         self.assertRegex(
             self.dev.psql("\\dv", "SHOW VIEWS", "\\d+ doubled"),
-            "(?s)doubled +. view.*DOUBLED.*View definition.*CLICKS",
+            "(?s)doubled +. view.*DOUBLED.*View definition.*clicks",
         )
         until(
             lambda: (
@@ -211,7 +211,8 @@ class Streams(Case):
         )
         self.assertEqual(self.rows("SELECT count(*) FROM visits"), [(3002,)])
         self.assertIn("skipped 2 records", self.notices[-1])
-        self.execute("CREATE VIEW long_visits AS SELECT n FROM visits WHERE n > 1")
+        # The backticks make it a view of ksqlDB's dialect, which a pull query reads.
+        self.execute("CREATE VIEW long_visits AS SELECT `N` FROM visits WHERE n > 1")
         self.assertEqual(self.rows("SELECT n FROM long_visits"), [(1.5,)])
         self.assertRegex(self.notices[-1], "skipped 2 records.*long_visits")
         prompt = [

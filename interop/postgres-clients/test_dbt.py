@@ -1,0 +1,91 @@
+"""dbt-postgres runs, tests and runs again one project, on Mainstem and on PostgreSQL."""
+
+import json
+import os
+import sys
+from pathlib import Path
+
+from servers import PACKAGES, Case, Server, folder, pair
+
+from suitekit.processes import run
+
+MATERIALIZED = "{{ config(materialized='materialized_view', indexes=[{'columns': ['country']}]) }}"
+MODELS = {
+    "paid": "select * from {{ source('public', 'orders') }} where price > 0 -- not gifts",
+    "totals": MATERIALIZED + "select country, sum(price) total from {{ ref('paid') }} group by 1",
+    "ranks": MATERIALIZED + "select country, rank() over (order by total) from {{ ref('totals') }}",
+    "countries": MATERIALIZED + "select distinct country from {{ source('public', 'orders') }}",
+    "report": "select * from {{ ref('totals') }} join {{ ref('ranks') }} using (country)",
+    "best": "{{ config(materialized='table') }} select max(total) from {{ ref('report') }}",
+}
+PROPERTIES = """
+sources: [{name: public, tables: [{name: orders}]}]
+models:
+  - name: totals
+    description: Revenue; by country
+    config: {persist_docs: {relation: true, columns: true}, grants: {select: [public]}}
+    columns:
+      - name: country
+        description: The buyer's
+        data_tests:
+          - unique
+          - not_null
+          - relationships: {arguments: {to: "ref('countries')", field: country}}
+"""
+
+
+def project(server: Server) -> Path:
+    home = folder()
+    login = {"user": "ada", "password": "", "dbname": "postgres", "schema": "marts"}
+    target = {"type": "postgres", "host": "127.0.0.1", "port": server.port, "threads": 4, **login}
+    (home / "profiles.yml").write_text(json.dumps({"shop": {"outputs": {"default": target}}}))
+    (home / "dbt_project.yml").write_text("{name: shop, profile: shop}")
+    (home / "models").mkdir()
+    (home / "models/properties.yml").write_text(PROPERTIES)
+    for name, text in MODELS.items():
+        (home / f"models/{name}.sql").write_text(text)
+    return home
+
+
+class Dbt(Case):
+    def dbt(self, *arguments: str) -> None:
+        environment = {
+            **os.environ,
+            "PYTHONPATH": str(PACKAGES.parent / "dbt"),
+            "DO_NOT_TRACK": "1",
+        }
+        for home in self.homes:
+            run(sys.executable, "-m", "dbt.cli.main", *arguments, cwd=home, env=environment)
+
+    def compare(self) -> None:
+        for name in MODELS:
+            self.same(Server.query, f"TABLE marts.{name} ORDER BY 1")
+        self.same(
+            Server.query,
+            "SELECT relname, relkind FROM pg_class"
+            " WHERE relnamespace = 'marts'::regnamespace AND relkind <> 'i' ORDER BY 1",
+        )
+
+    def test_a_project_runs_and_runs_again(self) -> None:
+        self.homes = [project(server) for server in pair()]
+        self.dbt("run")
+        self.dbt("test")
+        self.compare()
+
+        for server in pair():
+            server.query("INSERT INTO orders (id, country, price) VALUES (100, 'IS', 9000)")
+        ours = pair()[0]
+        ours.query("FLUSH")
+        self.assertIn(("IS", 9000, 4), ours.query("TABLE marts.report"))
+        self.assertNotEqual(ours.query("TABLE marts.best"), [(9000,)])
+        self.dbt("run")
+        self.compare()
+
+        for home in self.homes:
+            (home / "models/paid.sql").write_text(MODELS["paid"].replace("> 0", "> 9"))
+            (home / "models/countries.sql").write_text(
+                MODELS["countries"].replace("distinct country", "distinct country, price > 9 dear")
+            )
+        self.dbt("build", "--full-refresh")
+        self.compare()
+        self.dbt("docs", "generate")
