@@ -35,6 +35,11 @@ PLAIN = """
     SELECT obj_description('early'::regclass), col_description('early'::regclass, 1)
     CREATE VIEW names AS SELECT viewname FROM pg_views WHERE schemaname = current_schema
     TABLE names ORDER BY 1
+    CREATE TEMPORARY VIEW orders AS SELECT max(id) FROM orders
+    TABLE orders
+    SELECT attname FROM pg_attribute WHERE attrelid = 'orders'::regclass
+    DISCARD TEMP
+    SELECT count(*) FROM orders
     DROP VIEW c
     DROP TABLE plain.c
     DROP VIEW IF EXISTS c, missing CASCADE

@@ -56,6 +56,9 @@ pub trait Backend {
         Ok(())
     }
 
+    /// Drops the session's temporary views.
+    fn drop_temporary_views(&mut self) {}
+
     /// Whether `${name}` is a variable in such statements.
     fn has_variables(&self) -> bool;
 

@@ -16,7 +16,7 @@ use crate::{Database, Relation};
 use parking_lot::Mutex;
 use query::{
     Catalog, Cursor, Environment, Options, Result, Scan, ScanRequest, Statement, Table, Type,
-    Value, View,
+    Value, View, definition::TEMPORARY,
 };
 use relations::system_relations;
 use rows::{CatalogScan, RowBuilder, SharedRows};
@@ -231,6 +231,9 @@ impl Context {
         }
         if with_implicit && !path.contains(&PG_CATALOG) {
             path.insert(0, PG_CATALOG);
+        }
+        if with_implicit && schemas.contains(&TEMPORARY) && !path.contains(&TEMPORARY) {
+            path.insert(0, TEMPORARY);
         }
         path
     }

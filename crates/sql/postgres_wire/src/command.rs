@@ -31,6 +31,7 @@ pub(crate) enum Command {
     Reset(Option<String>),
     Set(Vec<Assignment>),
     DiscardAll,
+    DiscardTemporary,
     Transaction(Transaction),
     /// Removes what no session can have, and has this tag.
     NoEffect(&'static str),
@@ -117,6 +118,7 @@ pub(crate) fn parse(mut whole: Tokens<'_>) -> Result<(Command, Option<Body>)> {
     let refuse = |what: &str| Err(unsupported(&what.to_uppercase()).at(whole.offset));
     let command = match first.as_str() {
         "" => Command::Empty,
+        "discard" if tokens.eat_any("temp temporary") => Command::DiscardTemporary,
         "show" if tokens.is_any("schemas materialized") => Command::Run,
         "explain" if tokens.is_any("analyze verbose (") => return refuse("explain with options"),
         "explain" if is_query(&tokens.text[tokens.offset..]) => {
@@ -140,7 +142,8 @@ pub(crate) fn parse(mut whole: Tokens<'_>) -> Result<(Command, Option<Body>)> {
         }
         "create" | "drop" | "alter" => {
             tokens.eat("or replace");
-            if tokens.is_any(OTHER_OBJECTS) {
+            let is_view = tokens.eat("temp view") || tokens.eat("temporary view");
+            if !is_view && tokens.is_any(OTHER_OBJECTS) {
                 return refuse(&format!("{first} {}", tokens.peek()));
             }
             Command::Run
@@ -169,7 +172,7 @@ pub(crate) fn tag_of(statement: &str, written: u64) -> String {
         "DELETE" => format!("DELETE {written}"),
         "REFRESH" => "REFRESH MATERIALIZED VIEW".to_owned(),
         "CREATE" | "DROP" | "ALTER" => {
-            while tokens.eat_any("or replace source sink unique") {}
+            while tokens.eat_any("or replace source sink temp temporary unique") {}
             if tokens.eat("materialized") {
                 return format!("{verb} MATERIALIZED VIEW");
             }

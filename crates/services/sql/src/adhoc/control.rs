@@ -2,7 +2,11 @@
 //! end.
 use super::limits::AdHocLimits;
 use crate::{
-    engine::objects::ViewId,
+    engine::{
+        Engine,
+        object_changes::Edit,
+        objects::{View, ViewId},
+    },
     eval::LogEntry,
     reading::omissions::Omission,
     request::{
@@ -47,6 +51,7 @@ pub(crate) struct Control {
     pub warnings: Warnings,
     /// The materialized views that were flushed since the session's last write, if it has written.
     pub flushed_views: Mutex<Option<BTreeSet<ViewId>>>,
+    pub temporary_views: Mutex<Vec<Arc<View>>>,
     /// Whether the session has read a granted view, so that warnings must quote no record.
     pub hides_records: AtomicBool,
     stop_reason: OnceLock<&'static str>,
@@ -111,6 +116,7 @@ impl Control {
             is_canceled: AtomicBool::default(),
             warnings: Warnings::default(),
             flushed_views: Mutex::default(),
+            temporary_views: Mutex::default(),
             hides_records: AtomicBool::default(),
             stop_reason: OnceLock::default(),
             has_client_left,
@@ -120,6 +126,13 @@ impl Control {
             skipped: Mutex::default(),
             misfits: Mutex::default(),
         })
+    }
+
+    /// Returns an engine as this session sees it during a transaction.
+    pub(crate) fn own_engine(&self, engine: Arc<Engine>, edits: &[Edit]) -> Result<Arc<Engine>> {
+        engine
+            .with_temporary(&self.temporary_views.lock())
+            .with_edits(edits)
     }
 
     /// Starts the thread.

@@ -29,7 +29,9 @@ use crate::{
 };
 use parking_lot::Mutex;
 use postgres_wire::{Database, PUBLIC, Relation, SessionState, Signal, TOPICS, ViewDetails, codes};
-use query::{Error, Options, Result, Scan, ScanRequest, SqlState, Table, Zone};
+use query::{
+    Error, Options, Result, Scan, ScanRequest, SqlState, Table, Zone, definition::TEMPORARY,
+};
 use scan::RecordScan;
 use std::{
     collections::BTreeMap,
@@ -346,11 +348,13 @@ impl Database for Execution {
     }
 
     fn schemas(&self) -> Vec<&str> {
-        self.engine
-            .objects()
+        let objects = self.engine.objects();
+        let temporary = (!objects.temporary_views().is_empty()).then_some(TEMPORARY);
+        objects
             .schemas
             .keys()
             .map(String::as_str)
+            .chain(temporary)
             .collect()
     }
 

@@ -55,6 +55,21 @@ pub(crate) struct Edit {
 }
 
 impl Edit {
+    /// Leaves out the temporary views, which stay in their session.
+    pub(crate) fn keep_permanent(&mut self) {
+        let views = self
+            .before
+            .views
+            .values()
+            .chain(self.after.views.values())
+            .flatten();
+        let temporary = Vec::from_iter(views.filter(|it| it.is_temporary()).map(|it| it.id));
+        for id in &temporary {
+            self.before.views.remove(id);
+            self.after.views.remove(id);
+        }
+    }
+
     pub(crate) fn new(statement: &str, old: &Objects, new: &Objects) -> Self {
         Self {
             statement: statement.to_owned(),
@@ -68,6 +83,17 @@ impl Edit {
 impl Engine {
     pub(crate) fn objects(&self) -> &Objects {
         &self.objects
+    }
+
+    /// Returns the engine with the temporary views of a session.
+    pub(crate) fn with_temporary(mut self: Arc<Self>, views: &[Arc<View>]) -> Arc<Self> {
+        for view in views {
+            Arc::make_mut(&mut self)
+                .objects
+                .views
+                .insert(view.id, Arc::clone(view));
+        }
+        self
     }
 
     /// Returns the engine as a transaction sees it.
@@ -237,6 +263,18 @@ impl Engine {
             if !self.objects.has_schema(&view.schema) {
                 return Err(missing_schema(&view.schema));
             }
+            // Other sessions do not know a temporary view, and may drop what it reads.
+            if view.is_temporary() {
+                continue;
+            }
+            self.check_readers(view)?;
+            let is_temporary = |target: &Target| matches!(target, Target::View(id) if self.objects.views.get(id).is_some_and(|it| it.is_temporary()));
+            if view.inputs().any(|it| is_temporary(&it.target)) {
+                return Err(Error::new(
+                    SqlState::FEATURE_NOT_SUPPORTED,
+                    "only a temporary view can read a temporary view",
+                ));
+            }
             if let Some(input) = view.inputs().find(|it| is_missing(&it.target)) {
                 return Err(Error::new(
                     codes::DEPENDENT_OBJECTS_STILL_EXIST,
@@ -249,6 +287,29 @@ impl Engine {
             }
         }
         Ok(())
+    }
+
+    /// Checks that the readers of a view can go on with its replacement.
+    fn check_readers(&self, view: &View) -> Result<()> {
+        let (Some(old), Some(new)) = (&view.definition, &view.replacement) else {
+            return Ok(());
+        };
+        let keeps_columns = new.query.columns.starts_with(&view.query.columns);
+        let readers = self.objects.dependents(view.target(), View::is_plain);
+        let is_broken = |reader: &&Arc<View>| {
+            !(keeps_columns && (reader.is_plain() || new.definition.extends(old)))
+        };
+        let Some(reader) = readers.iter().find(is_broken) else {
+            return Ok(());
+        };
+
+        let message = format!(
+            "the new query of {} has other columns or another key than {} relies on",
+            view.full_name(),
+            reader.full_name()
+        );
+        Err(Error::new(codes::INVALID_TABLE_DEFINITION, message)
+            .with_hint("Drop the reader, and create it again after the swap."))
     }
 
     /// Keeps ksqlDB's catalog in step. It refuses to lose what its queries and views read.

@@ -9,7 +9,7 @@ use crate::{
     text::{self, Error, NameRole, ViewStatement},
 };
 use postgres_wire::PUBLIC;
-use query::definition::Name;
+use query::definition::{Name, TEMPORARY};
 use std::sync::Arc;
 
 /// The entries among the server's settings in a command that have the fields of [`Creator`].
@@ -79,6 +79,10 @@ impl Engine {
 
     /// Returns the first schema of a search path that has a relation of this name.
     pub(crate) fn schema_with<'a>(&self, name: &'a Name, path: &'a [String]) -> Option<&'a str> {
+        if name.schema.is_none() && self.objects.view(TEMPORARY, &name.name).is_some() {
+            return Some(TEMPORARY);
+        }
+
         let path = name.schema.as_ref().map_or(path, std::slice::from_ref);
         path.iter().map(String::as_str).find(|schema| {
             self.objects.view(schema, &name.name).is_some()

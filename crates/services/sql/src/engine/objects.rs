@@ -6,7 +6,7 @@ use super::definition::Definition;
 use postgres_wire::{PUBLIC, table_oid};
 use query::{
     Column, Table, Type,
-    definition::{Kind, Name},
+    definition::{Kind, Name, TEMPORARY},
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -153,6 +153,11 @@ impl View {
         self.kind == Kind::View
     }
 
+    /// Whether only its session has it. No command stores such a view.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.schema == TEMPORARY
+    }
+
     pub(crate) fn full_name(&self) -> Name {
         Name {
             schema: Some(self.schema.clone()),
@@ -217,7 +222,7 @@ pub(crate) fn ksql_name(schema: &str, name: &str) -> String {
 
 impl Objects {
     pub(crate) fn has_schema(&self, name: &str) -> bool {
-        name == PUBLIC || self.schemas.contains_key(name)
+        name == PUBLIC || name == TEMPORARY || self.schemas.contains_key(name)
     }
 
     /// Returns the schema of a name in ksqlDB's dialect, unless that is `public`.
@@ -273,6 +278,14 @@ impl Objects {
         self.views
             .values()
             .filter(|it| it.kind == Kind::MaterializedView && it.definition.is_some())
+    }
+
+    pub(crate) fn temporary_views(&self) -> Vec<Arc<View>> {
+        self.views
+            .values()
+            .filter(|it| it.is_temporary())
+            .cloned()
+            .collect()
     }
 
     pub(crate) fn put(&mut self, view: View) {

@@ -178,7 +178,13 @@ impl Session {
                     "DISCARD ALL cannot run inside a transaction block",
                 ));
             }
+            Command::DiscardTemporary => {
+                link.backend.drop_temporary_views();
+                self.context = None;
+                "DISCARD TEMP"
+            }
             Command::DiscardAll => {
+                link.backend.drop_temporary_views();
                 self.portals.clear();
                 self.statements.retain(|name, _| name.is_empty());
                 self.reset_settings(link).map(|()| "DISCARD ALL")?

@@ -11,6 +11,9 @@ pub use tree::{
 use super::parser::Parser;
 use crate::{Result, SqlState};
 
+/// The schema of a session's temporary views.
+pub const TEMPORARY: &str = "pg_temp";
+
 /// The words with which such a statement can begin, with spaces between them.
 pub const FIRST_WORDS: &str =
     "alter comment create describe drop explain flush grant list refresh revoke show subscribe";

@@ -47,11 +47,13 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
         defined.push(view);
     }
 
+    edits.iter_mut().for_each(Edit::keep_permanent);
     let write = objects::commit(&client.adhoc.engine, &client.adhoc.commands, &edits);
     client
         .control
         .wait(write)
         .map_err(|error| error.with_hint("The transaction may have taken effect."))??;
+    *client.control.temporary_views.lock() = scope.objects().temporary_views();
     for edit in edits.iter().filter(|it| !it.statement.is_empty()) {
         client
             .access
@@ -247,7 +249,5 @@ fn await_rows(client: &Client, view: &View) -> Result<()> {
     let Some(definition) = next.or(view.definition.as_ref()) else {
         return Ok(());
     };
-    control.wait(adhoc.materialized.wait(definition, Goal::Published))??;
-    // A view that resumes has published before, and must still catch up.
-    control.wait(adhoc.materialized.flush(definition))?
+    control.wait(adhoc.materialized.wait(definition, Goal::Published))?
 }

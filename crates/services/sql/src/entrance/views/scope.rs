@@ -30,7 +30,10 @@ pub(crate) struct Client {
 impl Client {
     /// Returns the present catalog with the edits of a transaction.
     pub(super) fn scope(&self, edits: &[Edit]) -> Result<Scope<'_>> {
-        self.scope_of(self.adhoc.engine.current().with_edits(edits)?)
+        self.scope_of(
+            self.control
+                .own_engine(self.adhoc.engine.current(), edits)?,
+        )
     }
 
     fn scope_of(&self, engine: Arc<Engine>) -> Result<Scope<'_>> {

@@ -15,7 +15,7 @@ use crate::{
     rights::access::Access,
 };
 use postgres_wire::{DATABASE, SessionState, codes};
-use query::{Error, Result};
+use query::{Error, Result, SqlState};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -60,6 +60,12 @@ pub(crate) async fn run(
     })?;
 
     let response = outcomes.recv().await.ok_or_else(thread_failed)??;
+    if !control.temporary_views.lock().is_empty() {
+        return Err(Error::new(
+            SqlState::FEATURE_NOT_SUPPORTED,
+            "a temporary view needs a session of the PostgreSQL port",
+        ));
+    }
     Ok(response.map(|response| StatementResponse {
         risks: std::iter::from_fn(|| control.warnings.pop()).collect(),
         ..StatementResponse::new(&text, response)

@@ -236,7 +236,9 @@ impl Backend for ServerBackend {
             Arc::clone(&self.control),
         )?;
         let mut execution = reply.content;
-        execution.engine = Arc::clone(&execution.engine).with_edits(&self.edits)?;
+        execution.engine = self
+            .control
+            .own_engine(Arc::clone(&execution.engine), &self.edits)?;
         Ok(Arc::new(execution))
     }
 
@@ -250,6 +252,10 @@ impl Backend for ServerBackend {
 
     fn run(&mut self, statement: &str) -> Result<Rows> {
         self.call().run(statement)
+    }
+
+    fn drop_temporary_views(&mut self) {
+        self.control.temporary_views.lock().clear();
     }
 
     fn pending_statements(&self) -> usize {

@@ -106,7 +106,9 @@ impl StatementCall<'_> {
         let server = &self.ksql.server;
         self.ksql
             .wait(Box::pin(server.components.commands.ready()))?;
-        server.components.engine.current().with_edits(self.edits)
+        self.ksql
+            .control
+            .own_engine(server.components.engine.current(), self.edits)
     }
 
     fn router<'e>(&'e self, engine: &'e Engine) -> Router<'e> {

@@ -1,5 +1,6 @@
 //! Parses the statements about schemas and views. A rule returns `None` for a statement that can
 //! only be ksqlDB's.
+use super::TEMPORARY;
 use super::tree::{
     Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name, Statement,
 };
@@ -85,6 +86,7 @@ impl Parser<'_> {
 
     fn create_object(&mut self) -> Result<Option<Change>> {
         let replaces = self.eat("or replace");
+        let is_temporary = self.peek(1) == "view" && (self.eat("temp") || self.eat("temporary"));
         let is_unique = self.peek(1) == "index" && self.eat("unique");
         let Some(kind) = self.object_kind() else {
             return Ok(None);
@@ -117,7 +119,19 @@ impl Parser<'_> {
                 let error = error!(FEATURE_NOT_SUPPORTED, "a table needs a query or a topic");
                 return Err(error.with_hint("Add AS SELECT ..., or WITH (KAFKA_TOPIC=..., FORMAT=...). `mainstem load` loads a file."));
             }
-            _ => Change::CreateView(self.create_view(kind, existing)?),
+            _ => {
+                let mut create = self.create_view(kind, existing)?;
+                if is_temporary
+                    && create
+                        .name
+                        .schema
+                        .get_or_insert_with(|| TEMPORARY.to_owned())
+                        != TEMPORARY
+                {
+                    fail!(INVALID_SCHEMA_NAME, "a temporary view cannot have a schema");
+                }
+                Change::CreateView(create)
+            }
         }))
     }
 

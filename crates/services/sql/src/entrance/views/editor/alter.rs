@@ -6,7 +6,7 @@ use crate::{
 };
 use query::{
     Result,
-    definition::{Alteration, Grant, Kind, Name},
+    definition::{Alteration, Grant, Kind, Name, TEMPORARY},
 };
 use std::sync::Arc;
 
@@ -40,6 +40,11 @@ impl Editor<'_> {
                 self.claim(&view.schema, name)?;
                 self.objects.leave_ksql(&mut view);
                 view.name.clone_from(name);
+            }
+            Alteration::Schema(schema) if view.is_temporary() || schema == TEMPORARY => {
+                return Err(unsupported(
+                    "cannot move objects into or out of temporary schemas",
+                ));
             }
             Alteration::Schema(schema) => {
                 self.claim(schema, &view.name)?;

@@ -10,10 +10,12 @@ use crate::{
 use postgres_wire::{PUBLIC, codes, is_built_in_schema};
 use query::{
     Error, Result, SqlState,
-    definition::{CreateIndex, CreateView, Existing, Kind, Name},
+    definition::{CreateIndex, CreateView, Existing, Kind, Name, TEMPORARY},
 };
 use std::sync::Arc;
 use web::Operation;
+
+const MAX_TEMPORARY_VIEWS: usize = 100;
 
 impl Editor<'_> {
     pub(super) fn create_schema(
@@ -85,6 +87,13 @@ impl Editor<'_> {
             }
         };
         self.objects.put(view.clone());
+        if schema == TEMPORARY
+            && (!view.is_plain() || self.objects.temporary_views().len() > MAX_TEMPORARY_VIEWS)
+        {
+            return Err(unsupported(format!(
+                "only plain views can be temporary, and a session can have {MAX_TEMPORARY_VIEWS}"
+            )));
+        }
 
         // The plan is made at COMMIT, but a mistake belongs to this statement.
         let changed = self.scope.with(&self.objects)?;
