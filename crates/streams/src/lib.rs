@@ -149,6 +149,7 @@ pub use processing::{
     punctuation::{Clock, Timer},
     task::{Commit, GlobalTables, Part, Progress, Step, StepLimit, Task, TaskOptions},
     topology::{Changelog, RepartitionTopic, Subtopology, Topology},
+    worker::{MakeWorker, Worker, WorkerContext, WorkerInput, WorkerStep},
 };
 pub use runtime::{
     Application, Handle, KeyLocation, LocalStore, PageFuture, PageTransport, Queries, QueryError,

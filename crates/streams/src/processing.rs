@@ -8,3 +8,4 @@ pub(crate) mod punctuation;
 pub(crate) mod task;
 pub(crate) mod topology;
 pub(crate) mod typed_stores;
+pub(crate) mod worker;

@@ -80,6 +80,10 @@ pub(crate) async fn open(
 
     let part = Part::Subtopology(usize::try_from(id.subtopology).unwrap_or(usize::MAX));
     let mut task = Task::open(&shared.current_topology(), part, id.partition, options)?;
+    if shared.topology.0.workers.is_some() {
+        task.set_worker_inputs(&Vec::from_iter(first_offsets.keys()))?;
+    }
+
     let mut starts = Vec::with_capacity(first_offsets.len());
     for (at, start) in first_offsets {
         task.resume_at(

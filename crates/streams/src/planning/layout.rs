@@ -89,7 +89,13 @@ impl Layout {
             .iter()
             .map(|(name, metadata)| (Arc::clone(name), metadata.partitions))
             .collect_map();
-        let topics = topics::plan(&parts, &counts).map_err(Error::Topics)?;
+        let (own, tasks) = match &topology.0.workers {
+            Some(workers) => plan_workers(&parts, &counts, workers.count)?,
+            None => {
+                let topics = topics::plan(&parts, &counts).map_err(Error::Topics)?;
+                (topics.own, assign::tasks(&parts, &topics.inputs))
+            }
+        };
         let inputs: BTreeSet<Arc<str>> = parts
             .iter()
             .flat_map(Subtopology::inputs)
@@ -101,16 +107,14 @@ impl Layout {
             .flat_map(Subtopology::inputs)
             .cloned()
             .collect_set();
-        let used = inputs
-            .iter()
-            .chain(topics.own.iter().map(|topic| &topic.name));
+        let used = inputs.iter().chain(own.iter().map(|topic| &topic.name));
         Ok(Self {
             topics: used
                 .filter_map(|name| Some((Arc::clone(name), *existing.get(name)?)))
                 .collect_map(),
-            tasks: Arc::new(assign::tasks(&parts, &topics.inputs)),
+            tasks: Arc::new(tasks),
             matched: inputs.difference(&named).cloned().collect_set(),
-            own: topics.own,
+            own,
             has_patterns: written.has_patterns(),
             inputs,
             parts,
@@ -122,7 +126,7 @@ impl Layout {
     fn growth_with_state(&self, parts: &[Subtopology], existing: &TopicsByName) -> Option<String> {
         parts
             .iter()
-            .filter(|part| self.has_state(id_of(part)))
+            .filter(|part| self.has_fixed_inputs(id_of(part)))
             .find_map(|part| {
                 let tasks = self.tasks_of(id_of(part)).count();
                 let (topic, partitions) = part.sources.iter().find_map(|topic| {
@@ -187,6 +191,11 @@ impl Layout {
         )
     }
 
+    /// Workers place their state themselves, so they can take further partitions.
+    fn has_fixed_inputs(&self, subtopology: i32) -> bool {
+        self.topology.0.workers.is_none() && self.has_state(subtopology)
+    }
+
     pub(crate) fn has_state(&self, subtopology: i32) -> bool {
         let plan = &self.topology.0;
         !plan
@@ -248,13 +257,36 @@ impl Layout {
         let lacking = known
             .difference(given)
             .find(|at| !self.matched.contains(&at.topic))?;
-        (!given.is_empty() && self.has_state(id.subtopology)).then(|| {
+        (!given.is_empty() && self.has_fixed_inputs(id.subtopology)).then(|| {
             format!(
                 "task {id} reads `{}` in this instance, but not in the group",
                 lacking.topic
             )
         })
     }
+}
+
+/// Plans a fixed number of tasks, which take the partitions of each source in turn.
+fn plan_workers(
+    parts: &[Subtopology],
+    existing: &topics::Partitions,
+    workers: i32,
+) -> Result<(Vec<InternalTopic>, Tasks), Error> {
+    let mut counts = existing.clone();
+    for source in parts.iter().flat_map(|part| &part.sources) {
+        counts
+            .entry(Arc::clone(source))
+            .and_modify(|count| *count = workers);
+    }
+    let mut topics = topics::plan(parts, &counts).map_err(Error::Topics)?;
+    topics.inputs.extend(existing.clone());
+
+    let mut tasks = Tasks::new();
+    for (mut id, inputs) in assign::tasks(parts, &topics.inputs) {
+        id.partition %= workers;
+        tasks.entry(id).or_default().extend(inputs);
+    }
+    Ok((topics.own, tasks))
 }
 
 pub(crate) fn id_of(part: &Subtopology) -> i32 {

@@ -150,6 +150,11 @@ impl PartitionGroup {
         Ok(())
     }
 
+    /// Forgets which partition comes next, in a task whose worker takes the records itself.
+    pub(crate) fn forget_order(&mut self) {
+        self.heap.0.clear();
+    }
+
     /// The time of the next record.
     pub(crate) fn next_time(&self) -> Option<i64> {
         self.heap.peek().map(|(time, _)| time)

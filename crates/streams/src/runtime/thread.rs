@@ -30,6 +30,7 @@ mod step_size;
 mod stepping;
 mod tasks;
 mod watermarks;
+mod workers;
 
 use crate::{
     cluster::{
@@ -248,6 +249,9 @@ impl StreamThread {
             pause = self.step().await?;
             self.follow_watermarks();
             self.postpone_commit();
+            if !pause.is_zero() {
+                self.commits.hasten_if_urgent();
+            }
             if let Some(scope) = self.due_commit() {
                 self.commit(scope).await?;
                 pause = Duration::ZERO;

@@ -174,6 +174,7 @@ impl Task {
         outputs: &mut Vec<OutputRecord>,
     ) -> Result<Progress, Error> {
         self.begin(wall_time)?;
+        self.checkpoint_worker()?;
         let progress = self.send_held(deadline).map_err(fatal)?;
         outputs.append(&mut self.engine.outputs);
         self.engine.packs.close(outputs);

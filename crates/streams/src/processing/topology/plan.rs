@@ -7,7 +7,10 @@ use crate::{
         error::{Error, Failure},
         record::{Decoded, InputRecord},
     },
-    processing::engine::{Concurrency, NodeFactory, NodeTraits},
+    processing::{
+        engine::{Concurrency, NodeFactory, NodeTraits},
+        worker::Workers,
+    },
     state::store::StoreSpec,
 };
 use client::TopicPartition;
@@ -25,6 +28,8 @@ pub(crate) struct Plan {
     pub(crate) globals: Vec<GlobalSource>,
     pub(crate) min_grace: Option<i64>,
     pub(crate) has_final_results: bool,
+    /// Set if these take the place of the operators.
+    pub(crate) workers: Option<Workers>,
 }
 
 impl Plan {

@@ -38,7 +38,7 @@ impl StreamThread {
             && self.backlogs.components().is_empty()
             && self.tasks.active.values().all(|running| {
                 running.task.waiting() + running.task.pending_calls() == 0
-                    && running.timer.is_none()
+                    && running.timer.is_none_or(|due| due > Instant::now() + SLEEP)
                     && !running.task.awaits_watermark()
                     && !running.needs_commit(&self.inputs.consumer)
             });

@@ -57,6 +57,14 @@ impl StreamThread {
     }
 
     async fn step_group(&mut self, group: &[TaskId]) -> Result<Duration, Error> {
+        if self.shared.topology.0.workers.is_some() {
+            let mut pause = MAX_SLEEP;
+            for id in group {
+                pause = pause.min(Box::pin(self.step_worker(*id)).await?);
+            }
+            return Ok(pause);
+        }
+
         let began = Instant::now();
         let component = self.tasks.component(group[0]);
         let mut bound = self

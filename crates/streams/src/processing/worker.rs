@@ -1,0 +1,187 @@
+//! Tasks that choose for themselves which input they read next, for query engines.
+//!
+//! An operator of the DSL is handed records in the order of their timestamps. A [`Worker`] takes
+//! them when it is ready, and can send messages to the other workers of its application. Streams
+//! gives it what every task has: a store with a changelog, transactions, failover and standbys.
+use super::engine::Engine;
+use crate::{
+    model::{
+        error::{BoxError, Error},
+        record::{Headers, InputRecord, OutputRecord, Partitioning},
+    },
+    state::{
+        backend::{Entry, Order},
+        store::{Cause, StoreId},
+    },
+};
+use bytes::Bytes;
+use client::TopicPartition;
+use std::{collections::VecDeque, fmt, sync::Arc, time::Instant};
+
+/// The name of the workers' store.
+pub(crate) const STORE: &str = "state";
+/// The topic of their messages, without the application id.
+pub(crate) const INBOX: &str = "inbox-repartition";
+
+/// One task of [`Topology::of_workers`](crate::Topology::of_workers). Each error stops the
+/// application.
+pub trait Worker: Send {
+    /// Works until it must wait, or until [`WorkerContext::is_out_of_time`]. A commit can follow
+    /// any step.
+    fn step(&mut self, context: &mut WorkerContext<'_>) -> Result<WorkerStep, BoxError>;
+
+    /// Stores or sends all that is only in memory, because the task commits. Returns a short
+    /// report, which is committed as the metadata of its offsets. One commit can call it twice.
+    fn checkpoint(&mut self, context: &mut WorkerContext<'_>) -> Result<String, BoxError>;
+}
+
+/// What a step of a [`Worker`] has come to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WorkerStep {
+    /// Whether there is anything new to commit.
+    pub has_worked: bool,
+    /// Whether somebody waits for that commit. It then comes as soon as the stream thread is idle.
+    pub is_awaited: bool,
+    /// When the next step is due without new records, in milliseconds since 1970.
+    pub next_step: Option<i64>,
+}
+
+/// Opens the worker of a task, whose store is restored by then.
+pub type MakeWorker =
+    Arc<dyn Fn(&mut WorkerContext<'_>) -> Result<Box<dyn Worker>, BoxError> + Send + Sync>;
+
+/// The workers of a topology.
+#[derive(Clone)]
+pub(crate) struct Workers {
+    pub(crate) count: i32,
+    pub(crate) make: MakeWorker,
+}
+
+/// A partition that a [`Worker`] reads.
+#[derive(Debug)]
+pub struct WorkerInput<'a> {
+    pub(super) at: &'a TopicPartition,
+    pub(super) waiting: &'a mut VecDeque<InputRecord>,
+    pub(super) waiting_bytes: &'a mut usize,
+    pub(super) position: &'a mut Option<i64>,
+}
+
+impl WorkerInput<'_> {
+    /// Returns its topic and number.
+    pub fn partition(&self) -> &TopicPartition {
+        self.at
+    }
+
+    /// Returns the number of records that are fetched and not taken.
+    pub fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Returns the offset before which all records are taken, once that is known.
+    pub fn position(&self) -> Option<i64> {
+        *self.position
+    }
+
+    /// Takes the next record. It counts as processed in the next commit.
+    pub fn take(&mut self) -> Option<InputRecord> {
+        let record = self.waiting.pop_front()?;
+        *self.waiting_bytes -= record.size();
+        *self.position = Some(record.offset + 1);
+        Some(record)
+    }
+}
+
+/// What a [`Worker`] can do.
+pub struct WorkerContext<'a> {
+    /// Its partitions of the source topics.
+    pub sources: Vec<WorkerInput<'a>>,
+    /// The messages that workers have sent to it, as the values of records.
+    pub inbox: WorkerInput<'a>,
+    /// The metadata of each offset that was committed when the task opened.
+    pub committed_reports: &'a [String],
+    pub(super) engine: &'a mut Engine,
+    pub(super) store: StoreId,
+    pub(super) deadline: Option<Instant>,
+}
+
+impl fmt::Debug for WorkerContext<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("WorkerContext")
+    }
+}
+
+impl WorkerContext<'_> {
+    /// Returns the number of this worker, from 0.
+    pub fn number(&self) -> u32 {
+        self.inbox.at.partition.unsigned_abs()
+    }
+
+    /// Returns when the step began, in milliseconds since 1970.
+    pub fn wall_time(&self) -> i64 {
+        self.engine.clocks.wall_time
+    }
+
+    /// Whether the step should end.
+    pub fn is_out_of_time(&self) -> bool {
+        self.deadline.is_some_and(|end| Instant::now() >= end)
+    }
+
+    /// Returns the value of a key.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.engine.stores.get(self.store, key)
+    }
+
+    /// Sets the value of a key, or deletes it. The changelog gets its last value of each commit.
+    pub fn put(&mut self, key: &[u8], value: Option<Bytes>) -> Result<(), Error> {
+        let cause = Cause {
+            timestamp: self.wall_time(),
+            headers: Headers::default(),
+            origin: None,
+        };
+        self.engine.stores.put(self.store, key, value, cause)
+    }
+
+    /// Returns the entries with `from <= key < to`, in ascending order.
+    pub fn scan<'s>(&'s self, from: &Bytes, to: &Bytes) -> Box<dyn Iterator<Item = Entry> + 's> {
+        let stores = &self.engine.stores;
+        Box::new(stores.scan(self.store, from, Some(to), Order::Ascending))
+    }
+
+    /// Hands the changes of the store to its changelog. Returns by how many bytes they make its
+    /// keys and values grow.
+    pub fn flush_store(&mut self) -> Result<i64, Error> {
+        let mut growth = 0;
+        for entry in self.engine.stores.flush(self.store)? {
+            let size = |value: &Bytes| (entry.key.len() + value.len()) as i64;
+            growth += entry.new.as_ref().map_or(0, size) - entry.old.as_ref().map_or(0, size);
+        }
+        Ok(growth)
+    }
+
+    /// Writes a record to the partition of its key.
+    pub fn write(&mut self, topic: &Arc<str>, key: Bytes, value: Option<Bytes>) {
+        let timestamp = self.wall_time();
+        self.engine.outputs.push(OutputRecord {
+            topic: Arc::clone(topic),
+            partition: Partitioning::ByKey,
+            timestamp,
+            key: Some(key),
+            value,
+            headers: Headers::default(),
+        });
+    }
+
+    /// Sends a message to a worker. With transactions, it arrives after the next commit.
+    pub fn send(&mut self, worker: u32, message: Bytes) {
+        let timestamp = self.wall_time();
+        self.engine.outputs.push(OutputRecord {
+            topic: Arc::clone(&self.inbox.at.topic),
+            partition: Partitioning::To(worker.cast_signed()),
+            timestamp,
+            key: None,
+            value: Some(message),
+            headers: Headers::default(),
+        });
+    }
+}

@@ -1,0 +1,38 @@
+//! Lets a task take a step whose worker chooses its own input, so that it needs no alignment.
+
+use super::{StreamThread, step_size::STEP_TIME};
+use crate::{
+    instance::shared::now_ms,
+    model::{error::Error, ids::TaskId},
+};
+use std::time::{Duration, Instant};
+
+impl StreamThread {
+    /// Returns how long there is nothing more to do for the task.
+    pub(super) async fn step_worker(&mut self, id: TaskId) -> Result<Duration, Error> {
+        let running = self.tasks.active.get_mut(&id).expect("the task runs");
+        let consumer = &self.inputs.consumer;
+        running
+            .task
+            .pass_gaps(|at| Some(consumer.position(at)?.offset));
+
+        let began = Instant::now();
+        let wall_time = now_ms();
+        let waiting = running.task.waiting();
+        let (step, records) = running.task.step_worker(wall_time, began + STEP_TIME)?;
+
+        let processed = waiting - running.task.waiting();
+        self.shared.metrics.processed.add(processed as u64);
+        self.commits.has_progress |= step.has_worked;
+        self.commits.is_urgent |= step.is_awaited;
+        running.has_worked |= step.has_worked;
+        let before = std::mem::replace(&mut running.uncommitted, running.task.uncommitted_bytes());
+        self.tasks.uncommitted = self.tasks.uncommitted + running.uncommitted - before;
+
+        running.set_timer(step.next_step, wall_time, began);
+        let pause = running.until_timer(began);
+        self.inputs.regulate(running)?;
+        self.outputs.send(&records).await?;
+        Ok(pause)
+    }
+}
