@@ -1,0 +1,51 @@
+//! Runs the plan of a materialized view as an application of Streams.
+//!
+//! A view has a fixed number of workers. Each reads some partitions of the sources, and runs one
+//! task of every stage of the plan. They go through one *epoch* at a time:
+//!
+//! 1. A worker with new records starts the epoch, and the others join when they hear of it. Each
+//!    takes what it has fetched. The changes of tables go to the owner of their key.
+//! 2. Rows flow through the stages as they come. Each worker tells all others when it has ended a
+//!    stage, and ends the next one when all have.
+//! 3. Worker 0 writes the changed rows to the view's topic and to its [result log](results), and
+//!    then a marker.
+//!
+//! Invariants:
+//!
+//! - At a marker, the result log has the query's result for a prefix of every source partition.
+//! - A commit can come at any point of an epoch, because the checkpoint stores where it stands.
+//! - A worker sends all copies of a barrier in one transaction, and passes it only when it has
+//!   everybody's. So in every inbox, the messages of an epoch lie behind all of the one before.
+//! - A generation publishes nothing before its backfill is complete and its predecessor is fenced.
+//!   It then writes only what differs from the log.
+mod encoding;
+mod error;
+mod exchange;
+mod job;
+mod public;
+mod publisher;
+mod report;
+pub mod results;
+mod sources;
+mod stages;
+mod tables;
+mod worker;
+
+pub use job::{
+    Decoded, Fault, Gate, JobSource, MakeDecoder, RowDecoder, SourceFormat, SourceRow, ViewJob,
+};
+pub use public::{PublicCodec, PublicLayout};
+pub use report::Report;
+
+use std::{collections::BTreeSet, sync::Arc};
+use streams::{BoxError, Topology, Worker, WorkerContext};
+
+/// Makes the topology of one generation of a view. It must run with exactly-once processing.
+pub fn topology(job: &Arc<ViewJob>) -> Result<Topology, streams::Error> {
+    let sources = BTreeSet::from_iter(job.sources.iter().map(|it| it.topic.as_str()));
+    let shared = Arc::clone(job);
+    let open = move |context: &mut WorkerContext<'_>| -> Result<Box<dyn Worker>, BoxError> {
+        Ok(Box::new(worker::ViewWorker::open(&shared, context)?))
+    };
+    Topology::of_workers(&sources, job.plan.partitions(), Arc::new(open))
+}

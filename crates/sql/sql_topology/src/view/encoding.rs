@@ -1,0 +1,48 @@
+//! Pure: the keys of a worker's store, and the fields of its values and messages.
+use base::varint::{from_zigzag, split_varint, to_zigzag, write_varint};
+
+/// The first byte of a key in the store.
+#[derive(Clone, Copy)]
+pub(super) enum Area {
+    /// Where the worker stands.
+    Control = 0,
+    /// Messages that the worker has sent to itself.
+    Queue = 1,
+    /// The current rows of each source that is a table.
+    Table = 2,
+    /// What the operators of each stage keep.
+    Stage = 3,
+    /// Results that cannot be published yet.
+    Staged = 4,
+    /// How many rows fail with each error.
+    Failures = 5,
+}
+
+impl Area {
+    /// Returns a key in one of the numbered parts of this area.
+    pub(super) fn key(self, part: usize, key: &[u8]) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(key.len() + 2);
+        bytes.push(self as u8);
+        write_varint(part as u64, &mut bytes);
+        bytes.extend_from_slice(key);
+        bytes
+    }
+}
+
+pub(super) fn write_number(number: i64, out: &mut Vec<u8>) {
+    write_varint(to_zigzag(number), out);
+}
+
+pub(super) fn split_number(bytes: &mut &[u8]) -> Option<i64> {
+    split_varint(bytes).map(from_zigzag)
+}
+
+pub(super) fn write_field(field: &[u8], out: &mut Vec<u8>) {
+    write_varint(field.len() as u64, out);
+    out.extend_from_slice(field);
+}
+
+pub(super) fn split_field<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(split_varint(bytes)?).ok()?;
+    bytes.split_off(..length)
+}

@@ -1,0 +1,33 @@
+//! Why a worker cannot go on.
+use crate::eval::RowError;
+use streams::BoxError;
+
+pub(super) type Result<T> = std::result::Result<T, Error>;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error(transparent)]
+    Operator(#[from] incremental::Error),
+    #[error(transparent)]
+    Store(#[from] streams::Error),
+    /// The disk or the schema registry has failed.
+    #[error("{0}")]
+    Host(BoxError),
+    #[error("a row cannot be written to its topic")]
+    Unwritable(#[from] RowError),
+    #[error("its state or one of its internal topics is damaged")]
+    Damaged,
+    #[error(
+        "its committed offsets do not belong to its state, so one of them was reset, was deleted \
+         or has expired"
+    )]
+    ForeignOffsets,
+    #[error("the state of one partition has {bytes} bytes, and `max_state_bytes` allows {limit}")]
+    StateLimit { bytes: i64, limit: i64 },
+}
+
+impl From<serde_json::Error> for Error {
+    fn from(_: serde_json::Error) -> Self {
+        Self::Damaged
+    }
+}

@@ -1,0 +1,171 @@
+//! The messages between the workers of a view.
+//!
+//! Rows travel in packs, each for one *lane* of one worker. The lanes are the stages of the plan,
+//! and after them the publisher. The packs that a worker sends to itself stay in its memory.
+use super::{
+    encoding::{Area, split_field, split_number, write_field, write_number},
+    error::{Error, Result},
+};
+use base::varint::{split_varint, write_varint};
+use bytes::Bytes;
+use incremental::ViewPlan;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+use streams::WorkerContext;
+
+/// The worker that writes the results.
+pub(super) const PUBLISHER: u32 = 0;
+
+/// The first byte of a message.
+const PACK: u8 = 0;
+const BARRIER: u8 = 1;
+/// Only a single row makes a pack larger.
+const MAX_PACK_BYTES: usize = 256 << 10;
+
+/// Says that a worker has sent all rows from its sources and from its first stages.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Barrier {
+    pub epoch: u64,
+    pub ended_stages: usize,
+    /// `now()` is the latest time of all workers.
+    pub time_ms: i64,
+    /// Whether the epoch ends in the backfill, or within an epoch of a view that it reads.
+    pub is_partial: bool,
+}
+
+pub(super) struct Exchange {
+    own: u32,
+    workers: u32,
+    /// The packs that are being filled, by worker and lane.
+    open: BTreeMap<(u32, usize), Vec<u8>>,
+    /// Full packs, each with its worker.
+    full: Vec<(u32, Vec<u8>)>,
+    /// The packs that wait for each lane of this worker.
+    queues: Vec<VecDeque<Bytes>>,
+    /// How many packs the store has.
+    stored: usize,
+}
+
+impl Exchange {
+    pub(super) fn open(plan: &ViewPlan, context: &WorkerContext<'_>) -> Result<Self> {
+        let mut exchange = Self {
+            own: context.number(),
+            workers: plan.partitions(),
+            open: BTreeMap::new(),
+            full: Vec::new(),
+            queues: vec![VecDeque::new(); plan.stages().len() + 1],
+            stored: 0,
+        };
+        while let Some(pack) = context.get(&Area::Queue.key(exchange.stored, &[]))? {
+            exchange.receive(pack)?;
+            exchange.stored += 1;
+        }
+        Ok(exchange)
+    }
+
+    pub(super) fn add(&mut self, worker: u32, lane: usize, row: &[u8], weight: i64) {
+        let pack = self.open.entry((worker, lane)).or_default();
+        if !pack.is_empty() && pack.len() + row.len() > MAX_PACK_BYTES {
+            self.full.push((worker, std::mem::take(pack)));
+        }
+        if pack.is_empty() {
+            pack.push(PACK);
+            write_varint(lane as u64, pack);
+        }
+        write_number(weight, pack);
+        write_field(row, pack);
+    }
+
+    /// Sends the bytes of a `ResultChange` to the publisher.
+    pub(super) fn add_result(&mut self, change: &[u8]) {
+        self.add(PUBLISHER, self.queues.len() - 1, change, 1);
+    }
+
+    /// Sends the packs that are full.
+    pub(super) fn deliver(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+        for (worker, pack) in std::mem::take(&mut self.full) {
+            if worker == self.own {
+                self.receive(pack.into())?;
+            } else {
+                context.send(worker, pack.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the next delivery send all packs. Returns whether there are any.
+    pub(super) fn close_packs(&mut self) -> bool {
+        let open = std::mem::take(&mut self.open).into_iter();
+        self.full
+            .extend(open.map(|((worker, _), pack)| (worker, pack)));
+        !self.full.is_empty()
+    }
+
+    /// Sends a barrier to the other workers. All packs must be delivered.
+    pub(super) fn broadcast(
+        &self,
+        barrier: Barrier,
+        context: &mut WorkerContext<'_>,
+    ) -> Result<()> {
+        let mut message = vec![BARRIER];
+        serde_json::to_writer(&mut message, &barrier)?;
+
+        let message = Bytes::from(message);
+        for worker in (0..self.workers).filter(|worker| *worker != self.own) {
+            context.send(worker, message.clone());
+        }
+        Ok(())
+    }
+
+    /// Queues a pack, or returns a barrier.
+    pub(super) fn receive(&mut self, message: Bytes) -> Result<Option<Barrier>> {
+        if let Some(json) = message.strip_prefix(&[BARRIER]) {
+            return Ok(Some(serde_json::from_slice(json)?));
+        }
+        let (lane, _) = split_pack(&message).ok_or(Error::Damaged)?;
+        self.queues
+            .get_mut(lane)
+            .ok_or(Error::Damaged)?
+            .push_back(message);
+        Ok(None)
+    }
+
+    pub(super) fn take(&mut self, lane: usize) -> Option<Bytes> {
+        self.queues[lane].pop_front()
+    }
+
+    /// Sends the packs for others, and stores those for this worker.
+    pub(super) fn checkpoint(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+        self.close_packs();
+        self.deliver(context)?;
+
+        let packs: Vec<&Bytes> = self.queues.iter().flatten().collect();
+        for index in 0..packs.len().max(self.stored) {
+            let key = Area::Queue.key(index, &[]);
+            let pack = packs.get(index).copied();
+            if context.get(&key)?.as_ref() != pack {
+                context.put(&key, pack.cloned())?;
+            }
+        }
+        self.stored = packs.len();
+        Ok(())
+    }
+}
+
+/// Returns the rows of a pack, each with its weight.
+pub(super) fn unpack(pack: &[u8]) -> Result<Vec<(&[u8], i64)>> {
+    let (_, mut rest) = split_pack(pack).ok_or(Error::Damaged)?;
+    let mut rows = Vec::new();
+    while !rest.is_empty() {
+        let weight = split_number(&mut rest).ok_or(Error::Damaged)?;
+        rows.push((split_field(&mut rest).ok_or(Error::Damaged)?, weight));
+    }
+    Ok(rows)
+}
+
+fn split_pack(pack: &[u8]) -> Option<(usize, &[u8])> {
+    let mut rest = pack.strip_prefix(&[PACK])?;
+    let lane = usize::try_from(split_varint(&mut rest)?).ok()?;
+    Some((lane, rest))
+}

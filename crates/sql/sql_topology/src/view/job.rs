@@ -1,0 +1,106 @@
+//! What the server gives to the workers of a view.
+use super::public::PublicCodec;
+use incremental::ViewPlan;
+use query::Value;
+use std::sync::{Arc, OnceLock};
+use streams::{BoxError, InputRecord, State};
+
+/// One generation of a materialized view.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct ViewJob {
+    /// Its operators.
+    pub plan: ViewPlan,
+    /// One for each source of the plan.
+    pub sources: Vec<JobSource>,
+    /// The number in its markers.
+    pub generation: u64,
+    /// The generation since which its columns, its key and its formats are the same.
+    pub layout: u64,
+    /// The topic for sinks and consumers.
+    pub topic: Arc<str>,
+    /// Writes the records of that topic.
+    pub codec: PublicCodec,
+    /// The topic of its [result log](super::results).
+    pub result_log: Arc<str>,
+    /// Lets it publish for the first time.
+    pub gate: Gate,
+    /// Whether it reads nothing after its backfill.
+    pub is_frozen: bool,
+    /// Whether failing rows are a warning for its readers, and not an error.
+    pub skips_errors: bool,
+    /// The maximum size of the keys and values of all workers.
+    pub max_state_bytes: Option<i64>,
+    /// The maximum size of one group or window partition in memory.
+    pub max_memory_bytes: usize,
+}
+
+/// Is set once earlier generations are fenced. Its backend has the rows of the result log.
+pub type Gate = Arc<OnceLock<State>>;
+
+/// A topic that a view reads.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct JobSource {
+    /// The name of the topic.
+    pub topic: String,
+    /// The offset of each partition at which the backfill is complete.
+    pub backfill_ends: Vec<i64>,
+    /// What its records are.
+    pub format: SourceFormat,
+}
+
+/// How the records of a source become rows.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub enum SourceFormat {
+    /// It is a stream, a table or a plain topic.
+    Records(MakeDecoder),
+    /// It is the result log of another view.
+    View {
+        /// The backfill waits for this generation, or a later one.
+        generation: u64,
+        /// Rows of an earlier layout have other columns, and are about to be replaced.
+        layout: u64,
+    },
+}
+
+/// Makes the decoder of a worker.
+pub type MakeDecoder = Box<dyn Fn() -> Result<Box<dyn RowDecoder>, BoxError> + Send + Sync>;
+
+/// Reads the columns that the plan needs of a source.
+pub trait RowDecoder: Send {
+    /// Fails only for an outage, and never for what is wrong with the record.
+    fn decode(&mut self, partition: i32, record: &InputRecord) -> Result<Decoded, BoxError>;
+}
+
+/// What a record means.
+#[derive(Debug, Default)]
+pub struct Decoded {
+    /// What it changes, if anything.
+    pub row: Option<SourceRow>,
+    /// Set if it cannot be read, or only in part.
+    pub fault: Option<Fault>,
+}
+
+/// A change of a source.
+#[derive(Debug)]
+pub enum SourceRow {
+    /// A further row of a stream.
+    Append(Vec<Value>),
+    /// The new row of a table's key.
+    Upsert {
+        /// The same bytes for all records of the key.
+        key: Vec<u8>,
+        /// `None` deletes it.
+        row: Option<Vec<Value>>,
+        /// Whether Kafka's partitioner would have chosen another partition.
+        is_stray: bool,
+    },
+}
+
+/// What an unreadable record means for an ad-hoc query, and so for the readers of a view.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// They get a warning.
+    Skipped,
+    /// They fail.
+    Rejected,
+}

@@ -1,0 +1,213 @@
+//! Writes the results of a view to its topic and its result log.
+//!
+//! Usually each change is written as it comes. Those of partial epochs are staged in the store, so
+//! after the backfill that has the whole result. The first publication compares it with what
+//! earlier generations have left, whether they stopped within an epoch or not.
+use super::{
+    encoding::{Area, split_number, write_number},
+    error::{Error, Result},
+    job::ViewJob,
+    results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, ROW, ResultChange},
+};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use streams::{
+    WorkerContext,
+    backend::{Backend, Entry, Order},
+};
+
+const PAGE_ENTRIES: usize = 256;
+/// Lies behind all keys of the log.
+const END: &[u8] = &[u8::MAX];
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Publisher {
+    /// The last epoch that was published; 0 before the first.
+    pub published: u64,
+    pub failing_rows: i64,
+    has_staged: bool,
+    /// Whether the log has records after its last marker.
+    needs_marker: bool,
+    /// Whether the rows that only earlier generations had are deleted.
+    has_deleted_earlier: bool,
+    /// The key from which a publication goes on.
+    cursor: Vec<u8>,
+}
+
+impl Publisher {
+    /// Whether it must wait until earlier generations are fenced.
+    pub(super) fn is_blocked(&self, job: &ViewJob) -> bool {
+        self.published == 0 && job.gate.get().is_none()
+    }
+
+    /// Takes the bytes of a [`ResultChange`]. `is_final` says that its epoch will be published.
+    pub(super) fn accept(
+        &mut self,
+        job: &ViewJob,
+        bytes: &[u8],
+        is_final: bool,
+        context: &mut WorkerContext<'_>,
+    ) -> Result<()> {
+        let change = ResultChange::read(bytes).ok_or(Error::Damaged)?;
+        if let [FAILURE, origin, ..] = change.key
+            && *origin != FailureOrigin::SkippedRecords as u8
+        {
+            self.count_failure(change, context)?;
+        }
+
+        if is_final && self.published > 0 && !self.has_staged {
+            self.write(job, change, context);
+            return Ok(());
+        }
+
+        self.has_staged = true;
+        let is_needed = self.published > 0 || !change.value.is_empty();
+        let staged = is_needed.then(|| Bytes::copy_from_slice(bytes));
+        Ok(context.put(&self.staged_key(change.key), staged)?)
+    }
+
+    /// Does a part of an epoch's publication, and returns whether that was the last. It must not be
+    /// blocked.
+    pub(super) fn publish(
+        &mut self,
+        job: &ViewJob,
+        epoch: u64,
+        context: &mut WorkerContext<'_>,
+    ) -> Result<bool> {
+        let is_first = self.published == 0;
+        let earlier = job
+            .gate
+            .get()
+            .filter(|_| is_first)
+            .map(streams::State::backend);
+
+        // Deletions come first, because a new row can have the public key of an old one.
+        if let Some(earlier) = earlier.filter(|_| !self.has_deleted_earlier) {
+            self.has_deleted_earlier = self.delete_earlier(job, earlier, context)?;
+            return Ok(false);
+        }
+        if self.has_staged {
+            self.has_staged = !self.write_staged(job, earlier, context)?;
+            return Ok(false);
+        }
+
+        if std::mem::take(&mut self.needs_marker) || is_first {
+            let marker = serde_json::to_vec(&Marker {
+                generation: job.generation,
+                layout: job.layout,
+            })?;
+            context.write(
+                &job.result_log,
+                Bytes::from_static(MARKER),
+                Some(marker.into()),
+            );
+        }
+        self.published = epoch;
+        Ok(true)
+    }
+
+    /// Returns whether this was the last page.
+    fn delete_earlier(
+        &mut self,
+        job: &ViewJob,
+        earlier: &dyn Backend,
+        context: &mut WorkerContext<'_>,
+    ) -> Result<bool> {
+        let from = Bytes::from(std::mem::take(&mut self.cursor));
+        let entries = page(earlier.scan(from, Bytes::from_static(END), Order::Ascending))?;
+
+        for (key, value) in &entries {
+            let staged = context.get(&self.staged_key(key))?;
+            let new = staged.as_deref().and_then(ResultChange::read);
+            let public_key: &[u8] = if key.starts_with(&[ROW]) {
+                LoggedRow::read(value).ok_or(Error::Damaged)?.public_key
+            } else {
+                &[]
+            };
+
+            if new.is_none_or(|new| new.public_key != public_key) {
+                let deletion = ResultChange {
+                    key,
+                    public_key,
+                    ..ResultChange::default()
+                };
+                self.write(job, deletion, context);
+            }
+            self.cursor = successor(key);
+        }
+        Ok(entries.is_empty())
+    }
+
+    /// Returns whether this was the last page.
+    fn write_staged(
+        &mut self,
+        job: &ViewJob,
+        earlier: Option<&dyn Backend>,
+        context: &mut WorkerContext<'_>,
+    ) -> Result<bool> {
+        let from = std::mem::take(&mut self.cursor);
+        let entries = page(context.scan(&self.staged_key(&from), &self.staged_key(END)))?;
+
+        for (key, value) in &entries {
+            let change = ResultChange::read(value).ok_or(Error::Damaged)?;
+            let logged = earlier.map_or(Ok(None), |log| log.get(change.key));
+            if logged.map_err(Error::Host)?.as_deref() != Some(change.value) {
+                self.write(job, change, context);
+            }
+            context.put(key, None)?;
+            self.cursor = successor(change.key);
+        }
+        Ok(entries.is_empty())
+    }
+
+    fn write(&mut self, job: &ViewJob, change: ResultChange<'_>, context: &mut WorkerContext<'_>) {
+        let records = [
+            (&job.result_log, change.key, change.value),
+            (&job.topic, change.public_key, change.public_value),
+        ];
+        for (topic, key, value) in records {
+            if !key.is_empty() {
+                let value = (!change.value.is_empty()).then(|| Bytes::copy_from_slice(value));
+                context.write(topic, Bytes::copy_from_slice(key), value);
+            }
+        }
+        self.needs_marker = true;
+    }
+
+    fn count_failure(
+        &mut self,
+        change: ResultChange<'_>,
+        context: &mut WorkerContext<'_>,
+    ) -> Result<()> {
+        let key = Area::Failures.key(0, change.key);
+        if let Some(stored) = context.get(&key)? {
+            self.failing_rows -= split_number(&mut &stored[..]).ok_or(Error::Damaged)?;
+        }
+        if change.value.is_empty() {
+            return Ok(context.put(&key, None)?);
+        }
+
+        let Failure { count, .. } = serde_json::from_slice(change.value)?;
+        self.failing_rows += count;
+        let mut stored = Vec::new();
+        write_number(count, &mut stored);
+        Ok(context.put(&key, Some(stored.into()))?)
+    }
+
+    /// Each publication has keys of its own, so that its scan meets no deletions of earlier ones.
+    fn staged_key(&self, key: &[u8]) -> Bytes {
+        Area::Staged.key(self.published as usize, key).into()
+    }
+}
+
+fn page(entries: impl Iterator<Item = Entry>) -> Result<Vec<(Bytes, Bytes)>> {
+    entries
+        .take(PAGE_ENTRIES)
+        .map(|entry| entry.map_err(Error::Host))
+        .collect()
+}
+
+fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}

@@ -1,0 +1,34 @@
+//! Pure: what a worker commits with its offsets, so that every server can see how far it is.
+use serde::{Deserialize, Serialize};
+
+/// The progress of one worker.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Report {
+    /// The latest epoch that it has begun, from 1. It covers the committed offsets.
+    pub epoch: u64,
+    /// The latest epoch that it has ended, not counting those of the backfill and others that
+    /// cannot be published.
+    pub completed: u64,
+    /// The latest epoch that readers see. Only worker 0 knows it.
+    pub published: u64,
+    /// When its latest epoch began, in milliseconds since 1970.
+    pub began_ms: i64,
+    /// When `now()` next changes a row, in milliseconds since 1970.
+    pub due_ms: Option<i64>,
+    /// The size of its keys and values.
+    pub state_bytes: i64,
+    /// The rows for which the query fails. Only worker 0 knows them.
+    pub failing_rows: i64,
+    /// The records that it could not read, or only in part.
+    pub skipped_records: i64,
+    /// The values that it has written to the topic as NULL, because their type cannot hold them.
+    pub unfit_values: i64,
+}
+
+impl Report {
+    /// Reads the metadata of a committed offset. Returns `None` if no worker has written it.
+    pub fn parse(metadata: &str) -> Option<Self> {
+        serde_json::from_str(metadata).ok()
+    }
+}

@@ -1,0 +1,277 @@
+//! Reads a worker's partitions of the sources, and decides where an epoch may end in them.
+use super::{
+    error::{Error, Result},
+    exchange::Exchange,
+    job::{Fault, RowDecoder, SourceFormat, SourceRow, ViewJob},
+    results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, failure_change},
+    stages::Stage,
+    tables::Upsert,
+};
+use client::partition_for_key;
+use query::{SqlState, Value};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use streams::{InputRecord, WorkerContext, WorkerInput};
+
+/// So many records of a partition are read before the stages run.
+const CHUNK_RECORDS: usize = 2048;
+
+/// What a worker stores about one source.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct SourceState {
+    /// For a view: the generation of the last record, if that was a marker.
+    marked_generation: Option<u64>,
+    /// For a table: whether a key was not in its usual partition.
+    has_strays: bool,
+    skipped: i64,
+    rejected: i64,
+}
+
+pub(super) struct Sources {
+    job: Arc<ViewJob>,
+    worker: u32,
+    /// Views need none.
+    decoders: Vec<Option<Box<dyn RowDecoder>>>,
+    /// The sources that read each input. A topic can be both a stream and a table.
+    readers: Vec<Vec<usize>>,
+    /// The input whose turn is next.
+    next_input: usize,
+    pub states: Vec<SourceState>,
+}
+
+impl Sources {
+    pub(super) fn open(
+        job: &Arc<ViewJob>,
+        mut states: Vec<SourceState>,
+        context: &WorkerContext<'_>,
+    ) -> Result<Self> {
+        let mut decoders = Vec::new();
+        for source in &job.sources {
+            decoders.push(match &source.format {
+                SourceFormat::Records(make) => Some(make().map_err(Error::Host)?),
+                SourceFormat::View { .. } => None,
+            });
+        }
+
+        let readers_of = |input: &WorkerInput<'_>| -> Vec<usize> {
+            (0..job.sources.len())
+                .filter(|source| *job.sources[*source].topic == *input.partition().topic)
+                .collect()
+        };
+        states.resize(job.sources.len(), SourceState::default());
+        Ok(Self {
+            job: Arc::clone(job),
+            worker: context.number(),
+            decoders,
+            readers: context.sources.iter().map(readers_of).collect(),
+            next_input: 0,
+            states,
+        })
+    }
+
+    pub(super) fn skipped_records(&self) -> i64 {
+        self.states.iter().map(|state| state.skipped).sum()
+    }
+
+    /// Whether an epoch that ends here must not be published.
+    pub(super) fn is_partial(&self, context: &WorkerContext<'_>) -> bool {
+        let mut inputs = context.sources.iter().enumerate();
+        inputs.any(|(index, input)| !self.may_end(index, input))
+    }
+
+    /// Returns how many records can be read. `is_completing` says that the last epoch was partial.
+    pub(super) fn readable(&self, context: &WorkerContext<'_>, is_completing: bool) -> usize {
+        let inputs = context.sources.iter().enumerate();
+        inputs
+            .filter(|(index, input)| self.may_read(*index, input, is_completing))
+            .map(|(_, input)| input.waiting())
+            .sum()
+    }
+
+    fn may_end(&self, index: usize, input: &WorkerInput<'_>) -> bool {
+        self.readers[index].iter().all(|&number| {
+            let source = &self.job.sources[number];
+            let end = source
+                .backfill_ends
+                .get(input.partition().partition as usize);
+            let is_marked = match source.format {
+                SourceFormat::View { generation, .. } => {
+                    self.states[number].marked_generation >= Some(generation)
+                }
+                SourceFormat::Records(_) => true,
+            };
+            is_marked && end.is_none_or(|end| input.position().unwrap_or(0) >= *end)
+        })
+    }
+
+    /// After a partial epoch, an input that may end waits for the others. Otherwise, several busy
+    /// views might never be at their markers together.
+    fn may_read(&self, index: usize, input: &WorkerInput<'_>, is_completing: bool) -> bool {
+        input.waiting() > 0 && !(is_completing && self.may_end(index, input))
+    }
+
+    /// Reads some records of the next input that has any, and returns their number. No stage may
+    /// be paused.
+    pub(super) fn read_chunk(
+        &mut self,
+        context: &mut WorkerContext<'_>,
+        stages: &mut [Stage],
+        exchange: &mut Exchange,
+        is_completing: bool,
+    ) -> Result<usize> {
+        let mut turns = (self.next_input..self.readers.len()).chain(0..self.next_input);
+        let Some(index) = turns.find(|it| self.may_read(*it, &context.sources[*it], is_completing))
+        else {
+            return Ok(0);
+        };
+        self.next_input = index + 1;
+
+        let readers = self.readers[index].clone();
+        let input = &mut context.sources[index];
+        let partition = input.partition().partition;
+        let mut count = 0;
+        while count < CHUNK_RECORDS
+            && self.may_read(index, input, is_completing)
+            && let Some(record) = input.take()
+        {
+            count += 1;
+            for &source in &readers {
+                let place = Place {
+                    source,
+                    partition,
+                    record: &record,
+                };
+                if let Some(row) = self.read(place, exchange)? {
+                    stages[source].task.push_source(row, 1);
+                }
+            }
+        }
+
+        for source in readers {
+            stages[source].run(context, exchange)?;
+        }
+        Ok(count)
+    }
+
+    /// Returns the row of a stream. All else goes through the exchange.
+    fn read(&mut self, place: Place<'_>, exchange: &mut Exchange) -> Result<Option<Vec<Value>>> {
+        let Some(decoder) = &mut self.decoders[place.source] else {
+            return self.read_view(place, exchange).map(|()| None);
+        };
+        let decoded = decoder
+            .decode(place.partition, place.record)
+            .map_err(Error::Host)?;
+        if let Some(fault) = decoded.fault {
+            self.report(fault, place, exchange);
+        }
+
+        match decoded.row {
+            Some(SourceRow::Append(row)) => return Ok(Some(row)),
+            Some(SourceRow::Upsert { key, row, is_stray }) => {
+                self.states[place.source].has_strays |= is_stray;
+                self.send_upsert(place, &key, row.as_deref(), exchange);
+            }
+            None => {}
+        }
+        Ok(None)
+    }
+
+    fn read_view(&mut self, place: Place<'_>, exchange: &mut Exchange) -> Result<()> {
+        let key = place.record.key.as_deref().ok_or(Error::Damaged)?;
+        let value = place.record.value.as_deref();
+        self.states[place.source].marked_generation = None;
+
+        if key == MARKER {
+            let marker: Marker = serde_json::from_slice(value.unwrap_or_default())?;
+            self.states[place.source].marked_generation = Some(marker.generation);
+        } else if key.starts_with(&[FAILURE]) {
+            let mut failure: Option<Failure> = value.map(serde_json::from_slice).transpose()?;
+            if let Some(failure) = &mut failure {
+                failure.is_warning |= self.job.skips_errors;
+            }
+            let name = [format!("{}/", place.source).as_bytes(), key].concat();
+            exchange.add_result(&failure_change(
+                &FailureOrigin::Upstream.key(&name),
+                failure.as_ref(),
+            ));
+        } else {
+            let row = value
+                .map(|it| self.view_row(place.source, it))
+                .transpose()?;
+            self.send_upsert(place, key, row.flatten().as_deref(), exchange);
+        }
+        Ok(())
+    }
+
+    fn view_row(&self, source: usize, value: &[u8]) -> Result<Option<Vec<Value>>> {
+        let logged = LoggedRow::read(value).ok_or(Error::Damaged)?;
+        if let SourceFormat::View { layout, .. } = self.job.sources[source].format
+            && logged.layout < layout
+        {
+            return Ok(None);
+        }
+
+        let mut row = incremental::decode_row(logged.columns)?;
+        let columns = self.job.plan.sources()[source].columns.iter();
+        let wanted = columns.map(|column| row.get_mut(*column).map(std::mem::take));
+        let wanted: Option<Vec<Value>> = wanted.collect();
+        wanted.ok_or(Error::Damaged).map(Some)
+    }
+
+    fn send_upsert(
+        &self,
+        place: Place<'_>,
+        key: &[u8],
+        row: Option<&[Value]>,
+        exchange: &mut Exchange,
+    ) {
+        // A backfill reads each partition at its own pace, and has yet to find the strays.
+        let ends = &self.job.sources[place.source].backfill_ends;
+        let end = ends.get(place.partition as usize);
+        let is_backfill = ends.len() > 1 && end.is_some_and(|end| place.record.offset < *end);
+
+        let upsert = Upsert {
+            key,
+            row,
+            partition: place.partition,
+            timestamp: place.record.timestamp,
+            may_overtake: is_backfill || self.states[place.source].has_strays,
+        };
+        let owner = partition_for_key(key, self.job.plan.partitions() as usize);
+        exchange.add(owner as u32, place.source, &upsert.to_bytes(), 1);
+    }
+
+    /// Tells the readers of the view. They may have no right to the source, so it quotes nothing.
+    fn report(&mut self, fault: Fault, place: Place<'_>, exchange: &mut Exchange) {
+        let state = &mut self.states[place.source];
+        let is_warning = fault == Fault::Skipped || self.job.skips_errors;
+        let (origin, count) = if is_warning {
+            (FailureOrigin::SkippedRecords, &mut state.skipped)
+        } else {
+            (FailureOrigin::RejectedRecords, &mut state.rejected)
+        };
+        *count += 1;
+
+        let failure = Failure {
+            code: SqlState::DATA_EXCEPTION.0.to_owned(),
+            message: format!(
+                "records do not fit their columns, last at offset {} of {}-{}; a query of that \
+                 source says why",
+                place.record.offset, self.job.sources[place.source].topic, place.partition
+            ),
+            count: *count,
+            is_warning,
+        };
+        let key = origin.key(format!("{}/{}", place.source, self.worker).as_bytes());
+        exchange.add_result(&failure_change(&key, Some(&failure)));
+    }
+}
+
+/// A record, and the source as which it is read.
+#[derive(Clone, Copy)]
+struct Place<'a> {
+    source: usize,
+    partition: i32,
+    record: &'a InputRecord,
+}

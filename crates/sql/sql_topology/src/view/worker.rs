@@ -1,0 +1,377 @@
+//! Takes one worker of a view through its epochs.
+use super::{
+    encoding::Area,
+    error::{Error, Result},
+    exchange::{Barrier, Exchange, PUBLISHER, unpack},
+    job::ViewJob,
+    publisher::Publisher,
+    report::Report,
+    sources::{SourceState, Sources},
+    stages::Stage,
+    tables,
+};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use streams::{BoxError, Worker, WorkerContext, WorkerStep};
+
+/// A worker reads no further chunk in an epoch that has so many of its records.
+const MAX_EPOCH_RECORDS: usize = 50_000;
+/// The time between the starts of two epochs, unless there is a backlog. Each costs a transaction.
+const EPOCH_INTERVAL_MS: i64 = 100;
+const BACKLOG_RECORDS: usize = 5000;
+/// How often a generation that is built looks whether it may publish.
+const GATE_INTERVAL_MS: i64 = 20;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+enum Phase {
+    #[default]
+    Idle,
+    /// It takes records of the sources.
+    Reading,
+    /// It works off the rows of what it has ended, before it sends its barrier.
+    Draining,
+    /// It takes messages until it has the barriers of all workers.
+    Waiting,
+    Publishing,
+}
+
+/// Where a worker stands. It is stored as JSON with each commit.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Control {
+    phase: Phase,
+    /// Its own barrier, merged with those that it has received.
+    barrier: Barrier,
+    /// How many workers have reached that barrier.
+    arrived: u32,
+    /// The records that it has read in this epoch.
+    records: usize,
+    /// Whether the last epoch that has ended was partial.
+    is_completing: bool,
+    /// Whether its own sources were a reason for that.
+    has_partial_sources: bool,
+    /// How many offsets were committed with it.
+    offsets: usize,
+    sources: Vec<SourceState>,
+    publisher: Publisher,
+    report: Report,
+}
+
+/// What a piece of work has come to.
+enum Turn {
+    Worked,
+    /// Nothing is to do before new records come, or else before this time.
+    Waits(Option<i64>),
+}
+
+pub(super) struct ViewWorker {
+    job: Arc<ViewJob>,
+    control: Control,
+    sources: Sources,
+    stages: Vec<Stage>,
+    exchange: Exchange,
+}
+
+impl Worker for ViewWorker {
+    fn step(
+        &mut self,
+        context: &mut WorkerContext<'_>,
+    ) -> std::result::Result<WorkerStep, BoxError> {
+        self.check_state_limit()?;
+
+        let mut step = WorkerStep::default();
+        step.next_step = loop {
+            match self.turn(context)? {
+                Turn::Waits(until) => break until,
+                Turn::Worked => step.has_worked = true,
+            }
+            if context.is_out_of_time() {
+                break Some(context.wall_time());
+            }
+        };
+
+        // A single worker gets through a backlog faster with fewer commits.
+        let is_catching_up =
+            self.job.plan.partitions() == 1 && self.control.records >= BACKLOG_RECORDS;
+        step.is_awaited = step.has_worked && !is_catching_up;
+        Ok(step)
+    }
+
+    fn checkpoint(
+        &mut self,
+        context: &mut WorkerContext<'_>,
+    ) -> std::result::Result<String, BoxError> {
+        self.exchange.checkpoint(context)?;
+
+        let control = &mut self.control;
+        let inputs = context.sources.iter().chain([&context.inbox]);
+        control.offsets = inputs.filter(|input| input.position().is_some()).count();
+        control.sources.clone_from(&self.sources.states);
+
+        let report = &mut control.report;
+        report.state_bytes += context.flush_store()?;
+        report.epoch = control.barrier.epoch;
+        report.published = control.publisher.published;
+        report.failing_rows = control.publisher.failing_rows;
+        report.skipped_records = self.sources.skipped_records();
+        for stage in &mut self.stages {
+            report.unfit_values += std::mem::take(&mut stage.unfit_values);
+        }
+
+        let key = Area::Control.key(0, &[]);
+        let stored = serde_json::to_vec(&self.control)?;
+        if context.get(&key)?.as_deref() != Some(&stored[..]) {
+            context.put(&key, Some(stored.into()))?;
+        }
+        Ok(serde_json::to_string(&self.control.report)?)
+    }
+}
+
+impl ViewWorker {
+    pub(super) fn open(job: &Arc<ViewJob>, context: &mut WorkerContext<'_>) -> Result<Self> {
+        let control: Control = match context.get(&Area::Control.key(0, &[]))? {
+            Some(stored) => serde_json::from_slice(&stored)?,
+            None => Control::default(),
+        };
+
+        // With other offsets, it would count records twice or miss them.
+        let reports = context.committed_reports;
+        let is_own = |text: &String| Report::parse(text).as_ref() == Some(&control.report);
+        if reports.len() < control.offsets || !reports.iter().all(is_own) {
+            return Err(Error::ForeignOffsets);
+        }
+
+        let mut stages = Vec::new();
+        for number in 0..job.plan.stages().len() {
+            stages.push(Stage::open(job, number, context)?);
+        }
+        Ok(Self {
+            job: Arc::clone(job),
+            sources: Sources::open(job, control.sources.clone(), context)?,
+            exchange: Exchange::open(&job.plan, context)?,
+            stages,
+            control,
+        })
+    }
+
+    fn check_state_limit(&self) -> Result<()> {
+        let bytes = self.control.report.state_bytes;
+        let workers = i64::from(self.job.plan.partitions());
+        match self.job.max_state_bytes.map(|total| total / workers) {
+            Some(limit) if bytes > limit => Err(Error::StateLimit { bytes, limit }),
+            _ => Ok(()),
+        }
+    }
+
+    fn turn(&mut self, context: &mut WorkerContext<'_>) -> Result<Turn> {
+        if self.work_off_rows(context)? {
+            return Ok(Turn::Worked);
+        }
+
+        match self.control.phase {
+            Phase::Idle => return Ok(self.start_if_due(context)),
+            Phase::Reading => self.read(context)?,
+            Phase::Draining => self.reach_barrier(context)?,
+            Phase::Waiting if self.control.arrived == self.job.plan.partitions() => {
+                self.pass_barrier(context)?
+            }
+            Phase::Waiting => return self.receive(context),
+            // The task has moved here during its first publication.
+            Phase::Publishing if self.control.publisher.is_blocked(&self.job) => {
+                return Ok(Turn::Waits(Some(context.wall_time() + GATE_INTERVAL_MS)));
+            }
+            Phase::Publishing => {
+                let epoch = self.control.barrier.epoch;
+                if self.control.publisher.publish(&self.job, epoch, context)? {
+                    self.control.phase = Phase::Idle;
+                }
+            }
+        }
+        Ok(Turn::Worked)
+    }
+
+    /// Lets the last lane work that has rows, which bounds those in memory. Returns whether there
+    /// was one.
+    fn work_off_rows(&mut self, context: &mut WorkerContext<'_>) -> Result<bool> {
+        self.exchange.deliver(context)?;
+
+        if let Some(pack) = self.exchange.take(self.stages.len()) {
+            let barrier = self.control.barrier;
+            let is_final = barrier.ended_stages > 0 && !barrier.is_partial;
+            for (change, _) in unpack(&pack)? {
+                self.control
+                    .publisher
+                    .accept(&self.job, change, is_final, context)?;
+            }
+            return Ok(true);
+        }
+
+        for (lane, stage) in self.stages.iter_mut().enumerate().rev() {
+            if !stage.is_paused {
+                let Some(pack) = self.exchange.take(lane) else {
+                    continue;
+                };
+                for (row, weight) in unpack(&pack)? {
+                    if lane < self.job.sources.len() {
+                        tables::apply(lane, row, &mut stage.task, context)?;
+                    } else {
+                        stage.task.push(row, weight)?;
+                    }
+                }
+            }
+            stage.run(context, &mut self.exchange)?;
+            return Ok(true);
+        }
+        Ok(false)
+    }
+
+    fn is_frozen(&self) -> bool {
+        self.job.is_frozen && self.control.report.completed > 0
+    }
+
+    fn start_if_due(&mut self, context: &WorkerContext<'_>) -> Turn {
+        let now = context.wall_time();
+        let due = self.next_epoch_ms(context);
+        if due.is_none_or(|due| due > now) {
+            return Turn::Waits(due);
+        }
+
+        let control = &mut self.control;
+        control.barrier = Barrier {
+            epoch: control.barrier.epoch + 1,
+            time_ms: control.barrier.time_ms.max(now),
+            ..Barrier::default()
+        };
+        control.report.began_ms = now;
+        control.records = 0;
+        control.phase = Phase::Reading;
+        Turn::Worked
+    }
+
+    /// Returns when the next epoch starts, or when that must be decided again.
+    fn next_epoch_ms(&self, context: &WorkerContext<'_>) -> Option<i64> {
+        let control = &self.control;
+        let now = context.wall_time();
+        let awaits_gate = context.number() == PUBLISHER
+            && control.publisher.published == 0
+            && !control.is_completing;
+
+        if control.barrier.epoch == 0
+            || context.inbox.waiting() > 0
+            || (awaits_gate && !control.publisher.is_blocked(&self.job))
+            || (control.has_partial_sources && !self.sources.is_partial(context))
+        {
+            return Some(now);
+        }
+
+        // The clock may have gone back.
+        let began = control.report.began_ms;
+        let earliest = if began > now {
+            now
+        } else {
+            began + EPOCH_INTERVAL_MS
+        };
+        let for_changes = match self.sources.readable(context, control.is_completing) {
+            _ if self.is_frozen() => None,
+            0 => control.report.due_ms.map(|due| due.max(earliest)),
+            1..BACKLOG_RECORDS if !control.is_completing => Some(earliest),
+            _ => Some(now),
+        };
+        let for_gate = awaits_gate.then_some(now + GATE_INTERVAL_MS);
+        for_changes.into_iter().chain(for_gate).min()
+    }
+
+    fn read(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+        if self.control.records < MAX_EPOCH_RECORDS && !self.is_frozen() {
+            let is_completing = self.control.is_completing;
+            let count = self.sources.read_chunk(
+                context,
+                &mut self.stages,
+                &mut self.exchange,
+                is_completing,
+            )?;
+            self.control.records += count;
+            if count > 0 {
+                return Ok(());
+            }
+        }
+
+        let control = &mut self.control;
+        control.has_partial_sources = self.sources.is_partial(context);
+        control.barrier.is_partial = control.has_partial_sources;
+        control.phase = Phase::Draining;
+        Ok(())
+    }
+
+    fn reach_barrier(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+        // No source feeds another, so their stages share a barrier.
+        if (1..self.job.sources.len()).contains(&self.control.barrier.ended_stages) {
+            return self.end_next_stage(context);
+        }
+
+        if !self.exchange.close_packs() {
+            self.exchange.broadcast(self.control.barrier, context)?;
+            self.control.arrived = 1;
+            self.control.phase = Phase::Waiting;
+        }
+        Ok(())
+    }
+
+    fn receive(&mut self, context: &mut WorkerContext<'_>) -> Result<Turn> {
+        let Some(record) = context.inbox.take() else {
+            // Rows for its own later stages need not be stored with the commit that follows.
+            let has_rows = self.exchange.close_packs();
+            return Ok(if has_rows {
+                Turn::Worked
+            } else {
+                Turn::Waits(None)
+            });
+        };
+
+        if let Some(other) = self.exchange.receive(record.value.unwrap_or_default())? {
+            let own = &mut self.control.barrier;
+            if (other.epoch, other.ended_stages) != (own.epoch, own.ended_stages) {
+                return Err(Error::Damaged);
+            }
+            own.time_ms = own.time_ms.max(other.time_ms);
+            own.is_partial |= other.is_partial;
+            self.control.arrived += 1;
+        }
+        Ok(Turn::Worked)
+    }
+
+    fn pass_barrier(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+        if self.control.barrier.ended_stages < self.stages.len() {
+            return self.end_next_stage(context);
+        }
+
+        let control = &mut self.control;
+        control.is_completing = control.barrier.is_partial;
+        if self.job.plan.uses_time() {
+            let mut times = Vec::new();
+            for stage in &self.stages {
+                times.extend(stage.due_ms(context)?);
+            }
+            control.report.due_ms = times.into_iter().min();
+        }
+
+        control.phase = Phase::Idle;
+        if !control.barrier.is_partial {
+            control.report.completed = control.barrier.epoch;
+            if context.number() == PUBLISHER && !control.publisher.is_blocked(&self.job) {
+                control.phase = Phase::Publishing;
+            }
+        }
+        Ok(())
+    }
+
+    fn end_next_stage(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+        let barrier = &mut self.control.barrier;
+        let stage = &mut self.stages[barrier.ended_stages];
+        stage.task.end_epoch(barrier.time_ms.saturating_mul(1000));
+        barrier.ended_stages += 1;
+
+        self.control.phase = Phase::Draining;
+        stage.run(context, &mut self.exchange)
+    }
+}
