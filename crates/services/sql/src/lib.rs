@@ -26,6 +26,7 @@
 //! | `runtime` | What queries of all kinds need: state, memory, and the handling of bad records. |
 //! | `persistent` | Persistent queries, on this server and on the others. |
 //! | `tables` | The rows of tables, and the columns of undeclared topics. |
+//! | `materialized` | Runs and reads materialized views. |
 //! | `commands` | The command topic, and all statements other than SELECT and PRINT. |
 //! | `reading` | Push queries, pull queries and PRINT, in ksqlDB's dialect. |
 //! | `adhoc` | Ad-hoc queries in PostgreSQL's dialect, which the crate `query` runs. |
@@ -59,6 +60,7 @@ mod context;
 pub mod engine;
 mod entrance;
 pub mod http;
+mod materialized;
 mod persistent;
 mod ports;
 mod reading;

@@ -128,7 +128,7 @@ impl Server {
     /// Stops the persistent queries of this server in good order, for its shutdown.
     pub async fn stop_queries(&self) {
         if let Some(applications) = self.components.queries.applications() {
-            applications.close().await;
+            tokio::join!(applications.close(), self.components.materialized.close());
         }
     }
 

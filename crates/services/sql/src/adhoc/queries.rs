@@ -7,6 +7,7 @@ use crate::{
     commands::{log::CommandLog, log_stream::LogStream},
     context::{catalog::SharedEngine, environment::Environment},
     engine::Session,
+    materialized::views::MaterializedViews,
     reading::{inline::InlineSlot, transient::TransientQueries},
     request::{
         failure::Failure,
@@ -31,6 +32,7 @@ pub(crate) struct AdHocQueries {
     pub log_stream: Arc<LogStream>,
     pub transient: Arc<TransientQueries>,
     pub adhoc_tables: AdHocTables,
+    pub materialized: Arc<MaterializedViews>,
     pub limits: AdHocLimits,
     pub counters: Counters,
     pub sessions: Sessions,

@@ -1,13 +1,16 @@
 //! Reads the parts of a record as columns. What does not fit is NULL, and is reported.
 
-use super::{tables::SourceTable, topic_columns::Part};
+use super::{
+    tables::{SourceField, SourceTable},
+    topic_columns::Part,
+};
 use crate::{
     catalogue::Format,
     format::{Codec, Topic, format_of, json::Json},
     tables::inference::survey::document,
     text::{Error, Field, SqlType},
 };
-use query::{Type, Value, Zone};
+use query::{SqlState, Type, Value, Zone};
 use schema::{
     RecordDecoder, SchemaId,
     data::{Decimal, Value as Datum},
@@ -234,6 +237,31 @@ impl PartReader {
             Value::from_sql(all.swap_remove(index), &field.kind)
         }))
     }
+}
+
+/// Takes a value that the scanner has read, and converts it to the type of its column.
+#[inline]
+pub(super) fn column_value(field: &SourceField, value: &mut Datum) -> query::Result<Value> {
+    Ok(match std::mem::take(value) {
+        Datum::String(text) if field.is_json => nested_json(&text)?,
+        Datum::Int64(..0) if field.is_time => Value::Null,
+        Datum::Int64(ms) if field.is_time => Value::Timestamp(ms.saturating_mul(1000)),
+        value => Value::from_sql(value, &field.kind),
+    })
+}
+
+/// Reads an object or an array. A string has lost its quotes, so other values cannot be told apart.
+fn nested_json(text: &str) -> query::Result<Value> {
+    if !text.starts_with(['{', '[']) {
+        let message = format!("{text:.80} is no object or array, as the sampled values were");
+        return Err(query::Error::new(SqlState::DATA_EXCEPTION, message)
+            .with_hint("Declare the columns with CREATE STREAM."));
+    }
+    let without_nul =
+        |_| query::Json::parse(&text.replace(r"\\", r"\u005c").replace(r"\u0000", r"\ufffd"));
+    query::Json::parse(text)
+        .or_else(without_nul)
+        .map(Value::Jsonb)
 }
 
 fn has_other_spelling(members: &[(Cow<'_, str>, Json<'_>)], name: &str) -> bool {

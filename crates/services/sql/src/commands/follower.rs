@@ -1,10 +1,11 @@
 //! Follows the command topic, and starts and stops the queries that its commands name.
-use super::{log::CommandLog, rebuilds::Rebuilder};
+use super::{log::CommandLog, rebuilds::Rebuilder, view_swaps};
 use crate::{
     catalogue::DeclaredTiming,
     cluster::interface::{ClusterError, Read, Reader, TopicRecord},
     context::catalog::SharedEngine,
     engine::{Action, Engine},
+    materialized::{self, views::MaterializedViews},
     persistent::applications::{self, Queries, QueryChange},
     runtime::services::Services,
     tables::views::{self, Views},
@@ -20,6 +21,7 @@ pub(crate) struct CommandFollower {
     pub services: Arc<Services>,
     pub queries: Arc<dyn Queries>,
     pub views: Arc<Views>,
+    pub materialized: Arc<MaterializedViews>,
     pub commands: Arc<CommandLog>,
 }
 
@@ -120,11 +122,16 @@ impl CommandFollower {
             .catalogue()
             .sources()
             .map(|source| views::namespace(source));
+        let generations = engine
+            .materialized_views()
+            .into_iter()
+            .map(|view| materialized::context::namespace(&view.definition));
         self.services.storage.keep_only(
             engine
                 .plans()
                 .map(|plan| applications::namespace(&plan.query_id))
-                .chain(tables),
+                .chain(tables)
+                .chain(generations),
         );
 
         self.follow_changes(&Engine::default());
@@ -136,8 +143,12 @@ impl CommandFollower {
         }
     }
 
-    /// Hands on the declared timings, and attends to the rebuilds that an earlier engine lacks.
+    /// Starts and stops materialized views, hands on the declared timings, and attends to the
+    /// rebuilds that an earlier engine lacks.
     fn follow_changes(&self, before: &Engine) {
+        self.materialized.reconcile();
+        view_swaps::attend(before, &self.engine, &self.commands, &self.materialized);
+
         let Some(applications) = self.queries.applications() else {
             return;
         };

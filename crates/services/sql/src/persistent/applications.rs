@@ -34,7 +34,7 @@ use std::{
     sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
-use streams::{SourceTiming, ThreadPool, Writers};
+use streams::{Handle, SourceTiming, ThreadPool, Writers};
 use tokio::{
     sync::{Mutex as AsyncMutex, mpsc, watch},
     task::JoinHandle,
@@ -51,7 +51,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 const DEFAULT_COMMIT_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a server may be silent until the others take over, unless a setting says otherwise.
 /// After `kill -9`, a server that starts again waits for so long, too.
-const DEFAULT_SESSION_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const DEFAULT_SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Settings = BTreeMap<String, String>;
 
@@ -60,6 +60,8 @@ pub struct Applications {
     shared: Arc<Shared>,
     running: Mutex<BTreeMap<String, Entry>>,
     changes: AsyncMutex<mpsc::UnboundedReceiver<QueryChange>>,
+    /// The applications of the materialized views that run on the same threads, by their ids.
+    pub(crate) views: Mutex<BTreeMap<String, Handle>>,
 }
 
 struct Entry {
@@ -125,6 +127,7 @@ impl Applications {
             shared,
             running: Mutex::default(),
             changes: AsyncMutex::new(changes),
+            views: Mutex::default(),
         }
     }
 
@@ -135,6 +138,10 @@ impl Applications {
 
     pub(crate) fn owners(&self) -> &web::Owners {
         &self.shared.owners
+    }
+
+    pub(crate) fn pool(&self) -> Result<ThreadPool, streams::Error> {
+        self.shared.pool()
     }
 
     /// What a query does at present, if it has been started.

@@ -96,9 +96,9 @@ impl ServiceStatus {
         let mut known = self.known_peers.lock();
         for host in self
             .queries
-            .instances()
+            .handles()
             .iter()
-            .flat_map(|instance| instance.handle.hosts())
+            .flat_map(streams::Handle::hosts)
         {
             known.entry(host).or_default();
         }

@@ -137,6 +137,7 @@ fn routes() -> Routes<Server> {
         .get("/healthcheck", Need::Nothing, health)
         .get("/clusterStatus", MONITORING, cluster_status)
         .get("/metrics", MONITORING, metrics)
+        .get("/views", Need::Login, materialized_views)
         .post("/ksql", Need::Login, ksql)
         .post(
             "/ksql/terminate",
@@ -546,8 +547,15 @@ async fn store_page(server: Server, Path(application): Path<String>, bytes: Byte
     }
 }
 
+async fn materialized_views(server: Server) -> RestResult<Json<Value>> {
+    let views = &server.components.materialized;
+    views.list(&server.access).await.map(Json)
+}
+
 async fn metrics(server: Server) -> Response {
+    let views = server.components.materialized.metrics().await;
     let text = server.metrics()
+        + &views
         + &server.components.environment.security().metrics("sql")
         + &wasm::metrics();
     (

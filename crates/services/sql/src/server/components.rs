@@ -3,7 +3,7 @@ use super::{info::ServerInfo, metrics::MetricsPage};
 use crate::{
     adhoc::{
         limits::AdHocLimits, metrics::Counters, queries::AdHocQueries, rights_watch::DelayedTasks,
-        sessions::Sessions, tables::AdHocTables,
+        sessions::Sessions, tables::AdHocTables, view_source,
     },
     cluster::shared_readers::SharedReaders,
     commands::{
@@ -15,6 +15,7 @@ use crate::{
     context::{catalog::SharedEngine, environment::Environment, session_review::SessionReview},
     engine::{Engine, find_setting},
     entrance::dispatch::Entrance,
+    materialized::{context::ViewContext, views::MaterializedViews},
     persistent::{
         applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
         statistics::Statistics, status::ServiceStatus,
@@ -24,6 +25,7 @@ use crate::{
     runtime::services::Services,
     tables::{inference::Inference, reader::TableReader, views::Views},
 };
+use parking_lot::Mutex;
 use std::sync::Arc;
 
 /// The parts that the ports and the public API call. No part knows this struct.
@@ -36,6 +38,7 @@ pub(crate) struct Components {
     pub user_limits: Arc<UserLimits>,
     pub status: Arc<ServiceStatus>,
     pub inference: Arc<Inference>,
+    pub materialized: Arc<MaterializedViews>,
     pub commands: Arc<CommandLog>,
     pub follower: Arc<CommandFollower>,
     pub validator: Arc<Validator>,
@@ -109,6 +112,18 @@ impl Components {
             user_limits: Arc::clone(&user_limits),
         });
 
+        // Materialized views.
+        let limits = AdHocLimits::new(&engine.current());
+        let materialized = Arc::new(MaterializedViews::new(ViewContext {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            services: Arc::clone(&services),
+            queries: Arc::clone(&queries),
+            open_decoder: view_source::decoder,
+            max_memory_bytes: limits.max_memory_bytes,
+            copies: Mutex::default(),
+        }));
+
         // Commands, and the statements that lead to them.
         let commands = Arc::new(CommandLog::new(&environment, &engine, command_topic));
         let follower = Arc::new(CommandFollower {
@@ -116,6 +131,7 @@ impl Components {
             services: Arc::clone(&services),
             queries: Arc::clone(&queries),
             views: Arc::clone(&views),
+            materialized: Arc::clone(&materialized),
             commands: Arc::clone(&commands),
         });
         let validator = Arc::new(Validator {
@@ -211,7 +227,8 @@ impl Components {
             log_stream: Arc::clone(&log_stream),
             transient: Arc::clone(&transient),
             adhoc_tables,
-            limits: AdHocLimits::new(&engine.current()),
+            materialized: Arc::clone(&materialized),
+            limits,
             counters: Counters::default(),
             sessions: Sessions::default(),
             rights_watches: DelayedTasks::default(),
@@ -252,6 +269,7 @@ impl Components {
             user_limits,
             status,
             inference,
+            materialized,
             commands,
             follower,
             validator,

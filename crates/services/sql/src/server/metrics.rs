@@ -100,9 +100,9 @@ impl MetricsPage {
 
         let applications: Vec<String> = self
             .queries
-            .instances()
+            .handles()
             .iter()
-            .map(|instance| instance.handle.metrics())
+            .map(streams::Handle::metrics)
             .collect();
         page.into_text() + &histogram(&pulls) + &merge(&applications)
     }

@@ -25,4 +25,5 @@ pub(super) async fn stop_after_restore(cluster: Cluster, follower: Weak<CommandF
     for (id, _) in follower.engine.current().queries() {
         follower.queries.pause(id);
     }
+    follower.materialized.close().await;
 }

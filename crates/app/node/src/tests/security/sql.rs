@@ -116,6 +116,7 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     ];
     let for_all_users = [
         "GET /info",
+        "GET /views",
         "POST /ksql",
         "POST /query",
         "POST /query-stream",

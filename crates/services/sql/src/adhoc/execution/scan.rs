@@ -8,7 +8,7 @@ use crate::{
         tables::{Origin, SourceTable},
         topic_columns::Part,
         topic_read::TopicRead,
-        topic_rows::PartReader,
+        topic_rows::{PartReader, column_value},
     },
     cluster::interface::{Read, Reader, StartAt, TopicRecord},
     eval::RowError,
@@ -24,7 +24,7 @@ use crate::{
     topology::{Host, RowScanner},
 };
 use postgres_wire::{Database, codes};
-use query::{Error, Json, Result, Scan, ScanRequest, SqlState, Value};
+use query::{Error, Result, Scan, ScanRequest, SqlState, Value};
 use schema::data::Value as SqlValue;
 use std::{
     pin::pin,
@@ -359,18 +359,6 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
     }))
 }
 
-/// Reads an object or an array. A string has lost its quotes, so other values cannot be told apart.
-fn nested_json(text: &str) -> Result<Value> {
-    if !text.starts_with(['{', '[']) {
-        let message = format!("{text:.80} is no object or array, as the sampled values were");
-        return Err(Error::new(SqlState::DATA_EXCEPTION, message)
-            .with_hint("Declare the columns with CREATE STREAM."));
-    }
-    let without_nul =
-        |_| Json::parse(&text.replace(r"\\", r"\u005c").replace(r"\u0000", r"\ufffd"));
-    Json::parse(text).or_else(without_nul).map(Value::Jsonb)
-}
-
 impl Scan for RecordScan {
     fn next(&mut self, row: &mut [Value]) -> Result<bool> {
         loop {
@@ -412,11 +400,9 @@ impl Scan for RecordScan {
                             SqlValue::Int32(number) if let Value::Int(old) = &mut row[*column] => {
                                 *old = (*number).into();
                             }
-                            SqlValue::String(text) if field.is_json => {
-                                row[*column] = nested_json(text)?;
-                            }
                             SqlValue::String(text)
-                                if !text.as_utf8().contains(&0)
+                                if !field.is_json
+                                    && !text.as_utf8().contains(&0)
                                     && let Value::Text(old) = &mut row[*column] =>
                             {
                                 std::mem::swap(old, text);
@@ -434,16 +420,7 @@ impl Scan for RecordScan {
                                     format!("offset {offset} of partition {partition}")
                                 });
                             }
-                            SqlValue::Int64(..0) if field.is_time => row[*column] = Value::Null,
-                            SqlValue::Int64(ms) if field.is_time => {
-                                row[*column] = Value::Timestamp(ms.saturating_mul(1000));
-                            }
-                            value => {
-                                row[*column] = Value::from_sql(
-                                    std::mem::replace(value, SqlValue::Null),
-                                    &field.kind,
-                                );
-                            }
+                            value => row[*column] = column_value(field, value)?,
                         }
                     }
                     return self.read_parts(copy.as_ref(), row).map(|()| true);

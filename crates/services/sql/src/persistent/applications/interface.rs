@@ -44,6 +44,19 @@ impl dyn Queries {
         self.applications()?.observer(id)
     }
 
+    /// Returns the applications of all queries and materialized views on this server.
+    pub(crate) fn handles(&self) -> Vec<streams::Handle> {
+        let mut handles: Vec<_> = self
+            .instances()
+            .iter()
+            .map(|it| it.handle.clone())
+            .collect();
+        if let Some(applications) = self.applications() {
+            handles.extend(applications.views.lock().values().cloned());
+        }
+        handles
+    }
+
     /// Returns the Streams applications that run on this server.
     pub(crate) fn instances(&self) -> Vec<Arc<Instance>> {
         self.applications()

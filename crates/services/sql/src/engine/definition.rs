@@ -1,0 +1,216 @@
+//! What a command stores about a materialized view, so that it runs without being planned again.
+use crate::{
+    catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
+    text::{ColumnRole, SourceKind},
+};
+use incremental::ViewPlan;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use sql_topology::view::PublicLayout;
+use std::sync::Arc;
+
+/// One generation of a materialized view. A rebuild makes the next one.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Definition {
+    /// The same for all generations that share a result log.
+    pub id: String,
+    pub generation: u64,
+    /// The generation since which equal rows have equal records in the topic.
+    pub layout: u64,
+    #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
+    pub plan: ViewPlan,
+    /// One for each source of the plan.
+    pub sources: Vec<ViewSource>,
+    /// What the topic of each source had when this generation was defined.
+    pub extents: Vec<Extent>,
+    pub topic: String,
+    pub topic_id: String,
+    pub result_log_id: String,
+    pub formats: Formats,
+    /// Whether it stops after its backfill.
+    pub is_frozen: bool,
+    pub skips_errors: bool,
+    pub max_state_bytes: Option<i64>,
+}
+
+impl Definition {
+    /// Returns its topic as a table of ksqlDB's dialect, in which names need no quotes either.
+    pub(crate) fn public_table(&self, name: &str) -> Source {
+        let layout = PublicLayout::of(&self.plan);
+        let mut schema = Schema::default();
+        for (fields, role) in [
+            (layout.key_fields(), ColumnRole::Key),
+            (layout.value_fields(), ColumnRole::Value),
+        ] {
+            for field in fields {
+                schema.push(self.unfolded(&field.name), field.kind, role.clone());
+            }
+        }
+
+        Source {
+            name: name.to_owned(),
+            kind: SourceKind::Table,
+            schema,
+            topic: self.topic.clone(),
+            formats: self.formats.clone(),
+            window: None,
+            timestamp: None,
+            read_only: true,
+            derived: true,
+        }
+    }
+
+    fn unfolded(&self, name: &str) -> String {
+        let upper = name.to_ascii_uppercase();
+        let has_twin =
+            |other: &query::Column| other.name != name && other.name.eq_ignore_ascii_case(name);
+        let stays = name.bytes().any(|byte| byte.is_ascii_uppercase())
+            || is_system_column(&upper)
+            || self.plan.columns().iter().any(has_twin);
+        if stays { name.to_owned() } else { upper }
+    }
+
+    /// Returns the topics whose rights its sources have.
+    pub(crate) fn source_topics(&self) -> Vec<&str> {
+        self.sources.iter().map(ViewSource::topic).collect()
+    }
+
+    /// Whether the views that read an earlier generation can go on with this one.
+    pub(crate) fn extends(&self, earlier: &Self) -> bool {
+        let (new, old) = (self.plan.columns(), earlier.plan.columns());
+        let is_same = |(new, old): (&query::Column, &query::Column)| {
+            (&new.name, new.kind, new.modifier) == (&old.name, old.kind, old.modifier)
+        };
+        let keeps_key = earlier.plan.key().is_none() || earlier.plan.key() == self.plan.key();
+        self.id == earlier.id
+            && keeps_key
+            && new.len() >= old.len()
+            && new.iter().zip(old).all(is_same)
+    }
+}
+
+fn write_plan<S: Serializer>(plan: &ViewPlan, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&plan.to_stored())
+}
+
+fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ViewPlan, D::Error> {
+    ViewPlan::from_stored(&String::deserialize(deserializer)?).map_err(de::Error::custom)
+}
+
+/// The identity of a topic, and the offsets of each partition at one moment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Extent {
+    pub topic: String,
+    pub topic_id: String,
+    pub starts: Vec<i64>,
+    pub ends: Vec<i64>,
+}
+
+/// What a materialized view reads.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum ViewSource {
+    Records(Box<RecordSource>),
+    /// Another materialized view, with these fields of its definition.
+    View {
+        id: String,
+        generation: u64,
+        layout: u64,
+        topic: String,
+    },
+}
+
+impl ViewSource {
+    pub(crate) fn of_view(upstream: &Definition) -> Self {
+        Self::View {
+            id: upstream.id.clone(),
+            generation: upstream.generation,
+            layout: upstream.layout,
+            topic: upstream.topic.clone(),
+        }
+    }
+
+    pub(crate) fn topic(&self) -> &str {
+        match self {
+            Self::Records(source) => &source.topic,
+            Self::View { topic, .. } => topic,
+        }
+    }
+}
+
+/// A stream, a table or a topic, with the columns that it had when the view was planned.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct RecordSource {
+    pub kind: RecordKind,
+    pub topic: String,
+    pub schema: Schema,
+    pub formats: Formats,
+    pub window: Option<WindowInfo>,
+    pub timestamp: Option<TimestampColumn>,
+    /// One for each column in PostgreSQL's dialect.
+    pub fields: Vec<StoredField>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum RecordKind {
+    Stream,
+    Table,
+    /// A topic under its bare name.
+    InferredStream,
+    /// A table of the schema `topics`.
+    Topic,
+}
+
+/// Where a column is in a record.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct StoredField {
+    /// Its index in the processing schema, if the scanner reads it.
+    pub index: Option<usize>,
+    pub is_time: bool,
+    pub is_json: bool,
+    pub part: Option<StoredPart>,
+}
+
+/// The part of a record that a column of an undeclared topic has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum StoredPart {
+    Member(String),
+    /// The index of a value column, and its default in a JSON object.
+    Decoded(usize, String),
+    Key(usize),
+    Value,
+    Headers,
+    Time,
+    Partition,
+    Offset,
+    IsDeleted,
+}
+
+/// What a generation is to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ViewRole {
+    Publishing,
+    /// It is built beside the generation that it will replace.
+    Building,
+    /// It was dropped, and keeps its state for a while.
+    Suspended,
+}
+
+/// A generation that the catalog has.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct WantedView {
+    /// With its schema.
+    pub name: String,
+    pub definition: Arc<Definition>,
+    pub role: ViewRole,
+    /// In its stored form.
+    pub owner: Option<String>,
+    /// It runs only while its owner has these rights.
+    pub needed: Vec<web::Right>,
+    pub dropped_at_ms: Option<i64>,
+}

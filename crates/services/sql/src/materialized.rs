@@ -1,0 +1,19 @@
+//! Runs the materialized views of the catalog, and reads them.
+//!
+//! Each generation of a view is an application of Streams, which `sql_topology::view` describes.
+//! All servers run all generations, and learn how far these are only from the brokers. So no server
+//! leads, and any of them can answer for any view.
+mod brokers;
+pub(crate) mod context;
+pub(crate) mod copy;
+pub(crate) mod creation;
+mod fencing;
+mod flush;
+mod generation;
+mod launch;
+mod losses;
+mod metrics;
+pub(crate) mod options;
+mod progress;
+pub(crate) mod status;
+pub(crate) mod views;

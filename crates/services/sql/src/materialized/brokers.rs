@@ -1,0 +1,97 @@
+//! The questions that materialized views ask about topics.
+use crate::{
+    cluster::{
+        interface::explain,
+        kafka::{offsets, partitions_of},
+    },
+    engine::definition::Extent,
+};
+use base::CollectOrdered;
+use client::{
+    Admin, Cluster, ErrorCode, TopicPartition,
+    admin::{IsolationLevel, OffsetSpec},
+};
+use postgres_wire::codes;
+use query::{Error, Result, SqlState};
+use std::{collections::BTreeMap, time::Duration};
+use tokio::time::{Instant, sleep};
+
+pub(super) type Offsets = BTreeMap<TopicPartition, i64>;
+
+/// PostgreSQL's `object_not_in_prerequisite_state`.
+pub(super) const NOT_READY: SqlState = SqlState("55000");
+
+/// Returns the error for a failure of the cluster or the disk.
+pub(super) fn system_error(error: impl Into<streams::BoxError>) -> Error {
+    let error: streams::BoxError = error.into();
+    Error::new(codes::SYSTEM_ERROR, explain(&*error))
+}
+
+/// Sleeps between two looks at the brokers, and the longer, the longer the wait has been.
+pub(super) async fn pause(began: Instant) {
+    sleep((began.elapsed() / 10).clamp(Duration::from_millis(5), Duration::from_millis(500))).await;
+}
+
+/// Returns `None` if the topic does not exist.
+pub(super) async fn topic_id(cluster: &Cluster, topic: &str) -> Result<Option<String>> {
+    match Admin::new(cluster).describe_topic(topic).await {
+        Ok(found) => Ok(Some(found.id.to_string())),
+        Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(None),
+        Err(error) => Err(system_error(error)),
+    }
+}
+
+pub(super) async fn extent(cluster: &Cluster, topic: &str) -> Result<Extent> {
+    let (topic_id, partitions) = partitions_of(cluster, topic).await.map_err(system_error)?;
+    let starts = offsets(cluster, &partitions, OffsetSpec::Earliest).await;
+    let ends = offsets(cluster, &partitions, OffsetSpec::Latest).await;
+    Ok(Extent {
+        topic: topic.to_owned(),
+        topic_id,
+        starts: starts.map_err(system_error)?.into_values().collect(),
+        ends: ends.map_err(system_error)?.into_values().collect(),
+    })
+}
+
+/// Returns the last stable offsets of some topics, or else their high watermarks.
+pub(super) async fn ends(
+    cluster: &Cluster,
+    topics: &[&str],
+    isolation: IsolationLevel,
+) -> Result<Offsets> {
+    let mut requested = BTreeMap::new();
+    for topic in topics {
+        let (_, partitions) = partitions_of(cluster, topic).await.map_err(system_error)?;
+        requested.extend(partitions.into_iter().map(|at| (at, OffsetSpec::Latest)));
+    }
+
+    let listed = Admin::new(cluster)
+        .list_offsets(&requested, isolation)
+        .await;
+    listed
+        .into_iter()
+        .map(|(at, listed)| Ok((at, listed.map_err(system_error)?.offset.unwrap_or(0))))
+        .try_collect_map()
+}
+
+/// Waits until the transactions have ended that are open in some topics. A transaction's offsets
+/// can be visible a moment before its records are.
+pub(super) async fn until_stable(cluster: &Cluster, topics: &[&str]) -> Result<()> {
+    let written = ends(cluster, topics, IsolationLevel::ReadUncommitted).await?;
+    let began = Instant::now();
+    while lag(
+        &ends(cluster, topics, IsolationLevel::ReadCommitted).await?,
+        &written,
+    ) > 0
+    {
+        pause(began).await;
+    }
+    Ok(())
+}
+
+/// Returns how many offsets lie between some positions and some ends.
+pub(super) fn lag(positions: &Offsets, ends: &Offsets) -> i64 {
+    ends.iter()
+        .map(|(at, end)| (end - positions.get(at).unwrap_or(&0)).max(0))
+        .sum()
+}

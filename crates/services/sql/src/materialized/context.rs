@@ -1,0 +1,101 @@
+//! What all materialized views of a server share, and the names of what they keep.
+use super::copy::ResultCopy;
+use crate::{
+    context::{catalog::SharedEngine, environment::Environment},
+    engine::definition::{Definition, RecordSource},
+    persistent::applications::{Applications, Queries},
+    runtime::{outage::RegistryWait, services::Services},
+};
+use client::{Admin, Cluster};
+use parking_lot::Mutex;
+use schema::registry::Registry;
+use sql_topology::view::RowDecoder;
+use std::{collections::BTreeMap, sync::Arc};
+use streams::BoxError;
+
+/// For how long a dropped view keeps its state.
+pub(super) const SUSPENSION_MS: i64 = 24 * 3_600_000;
+
+/// Ad-hoc queries provide this, so that a view reads each record as they do.
+pub(crate) type OpenDecoder = fn(&DecoderRequest) -> Result<Box<dyn RowDecoder>, BoxError>;
+
+pub(crate) struct DecoderRequest {
+    pub source: RecordSource,
+    pub table: query::Table,
+    /// The indexes of the columns that are read.
+    pub columns: Vec<usize>,
+    /// The number of the topic's partitions.
+    pub partitions: usize,
+    /// It waits as `wait` says.
+    pub registry: Option<Arc<dyn Registry>>,
+    pub wait: Arc<RegistryWait>,
+}
+
+pub(crate) struct ViewContext {
+    pub environment: Arc<Environment>,
+    pub engine: Arc<SharedEngine>,
+    pub services: Arc<Services>,
+    pub queries: Arc<dyn Queries>,
+    pub open_decoder: OpenDecoder,
+    /// The maximum size of one group or window partition in memory.
+    pub max_memory_bytes: usize,
+    /// The result logs that this server has read, by the id of their view.
+    pub copies: Mutex<BTreeMap<String, Arc<ResultCopy>>>,
+}
+
+impl ViewContext {
+    pub(super) fn applications(&self) -> &Applications {
+        self.queries
+            .applications()
+            .expect("views exist only on a real cluster")
+    }
+
+    pub(super) fn cluster(&self) -> &Cluster {
+        self.applications().cluster()
+    }
+
+    pub(super) fn admin(&self) -> Admin {
+        Admin::new(self.cluster())
+    }
+
+    /// Begins the names of a view's groups and internal topics. The ACLs for persistent queries
+    /// cover it, but no id of theirs has a dot.
+    pub(super) fn prefix(&self, id: &str) -> String {
+        format!("{}view.{id}.", self.applications().prefix())
+    }
+
+    pub(super) fn application_id(&self, view: &Definition) -> String {
+        format!("{}{}", self.prefix(&view.id), view.generation)
+    }
+
+    pub(super) fn result_log(&self, id: &str) -> String {
+        format!("{}results", self.prefix(id))
+    }
+
+    pub(super) fn copy(&self, view: &Definition) -> Arc<ResultCopy> {
+        let open = || {
+            let topic = self.result_log(&view.id);
+            Arc::new(ResultCopy::new(
+                self.cluster(),
+                &topic,
+                &self.services.storage,
+            ))
+        };
+        Arc::clone(
+            self.copies
+                .lock()
+                .entry(view.id.clone())
+                .or_insert_with(open),
+        )
+    }
+}
+
+/// Returns where a generation has its state in the server's.
+pub(crate) fn namespace(view: &Definition) -> String {
+    format!("materialized/{}/{}", view.id, view.generation)
+}
+
+/// Returns the topics that the workers of a generation read.
+pub(super) fn input_topics(view: &Definition) -> Vec<&str> {
+    view.extents.iter().map(|it| it.topic.as_str()).collect()
+}

@@ -1,0 +1,343 @@
+//! Turns a plan into the definition that a command stores, and creates the topics that it needs.
+use super::{
+    brokers::{NOT_READY, extent, pause, system_error, topic_id},
+    context::SUSPENSION_MS,
+    copy::TOMBSTONE_RETENTION_MS,
+    losses,
+    options::ViewOptions,
+    views::MaterializedViews,
+};
+use crate::{
+    engine::{
+        NewTopic,
+        definition::{Definition, Extent, ViewSource},
+        find_setting,
+    },
+    persistent::result_retention::topic_settings,
+    rights::read_only::check_topic,
+    topology::random_seed,
+};
+use incremental::ViewPlan;
+use query::{Error, Result, SqlState};
+use sql_topology::view::{PublicCodec, PublicLayout};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use tokio::time::Instant;
+
+/// A dropped view resumes only well before any server deletes its state.
+const RESUMPTION_MS: i64 = SUSPENSION_MS - 3_600_000;
+const NEW_TOPIC_TIMEOUT: Duration = Duration::from_secs(30);
+/// A reader of the result log that is less far behind sees every record of an epoch.
+const COMPACTION_LAG_MS: i64 = 600_000;
+
+/// What a statement asks for.
+pub(crate) struct NewView {
+    pub plan: ViewPlan,
+    /// One for each source of the plan.
+    pub sources: Vec<ViewSource>,
+    pub options: ViewOptions,
+    pub topic: String,
+    pub is_frozen: bool,
+    /// The replaced or dropped view that has this topic.
+    pub previous: Option<Arc<Definition>>,
+    /// When that was dropped.
+    pub dropped_at_ms: Option<i64>,
+}
+
+impl MaterializedViews {
+    /// Returns the next generation with its warnings, or the previous one if that can go on.
+    pub(crate) async fn define(&self, mut new: NewView) -> Result<(Definition, Vec<String>)> {
+        Box::pin(self.check_cluster()).await?;
+        check_topic(&new.topic)
+            .map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))?;
+        new.previous = new.previous.filter(|previous| previous.topic == new.topic);
+
+        let mut warnings = new.plan.warnings().to_vec();
+        warnings.extend(rounding_warning(&new));
+        if let Some(previous) = &new.previous
+            && Box::pin(self.can_resume(previous, &new)).await?
+        {
+            return Ok((Definition::clone(previous), warnings));
+        }
+
+        let extents = Box::pin(self.extents(&new)).await?;
+        warnings.extend(check_history(&new, &extents)?);
+        Ok((
+            Box::pin(self.next_generation(new, extents)).await?,
+            warnings,
+        ))
+    }
+
+    async fn check_cluster(&self) -> Result<()> {
+        if self.context.queries.applications().is_some() {
+            let id = self.context.prefix("check");
+            let cluster = &self.context.environment.cluster;
+            if cluster
+                .allows_transactions(&id)
+                .await
+                .map_err(system_error)?
+            {
+                return Ok(());
+            }
+        }
+
+        let message = "materialized views need transactions, which this server cannot use";
+        Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint(
+            "Check transaction.state.log.replication.factor on the brokers, and that the server \
+             may write the transactional ids that begin with _confluent-ksql-.",
+        ))
+    }
+
+    async fn can_resume(&self, previous: &Definition, new: &NewView) -> Result<bool> {
+        let now = self.context.environment.now();
+        let has_state = new
+            .dropped_at_ms
+            .is_none_or(|time| now - time < RESUMPTION_MS);
+        let is_healthy = self.known(previous).is_some_and(|it| it.check().is_ok());
+        if !(has_state && is_healthy && has_same_meaning(previous, new)) {
+            return Ok(false);
+        }
+
+        match losses::check(&self.context, previous).await {
+            Err(loss) if loss.code() == NOT_READY => Ok(false),
+            checked => checked.map(|()| true),
+        }
+    }
+
+    async fn extents(&self, new: &NewView) -> Result<Vec<Extent>> {
+        if new.is_frozen {
+            let topics: Vec<&str> = new.sources.iter().map(ViewSource::topic).collect();
+            self.flush_writers(&topics, &mut BTreeSet::new()).await?;
+        }
+
+        let mut extents = Vec::new();
+        for source in &new.sources {
+            if source.topic() == new.topic {
+                return Err(unusable(&new.topic, "is a source of the view"));
+            }
+            let topic = match source {
+                ViewSource::Records(source) => source.topic.clone(),
+                ViewSource::View { id, .. } => self.context.result_log(id),
+            };
+            extents.push(extent(self.context.cluster(), &topic).await?);
+        }
+        Ok(extents)
+    }
+
+    async fn next_generation(&self, new: NewView, extents: Vec<Extent>) -> Result<Definition> {
+        let previous = self.predecessor(&new).await?;
+        let found = topic_id(self.context.cluster(), &new.topic).await?;
+        if found.is_some() && found.as_ref() != previous.map(|it| &it.topic_id) {
+            self.check_unused(&new.topic).await?;
+        }
+        self.register_schemas(&new).await?;
+
+        // The time keeps it apart from generations that were cancelled.
+        let now = self.context.environment.now().unsigned_abs();
+        let generation = now.max(previous.map_or(0, |it| it.generation) + 1);
+        let id = previous.map_or_else(|| format!("{:016x}", random_seed()), |it| it.id.clone());
+        let [public, log] = self.topics(&new, &id);
+        let topic_id = self.create(&public).await?;
+        let result_log_id = self.create(&log).await?;
+
+        let mut view = Definition {
+            id,
+            generation,
+            layout: generation,
+            plan: new.plan.clone(),
+            sources: new.sources.clone(),
+            extents,
+            topic: public.name,
+            topic_id,
+            result_log_id,
+            formats: new.options.formats(),
+            is_frozen: new.is_frozen,
+            skips_errors: new.options.skips_errors,
+            max_state_bytes: new.options.max_state_bytes,
+        };
+        if let Some(previous) = previous.filter(|it| has_same_layout(it, &view)) {
+            view.layout = previous.layout;
+        }
+        Ok(view)
+    }
+
+    /// Without its result log, nothing tells which rows the previous view has left in the topic.
+    async fn predecessor<'a>(&self, new: &'a NewView) -> Result<Option<&'a Definition>> {
+        let Some(previous) = new.previous.as_deref() else {
+            return Ok(None);
+        };
+        let found = topic_id(
+            self.context.cluster(),
+            &self.context.result_log(&previous.id),
+        )
+        .await?;
+        Ok((found.as_ref() == Some(&previous.result_log_id)).then_some(previous))
+    }
+
+    async fn check_unused(&self, topic: &str) -> Result<()> {
+        let present = extent(self.context.cluster(), topic).await?;
+        if present.starts != present.ends {
+            return Err(unusable(topic, "has records already"));
+        }
+
+        let settings = topic_settings(self.context.cluster(), topic)
+            .await
+            .map_err(system_error)?;
+        if settings
+            .get("cleanup.policy")
+            .is_none_or(|policy| policy != "compact")
+        {
+            return Err(unusable(topic, "exists without cleanup.policy=compact"));
+        }
+        Ok(())
+    }
+
+    /// A schema that the registry refuses must fail the statement, and not the view.
+    async fn register_schemas(&self, new: &NewView) -> Result<()> {
+        let environment = &self.context.environment;
+        let registry = environment.host.registry.clone();
+        let (plan, topic, formats) = (new.plan.clone(), new.topic.clone(), new.options.formats());
+        let register =
+            move || PublicCodec::new(&plan, &topic, &formats, registry.as_ref())?.register();
+
+        let registered = environment.with_registry(register).await;
+        registered
+            .map_err(|failure| system_error(failure.message))?
+            .map_err(|error| Error::new(SqlState::INVALID_PARAMETER_VALUE, error))
+    }
+
+    /// Returns the view's topic and its result log.
+    fn topics(&self, new: &NewView, id: &str) -> [NewTopic; 2] {
+        let settings = &self.context.environment.settings;
+        let internal_replicas: Option<i16> =
+            find_setting(settings, "ksql.internal.topic.replicas").and_then(|it| it.parse().ok());
+        let public = NewTopic {
+            name: new.topic.clone(),
+            partitions: new.options.partitions.cast_signed(),
+            replicas: new.options.replicas.or(internal_replicas),
+            configs: [("cleanup.policy".to_owned(), "compact".to_owned())].into(),
+        };
+
+        let mut log = NewTopic {
+            name: self.context.result_log(id),
+            partitions: 1,
+            replicas: internal_replicas,
+            configs: public.configs.clone(),
+        };
+        for (name, value) in [
+            ("delete.retention.ms", TOMBSTONE_RETENTION_MS),
+            ("min.compaction.lag.ms", COMPACTION_LAG_MS),
+            ("segment.bytes", 50 << 20),
+        ] {
+            log.configs.insert(name.to_owned(), value.to_string());
+        }
+        [public, log]
+    }
+
+    /// Creates a topic unless it exists, and returns its id.
+    async fn create(&self, topic: &NewTopic) -> Result<String> {
+        self.context
+            .environment
+            .cluster
+            .create_topic(topic)
+            .await
+            .map_err(system_error)?;
+
+        let began = Instant::now();
+        while began.elapsed() < NEW_TOPIC_TIMEOUT {
+            if let Some(id) = topic_id(self.context.cluster(), &topic.name).await? {
+                return Ok(id);
+            }
+            pause(began).await;
+        }
+        Err(system_error(format!(
+            "the brokers do not know the new topic {}",
+            topic.name
+        )))
+    }
+}
+
+fn has_same_meaning(previous: &Definition, new: &NewView) -> bool {
+    let is_same = |pair: (&ViewSource, &ViewSource)| match pair {
+        (
+            ViewSource::View { id, layout, .. },
+            ViewSource::View {
+                id: new_id,
+                layout: new_layout,
+                ..
+            },
+        ) => (id, layout) == (new_id, new_layout),
+        // The stored form lacks the places of columns in their statement.
+        (old, new) => serde_json::to_string(old).ok() == serde_json::to_string(new).ok(),
+    };
+
+    let options = &new.options;
+    !(previous.is_frozen || new.is_frozen)
+        && previous.plan.to_stored() == new.plan.to_stored()
+        && previous.sources.iter().zip(&new.sources).all(is_same)
+        && previous.formats == options.formats()
+        && previous.skips_errors == options.skips_errors
+        && previous.max_state_bytes == options.max_state_bytes
+}
+
+fn has_same_layout(previous: &Definition, new: &Definition) -> bool {
+    new.extends(previous)
+        && previous.extends(new)
+        && (&previous.formats, &previous.topic_id) == (&new.formats, &new.topic_id)
+}
+
+/// Refuses a replacement that cannot read all that the previous view has counted. Once that is
+/// accepted, or the previous view is dropped, it is a warning.
+fn check_history(new: &NewView, extents: &[Extent]) -> Result<Option<String>> {
+    let earlier = new
+        .previous
+        .iter()
+        .filter(|it| !it.is_frozen)
+        .flat_map(|it| &it.extents);
+    for before in earlier {
+        let Some(now) = extents.iter().find(|it| it.topic == before.topic) else {
+            continue;
+        };
+        let first = |partition: usize| before.starts.get(partition).copied().unwrap_or(0);
+        let is_trimmed = now
+            .starts
+            .iter()
+            .enumerate()
+            .any(|(partition, start)| *start > first(partition));
+        if now.topic_id == before.topic_id && !is_trimmed {
+            continue;
+        }
+
+        let loss = format!(
+            "the topic {} no longer has all records that the view has covered so far",
+            now.topic
+        );
+        if new.options.accepts_loss || new.dropped_at_ms.is_some() {
+            return Ok(Some(loss));
+        }
+        return Err(Error::new(NOT_READY, loss).with_hint(
+            "To build it from the records that are left, add WITH (accept_loss = true).",
+        ));
+    }
+    Ok(None)
+}
+
+fn rounding_warning(new: &NewView) -> Option<String> {
+    let layout = PublicLayout::of(&new.plan);
+    let columns = Vec::from_iter(
+        layout
+            .rounded_fields()
+            .map(|it| format!("{} {}", it.name, it.kind)),
+    );
+    (!columns.is_empty()).then(|| {
+        format!(
+            "the topic {} rounds these columns, but queries in PostgreSQL's dialect do not: {}",
+            new.topic,
+            columns.join(", ")
+        )
+    })
+}
+
+fn unusable(topic: &str, reason: &str) -> Error {
+    Error::new(NOT_READY, format!("the topic {topic} {reason}"))
+        .with_hint("Give the materialized view another topic, as in WITH (kafka_topic = 'name').")
+}

@@ -1,0 +1,88 @@
+//! Makes sure that only one generation of a view writes its results.
+//!
+//! Each transaction of a worker commits offsets, which only a member of its group can do. Brokers
+//! delete a group only when it has no members, so that deletion is the fence.
+use super::{
+    brokers::{NOT_READY, pause, system_error, until_stable},
+    context::ViewContext,
+    copy::Content,
+    progress::Progress,
+};
+use crate::engine::definition::Definition;
+use client::ErrorCode;
+use query::{Error, Result};
+use std::collections::BTreeSet;
+use tokio::time::Instant;
+
+/// Ends all earlier generations, and returns what they have written. Returns `None` if this one has
+/// taken over already.
+pub(super) async fn take_over(context: &ViewContext, view: &Definition) -> Result<Option<Content>> {
+    if Progress::of(context, view).await?.published() > 0 {
+        return Ok(None);
+    }
+
+    let prefix = context.prefix(&view.id);
+    let mut generations = BTreeSet::new();
+    for topic in context.admin().list_topics().await.map_err(system_error)? {
+        let name = topic
+            .name
+            .strip_prefix(&prefix)
+            .and_then(|rest| rest.split_once('-'));
+        generations.extend(name.and_then(|(number, _)| number.parse::<u64>().ok()));
+    }
+    for earlier in generations.range(..view.generation) {
+        retire(context, &format!("{prefix}{earlier}")).await?;
+    }
+
+    until_stable(context.cluster(), &[&context.result_log(&view.id)]).await?;
+    let content = context.copy(view).latest().await?;
+    if content
+        .marker
+        .is_none_or(|it| it.generation < view.generation)
+    {
+        return Ok(Some(content));
+    }
+
+    // Another server has been faster. This request waits for the offsets of its transaction.
+    let group = [context.application_id(view).as_str().into()];
+    context
+        .admin()
+        .list_group_offsets(&group, true)
+        .await
+        .only()
+        .map_err(system_error)?;
+    if view.is_frozen || Progress::of(context, view).await?.published() > 0 {
+        return Ok(None);
+    }
+    Err(Error::new(
+        NOT_READY,
+        "its committed offsets were deleted or have expired",
+    ))
+}
+
+/// Waits until no server runs a generation, and deletes its group and its internal topics.
+pub(super) async fn retire(context: &ViewContext, application_id: &str) -> Result<()> {
+    let admin = context.admin();
+    let began = Instant::now();
+    while let Err(error) = admin.delete_group(application_id).await {
+        match error.code() {
+            Some(ErrorCode::GROUP_ID_NOT_FOUND) => break,
+            Some(ErrorCode::NON_EMPTY_GROUP) => pause(began).await,
+            _ => return Err(system_error(error)),
+        }
+    }
+    delete_topics(context, &format!("{application_id}-")).await
+}
+
+pub(super) async fn delete_topics(context: &ViewContext, prefix: &str) -> Result<()> {
+    let admin = context.admin();
+    for topic in admin.list_topics().await.map_err(system_error)? {
+        // Another server may have been faster, or the brokers may delete no topics at all.
+        if topic.name.starts_with(prefix)
+            && let Err(error) = admin.delete_topic(&topic.name).await
+        {
+            tracing::info!("topic {} was not deleted: {error}", topic.name);
+        }
+    }
+    Ok(())
+}

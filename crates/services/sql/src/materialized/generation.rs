@@ -1,0 +1,299 @@
+//! Keeps one generation of a view running on this server, for as long as the catalog wants it.
+use super::{
+    brokers::{NOT_READY, Offsets, pause, system_error},
+    context::{SUSPENSION_MS, ViewContext, namespace},
+    fencing::{delete_topics, retire, take_over},
+    launch::launch,
+    losses,
+    progress::Progress,
+};
+use crate::{
+    engine::definition::{Definition, ViewRole, WantedView},
+    rights::owner::OwnerRights,
+    runtime::outage::RegistryWait,
+};
+use parking_lot::Mutex;
+use query::{Error, Result};
+use sql_topology::view::Gate;
+use std::{
+    future::pending,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+use streams::{Handle, Health};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+
+const INITIAL_BACKOFF: Duration = Duration::from_secs(2);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// A view that has failed may meet the same record again. It keeps its error until it has run for
+/// so long.
+const RECOVERY_TIME: Duration = Duration::from_secs(3);
+const OUTPUT_CHECK_INTERVAL: Duration = Duration::from_secs(20);
+
+/// What a generation should do. When the sender is gone, the server stops.
+#[derive(Clone)]
+pub(super) enum Target {
+    Keep(WantedView),
+    /// End, and leave only the view's topic behind. The last generation takes the result log along.
+    Forget {
+        is_last: bool,
+    },
+}
+
+type Targets = watch::Receiver<Target>;
+
+pub(super) struct Generation {
+    context: Arc<ViewContext>,
+    pub view: Arc<Definition>,
+    application_id: String,
+    /// Why it does not run on this server.
+    pub error: Mutex<Option<String>>,
+    /// What it waits for, while it runs.
+    pub obstacle: Mutex<Option<String>>,
+    /// Ends of its sources that it had not reached at some moment.
+    pub backlog: Mutex<Option<(Offsets, Instant)>>,
+}
+
+impl Generation {
+    pub(super) fn new(context: &Arc<ViewContext>, view: &Arc<Definition>) -> Self {
+        Self {
+            context: Arc::clone(context),
+            view: Arc::clone(view),
+            application_id: context.application_id(view),
+            error: Mutex::default(),
+            obstacle: Mutex::default(),
+            backlog: Mutex::default(),
+        }
+    }
+
+    /// Fails if it does not run on this server.
+    pub(super) fn check(&self) -> Result<()> {
+        let Some(reason) = self.error.lock().clone() else {
+            return Ok(());
+        };
+        let topic = &self.view.topic;
+        let message = format!("the materialized view of the topic {topic} does not run: {reason}");
+        Err(Error::new(NOT_READY, message).with_hint(
+            "It goes on by itself when the cause is gone. CREATE OR REPLACE MATERIALIZED VIEW \
+             builds it anew.",
+        ))
+    }
+
+    pub(super) fn health(&self) -> Option<Health> {
+        let running = self.context.applications().views.lock();
+        running.get(&self.application_id).map(Handle::health)
+    }
+
+    fn fail(&self, name: &str, reason: &str) {
+        let known = self.error.lock().replace(reason.to_owned());
+        if known.as_deref() != Some(reason) {
+            tracing::error!("materialized view {name} does not run: {reason}");
+        }
+    }
+
+    pub(super) async fn keep_running(self: Arc<Self>, mut targets: Targets) {
+        let mut backoff = INITIAL_BACKOFF;
+        loop {
+            let target = targets.borrow_and_update().clone();
+            let wanted = match target {
+                Target::Forget { is_last } => return self.forget(is_last).await,
+                Target::Keep(_) if targets.has_changed().is_err() => return,
+                Target::Keep(wanted) => wanted,
+            };
+
+            let began = Instant::now();
+            let outcome = Box::pin(self.serve(&wanted, &targets)).await;
+            self.context
+                .applications()
+                .views
+                .lock()
+                .remove(&self.application_id);
+            *self.obstacle.lock() = None;
+            let Err(error) = outcome else { continue };
+            if is_outdated(&targets, &wanted) {
+                continue;
+            }
+
+            self.fail(&wanted.name, error.message());
+            if began.elapsed() > MAX_BACKOFF {
+                backoff = INITIAL_BACKOFF;
+            }
+            let _ = timeout(backoff, until_outdated(targets.clone(), &wanted)).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
+        }
+    }
+
+    /// Does what is wanted, until that changes or something fails.
+    async fn serve(self: &Arc<Self>, wanted: &WantedView, targets: &Targets) -> Result<()> {
+        let owners = self.context.applications().owners().clone();
+        let rights = OwnerRights::new(owners, wanted.owner.clone(), wanted.needed.clone());
+        tokio::select! {
+            () = until_outdated(targets.clone(), wanted) => return Ok(()),
+            ready = Box::pin(self.until_runnable(wanted, &rights)) => ready?,
+        }
+
+        // The threads wait for the schema registry only while this exists.
+        let may_wait = Arc::new(());
+        let wait = self.registry_wait(Arc::downgrade(&may_wait));
+        let gate = Gate::default();
+        let application = Box::pin(launch(&self.context, &self.view, &gate, &wait)).await?;
+        let handle = application.handle();
+        let running = &self.context.applications().views;
+        running
+            .lock()
+            .insert(self.application_id.clone(), handle.clone());
+
+        let mut outcome = Ok(());
+        let end = async {
+            tokio::select! {
+                () = until_outdated(targets.clone(), wanted) => {}
+                () = rights.until_lost() => {}
+                () = self.report_recovery(&handle) => {}
+                ended = Box::pin(self.publish(targets.clone(), &gate)) => outcome = ended,
+            }
+            drop(may_wait);
+        };
+        let ended = Box::pin(application.run_until(end)).await;
+        match ended {
+            Ok(()) => outcome,
+            Err(streams::Error::Group { reason, .. }) => Err(Error::new(NOT_READY, reason)),
+            Err(error) => {
+                // A loss has a clearer message than the client's error.
+                Box::pin(losses::check(&self.context, &self.view)).await?;
+                Err(system_error(error))
+            }
+        }
+    }
+
+    /// Never returns for a view that is dropped, or frozen after its backfill.
+    async fn until_runnable(&self, wanted: &WantedView, rights: &OwnerRights) -> Result<()> {
+        if wanted.role == ViewRole::Suspended {
+            let age = wanted
+                .dropped_at_ms
+                .map_or(0, |time| self.context.environment.now() - time);
+            sleep(Duration::from_millis(
+                (SUSPENSION_MS - age).max(0).unsigned_abs(),
+            ))
+            .await;
+            self.delete_state().await;
+            return pending().await;
+        }
+        if self.is_finished().await? {
+            *self.error.lock() = None;
+            self.delete_state().await;
+            return pending().await;
+        }
+
+        while let Err(reason) = rights.check_again(&wanted.needed).await {
+            let reason = format!("its owner's rights are not confirmed: {reason}");
+            self.fail(&wanted.name, &reason);
+            sleep(web::Owners::INTERVAL).await;
+        }
+        losses::check(&self.context, &self.view).await
+    }
+
+    /// Whether it is frozen, and has written its rows. Its group is deleted then.
+    pub(super) async fn is_finished(&self) -> Result<bool> {
+        if !self.view.is_frozen {
+            return Ok(false);
+        }
+        let content = self.context.copy(&self.view).latest().await?;
+        Ok(content
+            .marker
+            .is_some_and(|it| it.generation >= self.view.generation))
+    }
+
+    /// Lets the workers publish once that is wanted. Returns when a frozen view has its rows.
+    async fn publish(&self, mut targets: Targets, gate: &Gate) -> Result<()> {
+        let is_publishing =
+            |target: &Target| matches!(target, Target::Keep(it) if it.role == ViewRole::Publishing);
+        let is_stopping = targets.wait_for(is_publishing).await.is_err();
+        if is_stopping {
+            return Ok(());
+        }
+
+        // The content must stay until the workers have compared their rows with it.
+        if let Some(content) = take_over(&self.context, &self.view).await? {
+            gate.get_or_init(|| content.state.clone());
+            let began = Instant::now();
+            while !self.has_published().await {
+                pause(began).await;
+            }
+        }
+        if self.view.is_frozen {
+            return Ok(());
+        }
+
+        loop {
+            sleep(OUTPUT_CHECK_INTERVAL).await;
+            if let Err(error) = losses::check_outputs(&self.context, &self.view).await
+                && error.code() == NOT_READY
+            {
+                return Err(error);
+            }
+        }
+    }
+
+    /// An outage counts as no, because the application outlasts it.
+    async fn has_published(&self) -> bool {
+        if self.view.is_frozen {
+            return self.is_finished().await.unwrap_or(false);
+        }
+        let progress = Progress::of(&self.context, &self.view).await;
+        progress.is_ok_and(|it| it.published() > 0)
+    }
+
+    /// Takes the error of the last attempt back. It never returns.
+    async fn report_recovery(&self, handle: &Handle) {
+        handle.running().await;
+        sleep(RECOVERY_TIME).await;
+        *self.error.lock() = None;
+        pending::<()>().await;
+    }
+
+    fn registry_wait(self: &Arc<Self>, may_wait: Weak<()>) -> Arc<RegistryWait> {
+        let generation = Arc::downgrade(self);
+        let report = move |reason: Option<String>| {
+            if let Some(generation) = generation.upgrade() {
+                *generation.obstacle.lock() = reason;
+            }
+        };
+        RegistryWait::new(move |_| may_wait.strong_count() > 0, report)
+    }
+
+    async fn forget(&self, is_last: bool) {
+        self.delete_state().await;
+        let log = self.context.result_log(&self.view.id);
+        if is_last && let Err(error) = delete_topics(&self.context, &log).await {
+            tracing::warn!("the topic {log} is still there: {error}");
+        }
+    }
+
+    async fn delete_state(&self) {
+        self.context.services.storage.remove(&namespace(&self.view));
+        let id = &self.application_id;
+        if let Err(error) = Box::pin(retire(&self.context, id)).await {
+            tracing::warn!("the group and the topics of {id} are still there: {error}");
+        }
+    }
+}
+
+/// A new name needs no restart, and neither does the step from building to publishing.
+fn is_outdated(targets: &Targets, known: &WantedView) -> bool {
+    let Target::Keep(wanted) = targets.borrow().clone() else {
+        return true;
+    };
+    targets.has_changed().is_err()
+        || (wanted.role == ViewRole::Suspended) != (known.role == ViewRole::Suspended)
+        || (wanted.dropped_at_ms, &wanted.owner, &wanted.needed)
+            != (known.dropped_at_ms, &known.owner, &known.needed)
+}
+
+async fn until_outdated(mut targets: Targets, known: &WantedView) {
+    while !is_outdated(&targets, known) {
+        let _ = targets.changed().await;
+    }
+}

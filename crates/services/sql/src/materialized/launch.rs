@@ -1,0 +1,148 @@
+//! Starts the application of one generation on this server.
+use super::{
+    brokers::system_error,
+    context::{DecoderRequest, ViewContext, namespace},
+};
+use crate::{
+    engine::{
+        definition::{Definition, RecordSource, ViewSource},
+        streams_settings,
+    },
+    persistent::applications::DEFAULT_SESSION_TIMEOUT,
+    runtime::outage::RegistryWait,
+};
+use query::Result;
+use sql_topology::view::{self, Gate, JobSource, PublicCodec, SourceFormat, ViewJob};
+use std::sync::Arc;
+use streams::{Application, Config, Settings};
+
+/// These replace what the server's file says for persistent queries, also behind a client's prefix.
+const FIXED_SETTINGS: [(&str, &str); 5] = [
+    ("processing.guarantee", "exactly_once_v2"),
+    ("isolation.level", "read_committed"),
+    ("group.protocol", "classic"),
+    // A position that is not in its log stops the view.
+    ("auto.offset.reset", "none"),
+    // An epoch takes what is fetched, so only the limit in bytes counts.
+    ("buffered.records.per.partition", "100000"),
+];
+/// Epochs decide when a view commits, and its store always has a cache.
+const UNUSED_SETTINGS: [&str; 3] = [
+    "commit.interval.ms",
+    "cache.max.bytes.buffering",
+    "statestore.cache.max.bytes",
+];
+
+pub(super) async fn launch(
+    context: &ViewContext,
+    view: &Definition,
+    gate: &Gate,
+    wait: &Arc<RegistryWait>,
+) -> Result<Application> {
+    let job = Arc::new(job(context, view, gate, wait)?);
+    let topology = view::topology(&job).map_err(system_error)?;
+    let start = Box::pin(Application::start_with(&topology, settings(context, view)?));
+    start.await.map_err(system_error)
+}
+
+fn job(
+    context: &ViewContext,
+    view: &Definition,
+    gate: &Gate,
+    wait: &Arc<RegistryWait>,
+) -> Result<ViewJob> {
+    let registry = context
+        .environment
+        .host
+        .registry
+        .as_ref()
+        .map(|it| wait.around(it));
+
+    let mut sources = Vec::new();
+    for ((source, extent), planned) in view
+        .sources
+        .iter()
+        .zip(&view.extents)
+        .zip(view.plan.sources())
+    {
+        let format = match source {
+            ViewSource::View {
+                generation, layout, ..
+            } => SourceFormat::View {
+                generation: *generation,
+                layout: *layout,
+            },
+            ViewSource::Records(source) => {
+                let open = context.open_decoder;
+                let request = DecoderRequest {
+                    source: RecordSource::clone(source),
+                    table: planned.table.clone(),
+                    columns: planned.columns.clone(),
+                    partitions: extent.ends.len(),
+                    registry: registry.clone(),
+                    wait: Arc::clone(wait),
+                };
+                SourceFormat::Records(Box::new(move || open(&request)))
+            }
+        };
+        sources.push(JobSource {
+            topic: extent.topic.clone(),
+            backfill_ends: extent.ends.clone(),
+            format,
+        });
+    }
+
+    let codec = PublicCodec::new(&view.plan, &view.topic, &view.formats, registry.as_ref());
+    Ok(ViewJob {
+        plan: view.plan.clone(),
+        sources,
+        generation: view.generation,
+        layout: view.layout,
+        topic: view.topic.as_str().into(),
+        codec: codec.map_err(system_error)?,
+        result_log: context.result_log(&view.id).into(),
+        gate: Arc::clone(gate),
+        is_frozen: view.is_frozen,
+        skips_errors: view.skips_errors,
+        max_state_bytes: view.max_state_bytes,
+        max_memory_bytes: context.max_memory_bytes,
+    })
+}
+
+fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
+    let services = &context.services;
+    let defaults = Config::new(
+        context.application_id(view),
+        context.cluster().config().clone(),
+    );
+    let mut settings = Settings::new(Config {
+        session_timeout: DEFAULT_SESSION_TIMEOUT,
+        state: services
+            .storage
+            .namespace(&namespace(view))
+            .map_err(system_error)?,
+        host: services.address.clone(),
+        ..defaults.map_err(system_error)?
+    });
+
+    let mut given = streams_settings(&context.environment.settings);
+    for name in FIXED_SETTINGS
+        .map(|(name, _)| name)
+        .into_iter()
+        .chain(UNUSED_SETTINGS)
+    {
+        given.retain(|key, _| !key.ends_with(name));
+    }
+    given.extend(FIXED_SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    settings
+        .apply(given)
+        .map_err(|refusals| system_error(refusals.to_string()))?;
+
+    // A thread without a worker would only be one more member of the group.
+    settings.config.threads = settings.config.threads.min(view.plan.partitions() as usize);
+    for extent in &view.extents {
+        settings.read_from_start(&extent.topic);
+    }
+    settings.share_threads(&context.applications().pool().map_err(system_error)?);
+    Ok(settings)
+}

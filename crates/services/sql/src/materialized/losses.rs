@@ -1,0 +1,116 @@
+//! Finds what keeps a generation from ever equalling its query again.
+//!
+//! A loss follows from the stored definition and the committed offsets. So every server finds it
+//! again at each start, until somebody replaces the view.
+use super::{
+    brokers::{NOT_READY, extent, system_error, topic_id},
+    context::ViewContext,
+    progress::Progress,
+};
+use crate::{
+    engine::definition::{Definition, RecordKind, ViewSource},
+    persistent::result_retention::topic_settings,
+};
+use client::{
+    TopicPartition,
+    admin::{IsolationLevel, OffsetSpec},
+};
+use query::{Error, Result};
+
+/// Fails with [`NOT_READY`] for a loss, and with another code if the cluster does not tell.
+pub(super) async fn check(context: &ViewContext, view: &Definition) -> Result<()> {
+    check_outputs(context, view).await?;
+
+    for (source, known) in view.sources.iter().zip(&view.extents) {
+        check_identity(context, &known.topic, &known.topic_id).await?;
+        // The offsets come last, because the workers of other servers move on meanwhile.
+        let present = extent(context.cluster(), &known.topic).await?;
+        let progress = Progress::of(context, view).await?;
+        let has_tombstones =
+            !matches!(source, ViewSource::Records(it) if it.kind != RecordKind::Table);
+
+        for index in 0..present.ends.len() {
+            let at = TopicPartition::new(known.topic.as_str(), index as i32);
+            let Some(&next) = progress.offsets.get(&at) else {
+                continue;
+            };
+            if let count @ 1.. = present.starts[index] - next {
+                let message = format!(
+                    "{count} offsets of {at}, from {next} on, were deleted before it had read them"
+                );
+                return Err(Error::new(NOT_READY, message));
+            }
+
+            // The last offset may be only a transaction marker.
+            if has_tombstones && next + 1 < present.ends[index] {
+                check_tombstones(context, &at, next, &progress).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Streams watches the inputs of a running application, but not these.
+pub(super) async fn check_outputs(context: &ViewContext, view: &Definition) -> Result<()> {
+    check_identity(context, &view.topic, &view.topic_id).await?;
+    check_identity(context, &context.result_log(&view.id), &view.result_log_id).await
+}
+
+async fn check_identity(context: &ViewContext, topic: &str, known: &str) -> Result<()> {
+    /// A broker may not know a new topic yet.
+    const ATTEMPTS: u32 = 10;
+
+    for _ in 0..ATTEMPTS {
+        if topic_id(context.cluster(), topic).await?.as_deref() == Some(known) {
+            return Ok(());
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    Err(Error::new(
+        NOT_READY,
+        format!("the topic {topic} was deleted after the view was created"),
+    ))
+}
+
+/// Fails if records have been unread for so long that compaction may have removed tombstones.
+async fn check_tombstones(
+    context: &ViewContext,
+    at: &TopicPartition,
+    next: i64,
+    progress: &Progress,
+) -> Result<()> {
+    // The server may lack the right to see them.
+    let settings = topic_settings(context.cluster(), &at.topic)
+        .await
+        .unwrap_or_default();
+    let is_compacted = settings
+        .get("cleanup.policy")
+        .is_some_and(|it| it.contains("compact"));
+    let retention = settings
+        .get("delete.retention.ms")
+        .and_then(|it| it.parse::<i64>().ok());
+    let Some(retention) = retention.filter(|_| is_compacted) else {
+        return Ok(());
+    };
+
+    let horizon = context.environment.now().saturating_sub(retention);
+    if progress.max(|report| report.began_ms) >= horizon {
+        return Ok(());
+    }
+
+    let requested = [(at.clone(), OffsetSpec::Timestamp(horizon))].into();
+    let listed = context
+        .admin()
+        .list_offsets(&requested, IsolationLevel::ReadCommitted)
+        .await;
+    let first_recent = listed.only().map_err(system_error)?.offset;
+    if first_recent.is_some_and(|offset| offset <= next + 1) {
+        return Ok(());
+    }
+
+    let message = format!(
+        "it has not read {at} for longer than the topic's delete.retention.ms, so it may have \
+         missed deletions"
+    );
+    Err(Error::new(NOT_READY, message))
+}

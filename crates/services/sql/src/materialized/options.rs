@@ -1,0 +1,130 @@
+//! Pure: the options after `WITH` in `CREATE MATERIALIZED VIEW`.
+use crate::catalogue::{Format, FormatInfo, Formats};
+use query::{Error, Result, SqlState};
+use std::ops::RangeInclusive;
+
+/// Each stage of an epoch costs a message from every worker to every other one.
+const MAX_PARTITIONS: i64 = 64;
+const NAMES: &str = "kafka_topic, partitions, replicas, format, key_format, value_format, \
+    on_error, accept_loss and max_state_bytes";
+
+#[derive(Clone, Debug)]
+pub(crate) struct ViewOptions {
+    pub topic: Option<String>,
+    /// The number of workers, and that of the partitions of a new topic.
+    pub partitions: u32,
+    pub(super) replicas: Option<i16>,
+    format: Format,
+    key_format: Option<Format>,
+    value_format: Option<Format>,
+    pub(super) skips_errors: bool,
+    pub(super) accepts_loss: bool,
+    pub(super) max_state_bytes: Option<i64>,
+}
+
+impl Default for ViewOptions {
+    fn default() -> Self {
+        Self {
+            topic: None,
+            partitions: 1,
+            replicas: None,
+            format: Format::Json,
+            key_format: None,
+            value_format: None,
+            skips_errors: false,
+            accepts_loss: false,
+            max_state_bytes: None,
+        }
+    }
+}
+
+impl ViewOptions {
+    pub(crate) fn parse(with: &[(String, String)]) -> Result<Self> {
+        let mut options = Self::default();
+        for (index, (name, value)) in with.iter().enumerate() {
+            if with[..index]
+                .iter()
+                .any(|(earlier, _)| earlier.eq_ignore_ascii_case(name))
+            {
+                let message = format!("parameter \"{name}\" specified more than once");
+                return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+            }
+            options.set(Given { name, value })?;
+        }
+        Ok(options)
+    }
+
+    fn set(&mut self, given: Given<'_>) -> Result<()> {
+        match given.name.to_ascii_lowercase().as_str() {
+            "kafka_topic" => self.topic = Some(given.value.to_owned()),
+            "partitions" => self.partitions = given.number(1..=MAX_PARTITIONS)? as u32,
+            "replicas" => self.replicas = Some(given.number(1..=i16::MAX.into())? as i16),
+            "format" => self.format = given.format()?,
+            "key_format" => self.key_format = Some(given.format()?),
+            "value_format" => self.value_format = Some(given.format()?),
+            "on_error" => self.skips_errors = given.one_of(&[("fail", false), ("skip", true)])?,
+            "accept_loss" => {
+                self.accepts_loss = given.one_of(&[("false", false), ("true", true)])?
+            }
+            "max_state_bytes" => self.max_state_bytes = Some(given.number(1..=i64::MAX)?),
+            name => {
+                let message = format!("unrecognized parameter \"{name}\"");
+                return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
+                    .with_hint(format!("A materialized view has {NAMES}.")));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn formats(&self) -> Formats {
+        Formats {
+            key_format: FormatInfo::plain(self.key_format.unwrap_or(self.format)),
+            value_format: FormatInfo::plain(self.value_format.unwrap_or(self.format)),
+            key_features: Vec::new(),
+            value_features: Vec::new(),
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Given<'a> {
+    name: &'a str,
+    value: &'a str,
+}
+
+impl Given<'_> {
+    fn number(self, range: RangeInclusive<i64>) -> Result<i64> {
+        let (min, max) = range.into_inner();
+        match self.value.parse::<i64>() {
+            Ok(number) if (min..=max).contains(&number) => Ok(number),
+            _ => Err(self.invalid(format!("Give a number from {min} to {max}."))),
+        }
+    }
+
+    /// The other formats cannot tell NULL from an empty value, or hold only one column.
+    fn format(self) -> Result<Format> {
+        self.one_of(&[
+            ("json", Format::Json),
+            ("json_sr", Format::JsonSr),
+            ("avro", Format::Avro),
+        ])
+    }
+
+    fn one_of<T: Copy>(self, choices: &[(&str, T)]) -> Result<T> {
+        let found = choices
+            .iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case(self.value));
+        found.map(|(_, value)| *value).ok_or_else(|| {
+            let names = Vec::from_iter(choices.iter().map(|(name, _)| *name));
+            self.invalid(format!("The values are: {}.", names.join(", ")))
+        })
+    }
+
+    fn invalid(self, hint: String) -> Error {
+        let message = format!(
+            "invalid value for parameter \"{}\": {}",
+            self.name, self.value
+        );
+        Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_hint(hint)
+    }
+}

@@ -1,0 +1,196 @@
+//! How a view is doing, for `EXPLAIN`, `GET /views`, the health view and metrics.
+use super::{
+    brokers::{Offsets, ends, lag},
+    context::input_topics,
+    generation::Generation,
+    progress::Progress,
+    views::MaterializedViews,
+};
+use crate::{
+    engine::definition::{Definition, ViewRole, WantedView},
+    request::failure::Failure,
+    rights::access::Access,
+};
+use client::admin::IsolationLevel;
+use futures_util::future::join_all;
+use query::Result;
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::time::Duration;
+use streams::Health;
+use tokio::time::{Instant, timeout};
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ViewStatus {
+    /// `BUILDING`, `RUNNING`, `FROZEN`, `WAITING`, `ERROR`, or `UNKNOWN` if the brokers do not tell.
+    pub state: &'static str,
+    /// The reason for the last three.
+    pub error: Option<String>,
+    /// The epoch that readers see.
+    pub epoch: i64,
+    /// The offsets of its sources that it has not read.
+    pub lag: i64,
+    /// For how long, at least, the oldest of them has waited.
+    pub delay_ms: i64,
+    pub state_bytes: i64,
+    pub failing_rows: i64,
+    pub skipped_records: i64,
+    /// The values that its topic has as NULL, because their type there cannot hold them.
+    pub unfit_values: i64,
+}
+
+impl ViewStatus {
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let mut lines = vec![format!("State: {}", self.state)];
+        lines.extend(self.error.iter().map(|error| format!("Reason: {error}")));
+        lines.push(format!("Delay: {} ms, {} offsets", self.delay_ms, self.lag));
+        lines.push(format!("State size: {} bytes", self.state_bytes));
+
+        for (name, count) in [
+            ("Failing rows", self.failing_rows),
+            ("Unreadable records", self.skipped_records),
+            ("Values that are NULL in the topic", self.unfit_values),
+        ] {
+            lines.extend((count > 0).then(|| format!("{name}: {count}")));
+        }
+        lines
+    }
+
+    fn unknown(reason: &str) -> Self {
+        Self {
+            state: "UNKNOWN",
+            error: Some(reason.to_owned()),
+            ..Self::default()
+        }
+    }
+}
+
+impl MaterializedViews {
+    pub(crate) async fn status(&self, view: &Definition) -> ViewStatus {
+        let generation = match self.current(view) {
+            Ok(generation) => generation,
+            Err(error) => return ViewStatus::unknown(error.message()),
+        };
+        let mut status = match timeout(LOOKUP_TIMEOUT, Box::pin(self.measure(&generation))).await {
+            Ok(measured) => measured.unwrap_or_else(|error| ViewStatus::unknown(error.message())),
+            Err(_) => ViewStatus::unknown("the brokers have not responded in time"),
+        };
+
+        let health = generation.health();
+        let outage =
+            (health == Some(Health::Unavailable)).then(|| "waiting for the brokers".to_owned());
+        let obstacle = generation.obstacle.lock().clone().or(outage);
+        let error = generation.error.lock().clone();
+        if error.is_some() {
+            (status.state, status.error) = ("ERROR", error);
+        } else if obstacle.is_some() {
+            (status.state, status.error) = ("WAITING", obstacle);
+        }
+        status
+    }
+
+    async fn measure(&self, generation: &Generation) -> Result<ViewStatus> {
+        if generation.is_finished().await? {
+            return Ok(ViewStatus {
+                state: "FROZEN",
+                ..ViewStatus::default()
+            });
+        }
+
+        let topics = input_topics(&generation.view);
+        let present = ends(
+            self.context.cluster(),
+            &topics,
+            IsolationLevel::ReadCommitted,
+        )
+        .await?;
+        let progress = Progress::of(&self.context, &generation.view).await?;
+        Ok(ViewStatus {
+            state: if progress.published() > 0 {
+                "RUNNING"
+            } else {
+                "BUILDING"
+            },
+            error: None,
+            epoch: progress.published().cast_signed(),
+            lag: lag(&progress.offsets, &present),
+            delay_ms: unread_ms(generation, &progress, present).max(self.unpublished_ms(&progress)),
+            state_bytes: progress.sum(|report| report.state_bytes),
+            failing_rows: progress.sum(|report| report.failing_rows),
+            skipped_records: progress.sum(|report| report.skipped_records),
+            unfit_values: progress.sum(|report| report.unfit_values),
+        })
+    }
+
+    /// Returns the age of an epoch that has not ended.
+    fn unpublished_ms(&self, progress: &Progress) -> i64 {
+        let unfinished = progress.reports.iter().filter(|it| it.epoch > it.completed);
+        let began = unfinished.map(|it| it.began_ms).min();
+        began.map_or(0, |began| self.context.environment.now() - began)
+    }
+
+    /// Returns the status of all generations that are not dropped.
+    pub(super) async fn statuses(&self) -> Vec<(WantedView, ViewStatus)> {
+        let mut lookups = Vec::new();
+        for (wanted, _) in self.active(|_| true) {
+            lookups.push(async move {
+                let status = self.status(&wanted.definition).await;
+                (wanted, status)
+            });
+        }
+        join_all(lookups).await
+    }
+
+    /// Returns the response of `GET /views`. It has the views whose topic and sources the caller
+    /// may describe.
+    pub(crate) async fn list(&self, access: &Access) -> Result<Value, Failure> {
+        let mut views = Vec::new();
+        for (wanted, mut status) in self.statuses().await {
+            let view = &wanted.definition;
+            let rights = rights_on(view, web::Operation::Describe);
+            if access.caller.has(&rights).await?.contains(&false) {
+                continue;
+            }
+
+            // An error can quote a record.
+            let rights = rights_on(view, web::Operation::Read);
+            if status.error.is_some() && access.caller.has(&rights).await?.contains(&false) {
+                status.error =
+                    Some("[hidden]; the reason needs Read on the view and its sources".to_owned());
+            }
+
+            let mut entry = json!(status);
+            entry["name"] = json!(wanted.name);
+            entry["topic"] = json!(view.topic);
+            entry["sources"] = json!(view.source_topics());
+            entry["group"] = json!(self.context.application_id(view));
+            entry["isReplacement"] = json!(wanted.role == ViewRole::Building);
+            views.push(entry);
+        }
+        Ok(json!({ "views": views }))
+    }
+}
+
+fn rights_on(view: &Definition, operation: web::Operation) -> Vec<web::Right> {
+    let topics = view
+        .source_topics()
+        .into_iter()
+        .chain([view.topic.as_str()]);
+    topics.map(|topic| operation.on_topic(topic)).collect()
+}
+
+/// Returns how long ago this server has seen offsets that are still unread. The timestamps of
+/// records would not tell, because producers choose them.
+fn unread_ms(generation: &Generation, progress: &Progress, present: Offsets) -> i64 {
+    let mut backlog = generation.backlog.lock();
+    match &*backlog {
+        Some((ends, seen)) if lag(&progress.offsets, ends) > 0 => seen.elapsed().as_millis() as i64,
+        _ => {
+            *backlog = Some((present, Instant::now()));
+            0
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! The materialized views of a server: starts and stops their generations as the catalog says.
+use super::{
+    brokers::{NOT_READY, pause},
+    context::ViewContext,
+    copy::ViewSnapshot,
+    generation::{Generation, Target},
+};
+use crate::engine::definition::{Definition, ViewRole, WantedView};
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use query::{Error, Result};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::{
+    sync::watch,
+    task::JoinHandle,
+    time::{Instant, timeout},
+};
+
+/// How long a server that stops waits for its views.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How far a generation must be with all that its sources have at present.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Goal {
+    /// It could replace the generation before it.
+    Built,
+    /// Its readers see the result.
+    Published,
+}
+
+/// No method checks rights, or has a timeout.
+pub(crate) struct MaterializedViews {
+    pub(super) context: Arc<ViewContext>,
+    /// By id and generation. `None` once the server has stopped them, and without a real cluster.
+    entries: Mutex<Option<Entries>>,
+}
+
+type Entries = BTreeMap<(String, u64), Entry>;
+
+struct Entry {
+    generation: Arc<Generation>,
+    target: watch::Sender<Target>,
+    task: JoinHandle<()>,
+}
+
+impl MaterializedViews {
+    pub(crate) fn new(context: ViewContext) -> Self {
+        Self {
+            entries: Mutex::new(context.queries.applications().map(|_| Entries::new())),
+            context: Arc::new(context),
+        }
+    }
+
+    /// Makes the generations on this server those of the catalog.
+    pub(crate) fn reconcile(&self) {
+        let mut entries = self.entries.lock();
+        let Some(entries) = entries.as_mut() else {
+            return;
+        };
+
+        // Under the lock, so that no earlier catalog is applied after a later one.
+        let engine = self.context.engine.current();
+        let mut all = engine.materialized_views();
+        if engine.is_terminated() {
+            all.clear();
+        }
+
+        let mut unwanted = std::mem::take(entries);
+        for wanted in &all {
+            let key = key_of(&wanted.definition);
+            let entry = unwanted.remove(&key).unwrap_or_else(|| self.start(wanted));
+            entry.target.send_replace(Target::Keep(wanted.clone()));
+            entries.insert(key, entry);
+        }
+
+        for ((id, _), entry) in unwanted {
+            let is_last = all.iter().all(|it| it.definition.id != id);
+            entry.target.send_replace(Target::Forget { is_last });
+        }
+        all.retain(|it| it.role != ViewRole::Suspended);
+        self.context
+            .copies
+            .lock()
+            .retain(|id, _| all.iter().any(|it| it.definition.id == *id));
+    }
+
+    fn start(&self, wanted: &WantedView) -> Entry {
+        let generation = Arc::new(Generation::new(&self.context, &wanted.definition));
+        let (target, targets) = watch::channel(Target::Keep(wanted.clone()));
+        let task = tokio::spawn(Box::pin(Arc::clone(&generation).keep_running(targets)));
+        Entry {
+            generation,
+            target,
+            task,
+        }
+    }
+
+    /// Lets all views commit and leave their groups, so that other servers take over at once.
+    pub(crate) async fn close(&self) {
+        let entries = self.entries.lock().take().unwrap_or_default();
+        let tasks: Vec<_> = entries.into_values().map(|entry| entry.task).collect();
+        let _ = timeout(STOP_TIMEOUT, join_all(tasks)).await;
+    }
+
+    /// Returns this generation, also if it is dropped.
+    pub(super) fn known(&self, view: &Definition) -> Option<Arc<Generation>> {
+        let entries = self.entries.lock();
+        Some(Arc::clone(
+            &entries.as_ref()?.get(&key_of(view))?.generation,
+        ))
+    }
+
+    /// Returns the generations that are not dropped, the earlier ones of a view first.
+    pub(super) fn active(
+        &self,
+        is_wanted: impl Fn(&WantedView) -> bool,
+    ) -> Vec<(WantedView, Arc<Generation>)> {
+        let mut found = Vec::new();
+        for entry in self.entries.lock().iter().flat_map(Entries::values) {
+            if let Target::Keep(wanted) = &*entry.target.borrow()
+                && wanted.role != ViewRole::Suspended
+                && is_wanted(wanted)
+            {
+                found.push((wanted.clone(), Arc::clone(&entry.generation)));
+            }
+        }
+        found
+    }
+
+    /// Returns this generation, or the one that has replaced it since a statement was planned.
+    pub(super) fn current(&self, view: &Definition) -> Result<Arc<Generation>> {
+        // A statement can see a command a moment before its effects.
+        if self.known(view).is_none() {
+            self.reconcile();
+        }
+
+        let found = self.active(|it| {
+            let is_successor =
+                it.role == ViewRole::Publishing && it.definition.generation > view.generation;
+            it.definition.id == view.id
+                && (it.definition.generation == view.generation || is_successor)
+        });
+        let gone = || {
+            Error::new(
+                NOT_READY,
+                "the materialized view was dropped or replaced, or the server stops",
+            )
+        };
+        found
+            .into_iter()
+            .next()
+            .map(|(_, generation)| generation)
+            .ok_or_else(gone)
+    }
+
+    /// Returns the latest epoch. It waits for a backfill, and for an epoch that is partly written.
+    pub(crate) async fn snapshot(&self, view: &Definition) -> Result<ViewSnapshot> {
+        let began = Instant::now();
+        loop {
+            let generation = self.current(view)?;
+            if let Some(mut snapshot) = self.context.copy(view).snapshot(view).await? {
+                let stale = |error: Error| format!("the rows may be out of date, because {error}");
+                snapshot
+                    .warnings
+                    .extend(generation.check().err().map(stale));
+                return Ok(snapshot);
+            }
+            generation.check()?;
+            pause(began).await;
+        }
+    }
+}
+
+fn key_of(view: &Definition) -> (String, u64) {
+    (view.id.clone(), view.generation)
+}
