@@ -21,6 +21,7 @@ mod server;
 mod server_checks;
 #[cfg(test)]
 mod tests;
+mod views;
 
 pub use bundle::bundle;
 pub use checks::Platform;

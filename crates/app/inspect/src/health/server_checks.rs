@@ -7,7 +7,7 @@ use super::{
     queries, registry,
     results::Observation,
     server::{error_of, json_of, message_of},
-    server_groups,
+    server_groups, views,
 };
 use crate::doctor::{ClusterState, Severity};
 use jiff::Timestamp;
@@ -164,6 +164,18 @@ async fn check_sql(server: &Server) -> Result<Observation, CheckError> {
         observation
             .problems
             .extend(queries::problems(&query, now_ms));
+    }
+
+    // ksqlDB and earlier releases lack this route.
+    let response = server.get("/views").await?;
+    if !response.status.is_client_error() {
+        for view in json_of(&response)?["views"]
+            .as_array()
+            .into_iter()
+            .flatten()
+        {
+            observation.problems.extend(views::problems(view));
+        }
     }
 
     // The id only serves to merge equal problems, so a healthy server is spared the request.

@@ -15,7 +15,8 @@
  * @typedef {{ from: string, to: string, isMoving: boolean }} Edge
  * @typedef {{ vertices: Vertex[], edges: Edge[] }} Graph
  * @typedef {{ cluster: string, name: string, isSink: boolean, state: string, topics: string[], group: string, queue: string | null }} FlowConnector
- * @typedef {{ id: string, state: string, sources: string[], sinks: string[] }} FlowQuery Its sources and sinks are topics.
+ * @typedef {{ id: string, state: string, sources: string[], sinks: string[], viewGroup?: string }} FlowQuery
+ * Its sources and sinks are topics. A materialized view names its group.
  */
 
 /** @param {{ topics: TopicRow[], groups: GroupRow[], connectors: FlowConnector[], queries: FlowQuery[] }} parts @returns {Graph} */
@@ -58,14 +59,16 @@ export function build({ topics, groups, connectors, queries }) {
       isSink ? unclaimed.get(group) : undefined,
     );
   }
-  for (const { id, state, sources, sinks } of queries) {
-    const group = groups.find((group) => group.id.startsWith("_confluent-ksql-") && group.id.endsWith(`query_${id}`));
+  for (const { id, state, sources, sinks, viewGroup } of queries) {
+    const group = viewGroup
+      ? unclaimed.get(viewGroup)
+      : groups.find((group) => group.id.startsWith("_confluent-ksql-") && group.id.endsWith(`query_${id}`));
     add(
       {
         id: `query ${id}`,
         kind: "query",
         name: id,
-        label: "Query",
+        label: viewGroup ? "View" : "Query",
         state,
         path: group ? ["groups", group.id] : ["sql"],
       },
@@ -75,6 +78,8 @@ export function build({ topics, groups, connectors, queries }) {
     );
   }
   for (const group of [...unclaimed.values()]) {
+    // A dropped view keeps its group for a day.
+    if (/^_confluent-ksql-.*query_view\./.test(group.id)) continue;
     const inputs = group.topics.map(({ name }) => name).filter((name) => known.get(name)?.isInternal === false);
     const vertex = {
       id: `group ${group.id}`,

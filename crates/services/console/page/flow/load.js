@@ -37,8 +37,24 @@ async function queries(signal) {
   const topics = new Map([...streams, ...tables].map(({ name, topic }) => [name, topic]));
   const topicOf = (/** @type {string} */ source) => topics.get(source) ?? source;
   const persistent = /** @type {FlowQuery[]} */ (queryDescriptions).filter(({ sinks }) => sinks.length > 0);
-  return persistent
+  const found = persistent
     .map(({ id, state, sources, sinks }) => ({ id, state, sources: sources.map(topicOf), sinks: sinks.map(topicOf) }))
+    .sort((a, b) => a.id.localeCompare(b.id));
+  return [...found, ...(await materializedViews(signal))];
+}
+
+/** @param {AbortSignal} signal @returns {Promise<FlowQuery[]>} */
+async function materializedViews(signal) {
+  if (!setup.hasSql) return [];
+  /** @type {{ views: { name: string, state: string, sources: string[], topic: string, group: string, isReplacement: boolean }[] }} */
+  const { views } = await get("sql/views", signal).catch((/** @type {unknown} */ error) => {
+    // ksqlDB and earlier releases lack this route.
+    if (error instanceof Failure && error.status === 404) return { views: [] };
+    throw error;
+  });
+  return views
+    .filter(({ isReplacement }) => !isReplacement)
+    .map(({ name, state, sources, topic, group }) => ({ id: name, state, sources, sinks: [topic], viewGroup: group }))
     .sort((a, b) => a.id.localeCompare(b.id));
 }
 
