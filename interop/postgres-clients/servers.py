@@ -16,9 +16,9 @@ from typing import Any
 import psycopg
 
 from suitekit import waiting
-from suitekit.ports import free_port
+from suitekit.ports import free_port, is_listening
 from suitekit.processes import run, start
-from suitekit.web import StatusError, fetch
+from suitekit.web import StatusError, fetch, http
 
 HERE = Path(__file__).parent
 MAINSTEM = os.environ["MAINSTEM"]
@@ -183,7 +183,31 @@ class Dev(Server):
         return metric(self.addresses["sql"], name)
 
 
-def start_postgres() -> Server:
+class SqlServer(Server):
+    """One of the SQL servers of a service. It can start again with the same ports and state."""
+
+    def __init__(self, kafka: str, *settings: str, service: str = "pair") -> None:
+        super().__init__(free_port())
+        self.home, self.http = folder(), f"http://127.0.0.1:{free_port()}"
+        lines = [
+            f"bootstrap.servers={kafka}",
+            f"ksql.service.id={service}",
+            f"listeners={self.http}",
+            f"mainstem.postgres.listeners=127.0.0.1:{self.port}",
+            f"state.dir={self.home}/state",
+            *settings,
+        ]
+        (self.home / "settings").write_text("\n".join(lines))
+        self.start()
+
+    def start(self) -> None:
+        self.process = start(
+            MAINSTEM, "sql", "server", self.home / "settings", log=self.home / "log"
+        )
+        until(lambda: is_listening(self.port) and http("GET", f"{self.http}/chc/ready")[0] == 200)
+
+
+def start_postgres(*arguments: str) -> Server:
     data, server = folder(), Server(free_port())
     options = {"cwd": data}
     if os.geteuid() == 0:
@@ -210,6 +234,7 @@ def start_postgres() -> Server:
         "-p",
         server.port,
         "-F",
+        *arguments,
         stderr=subprocess.DEVNULL,
         **options,
     )

@@ -3,10 +3,7 @@
 import json
 
 import psycopg
-from servers import MAINSTEM, Case, Dev, Server, folder, metric, until
-
-from suitekit.ports import free_port, is_listening
-from suitekit.processes import start
+from servers import Case, Dev, SqlServer, metric, until
 
 KEYS = 1200
 QUERIES = {
@@ -21,22 +18,7 @@ QUERIES = {
 }
 
 
-class SqlServer(Server):
-    def __init__(self, kafka: str) -> None:
-        super().__init__(free_port())
-        home, self.http = folder(), f"http://127.0.0.1:{free_port()}"
-        (home / "settings").write_text(f"""
-            bootstrap.servers={kafka}
-            ksql.service.id=pair
-            listeners={self.http}
-            mainstem.postgres.listeners=127.0.0.1:{self.port}
-            state.dir={home}/state""")
-        with (home / "log").open("w") as log:
-            self.process = start(
-                MAINSTEM, "sql", "server", home / "settings", stdout=log, stderr=log
-            )
-        until(lambda: is_listening(self.port))
-
+class Member(SqlServer):
     def has_read_rows(self) -> bool:
         return metric(self.http, "mainstem_sql_rows_read_total") > 0
 
@@ -55,7 +37,7 @@ class SqlServer(Server):
 class Servers(Case):
     def test_each_server_has_all_rows_also_after_the_other_is_killed(self) -> None:
         dev = Dev()
-        first, second = servers = [SqlServer(dev.addresses["kafka"]) for _ in range(2)]
+        first, second = servers = [Member(dev.addresses["kafka"]) for _ in range(2)]
         first.query("""
             CREATE STREAM counts (id INT KEY, n INT) WITH (KAFKA_TOPIC='counts', FORMAT='JSON', PARTITIONS=8);
             CREATE TABLE latest (id INT PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='counts', FORMAT='JSON');

@@ -23,6 +23,7 @@ mod script;
 mod sql_queries;
 mod sql_server;
 mod trickle;
+mod views;
 
 use crate::interop::{
     broker::{Broker, Kind},
@@ -47,6 +48,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
 
     match name.as_str() {
         "adhoc" => adhoc::run(rest),
+        "views" => views::run(rest),
         "all" => all::run(&all::Options::parse(rest)?),
         "broker" => peers::run(&peers::Options::parse(rest)?),
         "buckets" => buckets::run(rest),

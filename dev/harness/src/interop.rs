@@ -61,6 +61,7 @@ mod suites;
 mod systems;
 mod tools;
 mod tutorials;
+pub(crate) mod views;
 mod watchdog;
 
 use crate::workspace;
