@@ -118,7 +118,6 @@ pub(crate) fn parse(mut whole: Tokens<'_>) -> Result<(Command, Option<Body>)> {
     let refuse = |what: &str| Err(unsupported(&what.to_uppercase()).at(whole.offset));
     let command = match first.as_str() {
         "" => Command::Empty,
-        "discard" if tokens.eat_any("temp temporary") => Command::DiscardTemporary,
         "show" if tokens.is_any("schemas materialized") => Command::Run,
         "explain" if tokens.is_any("analyze verbose (") => return refuse("explain with options"),
         "explain" if is_query(&tokens.text[tokens.offset..]) => {

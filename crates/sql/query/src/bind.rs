@@ -269,7 +269,7 @@ fn column_of(name: &str, expr: &Expr) -> Column {
 }
 
 /// Returns the position of an item, and adds the item if it is new.
-fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
+pub(crate) fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
     if let Some(position) = items.iter().position(|known| *known == item) {
         return position;
     }

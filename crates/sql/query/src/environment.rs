@@ -1,6 +1,7 @@
 //! What the caller provides: tables, their rows, further functions, and the settings of the
 //! session.
 use crate::{Result, Type, Value, Zone};
+use serde::{Deserialize, Serialize};
 use sql_plan::functions::Functions;
 use std::sync::Arc;
 
@@ -66,7 +67,7 @@ pub trait Scan: Send {
 }
 
 /// A relation that can be scanned.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Table {
     /// Its OID in `pg_class`.
     pub oid: u32,
@@ -108,7 +109,7 @@ pub struct ViewInput {
 }
 
 /// A column of a table or of a result.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Column {
     /// Its name.
     pub name: String,

@@ -15,9 +15,9 @@ use crate::{
 };
 use query::Result;
 use std::{sync::Arc, time::Duration};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-/// How long a server waits after a failure, and before it looks whether a swap is still wanted.
+/// How long a server waits after a failure.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How a replacement ends.
@@ -59,13 +59,13 @@ async fn swap_when_built(
     views: Arc<MaterializedViews>,
 ) {
     while replaced_by(engine.current().objects(), &next).is_some() {
-        let outcome = match timeout(RETRY_INTERVAL, Box::pin(views.wait(&next, Goal::Built))).await
-        {
-            Ok(Ok(())) => end(&engine, &commands, &next, Ending::Swap).await,
-            Ok(Err(error)) => Err(error),
-            Err(_) => continue,
+        let outcome = match Box::pin(views.wait(&next, Goal::Built)).await {
+            Ok(()) => end(&engine, &commands, &next, Ending::Swap).await,
+            failed => failed,
         };
-        if let Err(error) = outcome {
+        if let Err(error) = outcome
+            && replaced_by(engine.current().objects(), &next).is_some()
+        {
             tracing::warn!(
                 "the view of the topic {} is not replaced yet: SQLSTATE {}",
                 next.topic,

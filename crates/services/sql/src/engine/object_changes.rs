@@ -244,6 +244,7 @@ impl Engine {
     fn check_objects(&self) -> Result<()> {
         let mut names = BTreeSet::new();
         let mut topics = BTreeSet::new();
+        let has_temporary = !self.objects.temporary_views().is_empty();
         let is_missing = |target: &Target| match target {
             Target::View(id) => !self.objects.views.contains_key(id),
             Target::Declared(name) => !self.is_declared(name),
@@ -268,8 +269,12 @@ impl Engine {
                 continue;
             }
             self.check_readers(view)?;
-            let is_temporary = |target: &Target| matches!(target, Target::View(id) if self.objects.views.get(id).is_some_and(|it| it.is_temporary()));
-            if view.inputs().any(|it| is_temporary(&it.target)) {
+            let is_temporary = |target: &Target| {
+                self.objects
+                    .by_target(target)
+                    .is_some_and(|it| it.is_temporary())
+            };
+            if has_temporary && view.inputs().any(|it| is_temporary(&it.target)) {
                 return Err(Error::new(
                     SqlState::FEATURE_NOT_SUPPORTED,
                     "only a temporary view can read a temporary view",

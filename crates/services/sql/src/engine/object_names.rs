@@ -152,15 +152,21 @@ impl Engine {
             )));
         }
 
-        // A materialized view has the text of each view and the name of each topic in its plan.
-        let moves = created
+        // A materialized view has the text of each view and the declaration of each topic in its plan.
+        let differs = created
             .zip(self.catalogue.source(&name))
-            .is_some_and(|(new, old)| new.topic_name != old.topic);
+            .is_some_and(|(new, old)| {
+                new.topic_name != old.topic
+                    || new.timestamp_column != old.timestamp
+                    || new.window_info != old.window
+                    || new.formats.to_string() != old.formats.to_string()
+            });
         let readers = self
             .objects
             .dependents(Target::Declared(name.clone()), View::is_plain);
         let broken = readers.iter().find(|it| {
-            effect == Effect::Drops || (!it.is_plain() && (moves || effect == Effect::DefinesView))
+            effect == Effect::Drops
+                || (!it.is_plain() && (differs || effect == Effect::DefinesView))
         });
         let Some(view) = broken else {
             return Ok(());

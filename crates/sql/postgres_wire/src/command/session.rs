@@ -40,7 +40,7 @@ pub(super) fn parse(first: &str, tokens: &mut Tokens<'_>) -> Result<Option<Comma
         "discard" if tokens.eat("all") => Command::DiscardAll,
         "discard" if tokens.eat("plans") => Command::NoEffect("DISCARD PLANS"),
         "discard" if tokens.eat("sequences") => Command::NoEffect("DISCARD SEQUENCES"),
-        "discard" if tokens.eat_any("temp temporary") => Command::NoEffect("DISCARD TEMP"),
+        "discard" if tokens.eat_any("temp temporary") => Command::DiscardTemporary,
         "unlisten" if tokens.next().is_some() => Command::NoEffect("UNLISTEN"),
         _ => return Ok(transaction(first, tokens)?.map(Command::Transaction)),
     }))

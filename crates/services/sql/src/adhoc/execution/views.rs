@@ -189,9 +189,20 @@ impl Execution {
             .as_ref()
             .is_some_and(|all| !all.contains(&id))
         {
-            self.control
-                .wait_checking(views.flush(definition), &|| self.check())??;
-            flushed.lock().get_or_insert_default().insert(id);
+            match self
+                .control
+                .wait_checking(views.flush(definition), &|| self.check())?
+            {
+                Ok(()) => {
+                    flushed.lock().get_or_insert_default().insert(id);
+                }
+                Err(error) if error.code() == codes::NOT_IN_PREREQUISITE_STATE => {
+                    self.control.warnings.push(format!(
+                        "the rows may lack this session's writes, because {error}"
+                    ));
+                }
+                Err(error) => return Err(error),
+            }
         }
 
         let snapshot = self

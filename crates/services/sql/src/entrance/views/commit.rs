@@ -15,7 +15,7 @@ use crate::{
     materialized::{creation::NewView, views::Goal},
     rights::read_only::check_topic,
 };
-use postgres_wire::{PUBLIC, codes};
+use postgres_wire::{PUBLIC, codes, table_oid};
 use query::{Error, Result, SqlState, definition::Kind};
 use std::sync::Arc;
 use web::Operation;
@@ -28,7 +28,19 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
     let mut defined = Vec::new();
 
     while let Some(view) = next_to_define(scope.objects()) {
-        let view = define(&scope, committed.objects(), view)?;
+        let name = view.full_name();
+        let has_same_query = committed
+            .objects()
+            .views
+            .get(&view.id)
+            .is_some_and(|old| old.query == view.query);
+        let view = define(&scope, committed.objects(), view).inspect_err(|_| {
+            if has_same_query {
+                client.warn(format!(
+                    "{name} cannot be rebuilt; to change what it reads, drop it first"
+                ));
+            }
+        })?;
         if edits
             .iter()
             .any(|it| it.deleted_topic.as_deref() == view.topic())
@@ -66,7 +78,7 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
             client.warn(format!(
                 "{0} exists; DESCRIBE {0} EXTENDED shows its state",
                 view.full_name()
-            ))
+            ));
         })?;
     }
     Ok(())
@@ -125,6 +137,10 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
         client.warn(warning);
     }
 
+    // A later rebuild must not accept a new loss.
+    view.query
+        .options
+        .retain(|(name, _)| !name.eq_ignore_ascii_case("accept_loss"));
     if view.kind == Kind::Table {
         // A table keeps its rows, whatever becomes of the relations that they came from.
         view.query.inputs.clear();
@@ -150,9 +166,13 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
 
 /// Returns `NAME` or `SCHEMA-NAME`, with a number if a view that was renamed still has that topic.
 fn default_topic(objects: &Objects, view: &View) -> String {
-    let name = view
+    let mut name = view
         .name
         .replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_");
+    if name != view.name {
+        // A hash keeps names apart that differ only in characters which no topic can have.
+        name += &format!("-{:x}", table_oid(&view.name, 0));
+    }
     let first = if view.schema == PUBLIC {
         name
     } else {
@@ -232,10 +252,11 @@ fn await_rows(client: &Client, view: &View) -> Result<()> {
 
     if let Some(next) = next {
         let built = control.wait(adhoc.materialized.wait(next, Goal::Built))?;
-        let ending = if built.is_ok() {
-            Ending::Swap
-        } else {
-            Ending::Cancel
+        let ending = match &built {
+            Ok(()) => Ending::Swap,
+            Err(error) if error.code() == codes::NOT_IN_PREREQUISITE_STATE => Ending::Cancel,
+            // After an outage, the servers go on with it.
+            Err(_) => return built,
         };
         control.wait(view_swaps::end(
             &adhoc.engine,

@@ -110,12 +110,15 @@ impl ViewSession<'_> {
 
         // A plain view stands for the materialized views that it reads.
         let mut next = 0;
+        let mut first_error = None;
         while let Some(view) = views.get(next).cloned() {
             next += 1;
             if let Some(definition) = &view.definition {
-                self.client
+                let flushed = self
+                    .client
                     .control
-                    .wait(self.client.adhoc.materialized.flush(definition))??;
+                    .wait(self.client.adhoc.materialized.flush(definition))?;
+                first_error = first_error.or(flushed.err());
                 continue;
             }
             for input in view
@@ -127,6 +130,6 @@ impl ViewSession<'_> {
                 }
             }
         }
-        Ok(Response::Done("Up to date.".to_owned()))
+        first_error.map_or_else(|| Ok(Response::Done("Up to date.".to_owned())), Err)
     }
 }
