@@ -149,8 +149,10 @@ impl WorkerContext<'_> {
     }
 
     /// Hands the changes of the store to its changelog. Returns by how many bytes they make its
-    /// keys and values grow.
+    /// keys and values grow. Only a checkpoint may call it, after its last deletion.
     pub fn flush_store(&mut self) -> Result<i64, Error> {
+        self.engine.stores.forget_short_lived(self.store);
+
         let mut growth = 0;
         for entry in self.engine.stores.flush(self.store)? {
             let size = |value: &Bytes| (entry.key.len() + value.len()) as i64;

@@ -16,6 +16,9 @@ use streams::BoxError;
 /// For how long a dropped view keeps its state.
 pub(super) const SUSPENSION_MS: i64 = 24 * 3_600_000;
 
+/// The limit of a view's topics. A joined or aggregated row is larger than its records.
+pub(super) const MAX_RECORD_BYTES: i64 = 8 << 20;
+
 /// Ad-hoc queries provide this, so that a view reads each record as they do.
 pub(crate) type OpenDecoder = fn(&DecoderRequest) -> Result<Box<dyn RowDecoder>, BoxError>;
 

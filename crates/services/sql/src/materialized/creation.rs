@@ -1,7 +1,7 @@
 //! Turns a plan into the definition that a command stores, and creates the topics that it needs.
 use super::{
     brokers::{NOT_READY, extent, pause, system_error, topic_id},
-    context::SUSPENSION_MS,
+    context::{MAX_RECORD_BYTES, SUSPENSION_MS},
     copy::TOMBSTONE_RETENTION_MS,
     losses,
     options::ViewOptions,
@@ -214,7 +214,11 @@ impl MaterializedViews {
             name: new.topic.clone(),
             partitions: new.options.partitions.cast_signed(),
             replicas: new.options.replicas.or(internal_replicas),
-            configs: [("cleanup.policy".to_owned(), "compact".to_owned())].into(),
+            configs: [
+                ("cleanup.policy".to_owned(), "compact".to_owned()),
+                ("max.message.bytes".to_owned(), MAX_RECORD_BYTES.to_string()),
+            ]
+            .into(),
         };
 
         let mut log = NewTopic {

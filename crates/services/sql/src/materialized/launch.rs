@@ -1,7 +1,7 @@
 //! Starts the application of one generation on this server.
 use super::{
     brokers::system_error,
-    context::{DecoderRequest, ViewContext, namespace},
+    context::{DecoderRequest, MAX_RECORD_BYTES, ViewContext, namespace},
 };
 use crate::{
     engine::{
@@ -132,6 +132,11 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
         .chain(UNUSED_SETTINGS)
     {
         given.retain(|key, _| !key.ends_with(name));
+    }
+    for name in ["max.request.size", "topic.max.message.bytes"] {
+        given
+            .entry(name.to_owned())
+            .or_insert_with(|| MAX_RECORD_BYTES.to_string());
     }
     given.extend(FIXED_SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())));
     settings

@@ -78,10 +78,8 @@ impl Stage {
     }
 
     /// Returns the first millisecond in which `now()` changes one of its rows.
-    pub(super) fn due_ms(&self, context: &mut WorkerContext<'_>) -> Result<Option<i64>> {
-        let number = self.number;
-        let due = self.task.next_due(&mut StageState { number, context })?;
-        Ok(due.map(|micros| micros.saturating_add(999).div_euclid(1000)))
+    pub(super) fn due_ms(&self) -> Option<i64> {
+        Some(self.task.next_due()?.saturating_add(999).div_euclid(1000))
     }
 }
 

@@ -347,13 +347,7 @@ impl ViewWorker {
 
         let control = &mut self.control;
         control.is_completing = control.barrier.is_partial;
-        if self.job.plan.uses_time() {
-            let mut times = Vec::new();
-            for stage in &self.stages {
-                times.extend(stage.due_ms(context)?);
-            }
-            control.report.due_ms = times.into_iter().min();
-        }
+        control.report.due_ms = self.stages.iter().filter_map(Stage::due_ms).min();
 
         control.phase = Phase::Idle;
         if !control.barrier.is_partial {

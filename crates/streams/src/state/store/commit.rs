@@ -96,6 +96,16 @@ impl Stores {
         Ok(entries)
     }
 
+    /// Spares the backend the deletions of keys that have come and gone since the last commit,
+    /// because its scans would step over them. The store must not have been flushed since then.
+    pub(crate) fn forget_short_lived(&mut self, id: StoreId) {
+        let store = &mut self.stores[id.0];
+        let is_new = |key: &Bytes| store.dirty.get(key).is_some_and(|it| it.old.is_none());
+        store
+            .writes
+            .retain(|key, value| value.is_some() || !is_new(key));
+    }
+
     fn flush_windows(&mut self, id: StoreId) -> Vec<FlushedEntry> {
         let store = &mut self.stores[id.0];
         let sending = store.groups.take_unsent();
