@@ -3,6 +3,7 @@ mod array_input;
 pub(crate) mod calendar;
 pub(crate) mod cast;
 mod conversion;
+pub(crate) mod encoding;
 mod float_output;
 mod input;
 pub(crate) mod interval;
@@ -10,6 +11,7 @@ mod interval_input;
 pub(crate) mod json;
 mod kind;
 pub(crate) mod numeric;
+pub(crate) mod ordered_key;
 mod output;
 mod time_input;
 mod value;
@@ -20,8 +22,7 @@ pub use interval::Interval;
 pub use json::Json;
 pub use kind::Type;
 pub(crate) use output::encode_hex;
-pub(crate) use value::row_bytes;
-pub use value::{Field, Value};
+pub use value::{Field, Value, row_bytes};
 pub use zone::Zone;
 
 /// The type modifier of a type without a length or a precision.

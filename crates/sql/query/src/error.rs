@@ -8,62 +8,77 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SqlState(pub &'static str);
 
-#[expect(
-    missing_docs,
-    reason = "the names are those of PostgreSQL's conditions"
-)]
-impl SqlState {
-    pub const FEATURE_NOT_SUPPORTED: Self = Self("0A000");
-    pub const CARDINALITY_VIOLATION: Self = Self("21000");
-    pub const DATA_EXCEPTION: Self = Self("22000");
-    pub const STRING_DATA_RIGHT_TRUNCATION: Self = Self("22001");
-    pub const NUMERIC_VALUE_OUT_OF_RANGE: Self = Self("22003");
-    pub const NULL_VALUE_NOT_ALLOWED: Self = Self("22004");
-    pub const INVALID_DATETIME_FORMAT: Self = Self("22007");
-    pub const DATETIME_FIELD_OVERFLOW: Self = Self("22008");
-    pub const INVALID_TIME_ZONE_DISPLACEMENT: Self = Self("22009");
-    pub const SUBSTRING_ERROR: Self = Self("22011");
-    pub const DIVISION_BY_ZERO: Self = Self("22012");
-    pub const INVALID_FRAME_SIZE: Self = Self("22013");
-    pub const INVALID_ARGUMENT_FOR_NTILE: Self = Self("22014");
-    pub const INTERVAL_FIELD_OVERFLOW: Self = Self("22015");
-    pub const INVALID_ARGUMENT_FOR_NTH_VALUE: Self = Self("22016");
-    pub const INVALID_REGULAR_EXPRESSION: Self = Self("2201B");
-    pub const INVALID_ARGUMENT_FOR_LOGARITHM: Self = Self("2201E");
-    pub const INVALID_ARGUMENT_FOR_POWER: Self = Self("2201F");
-    pub const INVALID_ARGUMENT_FOR_WIDTH_BUCKET: Self = Self("2201G");
-    pub const INVALID_ROW_COUNT_IN_LIMIT: Self = Self("2201W");
-    pub const INVALID_ROW_COUNT_IN_OFFSET: Self = Self("2201X");
-    pub const CHARACTER_NOT_IN_REPERTOIRE: Self = Self("22021");
-    pub const INVALID_PARAMETER_VALUE: Self = Self("22023");
-    pub const INVALID_ESCAPE_SEQUENCE: Self = Self("22025");
-    pub const ARRAY_SUBSCRIPT_ERROR: Self = Self("2202E");
-    pub const INVALID_TEXT_REPRESENTATION: Self = Self("22P02");
-    pub const UNTRANSLATABLE_CHARACTER: Self = Self("22P05");
-    pub const INVALID_SCHEMA_NAME: Self = Self("3F000");
-    pub const SYNTAX_ERROR: Self = Self("42601");
-    pub const DUPLICATE_COLUMN: Self = Self("42701");
-    pub const AMBIGUOUS_COLUMN: Self = Self("42702");
-    pub const UNDEFINED_COLUMN: Self = Self("42703");
-    pub const UNDEFINED_OBJECT: Self = Self("42704");
-    pub const DUPLICATE_ALIAS: Self = Self("42712");
-    pub const AMBIGUOUS_FUNCTION: Self = Self("42725");
-    pub const GROUPING_ERROR: Self = Self("42803");
-    pub const DATATYPE_MISMATCH: Self = Self("42804");
-    pub const WRONG_OBJECT_TYPE: Self = Self("42809");
-    pub const CANNOT_COERCE: Self = Self("42846");
-    pub const UNDEFINED_FUNCTION: Self = Self("42883");
-    pub const UNDEFINED_TABLE: Self = Self("42P01");
-    pub const UNDEFINED_PARAMETER: Self = Self("42P02");
-    pub const INVALID_COLUMN_REFERENCE: Self = Self("42P10");
-    pub const INDETERMINATE_DATATYPE: Self = Self("42P18");
-    pub const INVALID_RECURSION: Self = Self("42P19");
-    pub const WINDOWING_ERROR: Self = Self("42P20");
-    pub const OUT_OF_MEMORY: Self = Self("53200");
-    pub const PROGRAM_LIMIT_EXCEEDED: Self = Self("54000");
-    pub const STATEMENT_TOO_COMPLEX: Self = Self("54001");
-    pub const TOO_MANY_COLUMNS: Self = Self("54011");
-    pub const QUERY_CANCELED: Self = Self("57014");
+macro_rules! codes {
+    ($($name:ident = $code:literal,)+) => {
+        impl SqlState {
+            $(
+                #[doc = concat!("PostgreSQL's condition ", $code, ".")]
+                pub const $name: Self = Self($code);
+            )+
+
+            /// Returns the state for a stored code. One that this release lacks is a data exception.
+            pub fn from_code(code: &str) -> Self {
+                match code {
+                    $($code => Self::$name,)+
+                    _ => Self::DATA_EXCEPTION,
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    FEATURE_NOT_SUPPORTED = "0A000",
+    CARDINALITY_VIOLATION = "21000",
+    DATA_EXCEPTION = "22000",
+    STRING_DATA_RIGHT_TRUNCATION = "22001",
+    NUMERIC_VALUE_OUT_OF_RANGE = "22003",
+    NULL_VALUE_NOT_ALLOWED = "22004",
+    INVALID_DATETIME_FORMAT = "22007",
+    DATETIME_FIELD_OVERFLOW = "22008",
+    INVALID_TIME_ZONE_DISPLACEMENT = "22009",
+    SUBSTRING_ERROR = "22011",
+    DIVISION_BY_ZERO = "22012",
+    INVALID_FRAME_SIZE = "22013",
+    INVALID_ARGUMENT_FOR_NTILE = "22014",
+    INTERVAL_FIELD_OVERFLOW = "22015",
+    INVALID_ARGUMENT_FOR_NTH_VALUE = "22016",
+    INVALID_REGULAR_EXPRESSION = "2201B",
+    INVALID_ARGUMENT_FOR_LOGARITHM = "2201E",
+    INVALID_ARGUMENT_FOR_POWER = "2201F",
+    INVALID_ARGUMENT_FOR_WIDTH_BUCKET = "2201G",
+    INVALID_ROW_COUNT_IN_LIMIT = "2201W",
+    INVALID_ROW_COUNT_IN_OFFSET = "2201X",
+    CHARACTER_NOT_IN_REPERTOIRE = "22021",
+    INVALID_PARAMETER_VALUE = "22023",
+    INVALID_ESCAPE_SEQUENCE = "22025",
+    ARRAY_SUBSCRIPT_ERROR = "2202E",
+    INVALID_TEXT_REPRESENTATION = "22P02",
+    UNTRANSLATABLE_CHARACTER = "22P05",
+    INVALID_SCHEMA_NAME = "3F000",
+    SYNTAX_ERROR = "42601",
+    DUPLICATE_COLUMN = "42701",
+    AMBIGUOUS_COLUMN = "42702",
+    UNDEFINED_COLUMN = "42703",
+    UNDEFINED_OBJECT = "42704",
+    DUPLICATE_ALIAS = "42712",
+    AMBIGUOUS_FUNCTION = "42725",
+    GROUPING_ERROR = "42803",
+    DATATYPE_MISMATCH = "42804",
+    WRONG_OBJECT_TYPE = "42809",
+    CANNOT_COERCE = "42846",
+    UNDEFINED_FUNCTION = "42883",
+    UNDEFINED_TABLE = "42P01",
+    UNDEFINED_PARAMETER = "42P02",
+    INVALID_COLUMN_REFERENCE = "42P10",
+    INDETERMINATE_DATATYPE = "42P18",
+    INVALID_RECURSION = "42P19",
+    WINDOWING_ERROR = "42P20",
+    OUT_OF_MEMORY = "53200",
+    PROGRAM_LIMIT_EXCEEDED = "54000",
+    STATEMENT_TOO_COMPLEX = "54001",
+    TOO_MANY_COLUMNS = "54011",
+    QUERY_CANCELED = "57014",
 }
 
 /// Why a query failed.

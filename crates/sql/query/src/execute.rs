@@ -11,12 +11,14 @@ mod index;
 mod join;
 mod memory;
 mod pipeline;
+mod row_evaluator;
 mod scan;
 mod sets;
 mod sort;
 mod window;
 
 pub(crate) use memory::Memory;
+pub use row_evaluator::RowEvaluator;
 
 use crate::{
     Environment, Options, Result, Type, Value,

@@ -21,6 +21,7 @@ mod date_part;
 mod decimal;
 mod float;
 mod integer;
+mod internal;
 mod json;
 mod json_build;
 mod json_edit;
@@ -41,14 +42,17 @@ mod string;
 mod time;
 mod time_build;
 mod time_format;
+mod totals;
 mod window;
 
 pub(crate) use aggregate::State;
 pub(crate) use call::Call;
+pub(crate) use internal::too_many_rows;
 pub(crate) use registry::overloads;
 pub use registry::reference;
 pub(crate) use session::Session;
 pub(crate) use signature::Pattern;
+pub use totals::{Moments, Totals};
 pub(crate) use window::WindowFunction;
 
 use crate::{Field, Result, Type, Value};
@@ -59,7 +63,7 @@ use std::sync::Arc;
 const ELEMENTS_PER_STEP: usize = 16;
 
 /// The values of a function that returns rows. After its end it must keep returning `None`.
-pub(crate) type Series = Box<dyn Iterator<Item = Result<Value>> + Send>;
+pub type Series = Box<dyn Iterator<Item = Result<Value>> + Send>;
 type Scalar = fn(&Call<'_>) -> Result<Value>;
 /// A table of signatures, each with its implementation.
 type Entries = &'static [(&'static str, Body)];

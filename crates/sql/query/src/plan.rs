@@ -4,11 +4,11 @@
 //! The binder builds a plan as the query was written. [`optimize`] then pushes conditions down,
 //! orders joins, drops unused columns and hoists constants.
 mod bounds;
-mod conditions;
-mod constants;
+pub(crate) mod conditions;
+pub(crate) mod constants;
 mod explain;
 mod expr;
-mod inference;
+pub(crate) mod inference;
 mod joins;
 mod pruning;
 mod pushdown;

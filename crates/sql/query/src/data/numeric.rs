@@ -87,16 +87,21 @@ pub(crate) fn subtract(left: &Decimal, right: &Decimal) -> Decimal {
 }
 
 pub(crate) fn multiply(left: &Decimal, right: &Decimal) -> Result<Decimal> {
+    bounded(times(left, right))
+}
+
+/// Multiplies without a limit on the number of digits.
+pub(crate) fn times(left: &Decimal, right: &Decimal) -> Decimal {
     let scale = left.scale() + right.scale();
     let small_product = left
         .unscaled_i128()
         .zip(right.unscaled_i128())
         .and_then(|(left, right)| left.checked_mul(right));
 
-    bounded(match small_product {
+    match small_product {
         Some(product) => Decimal::new(product, scale),
         None => Decimal::from_bigint(left.unscaled().as_ref() * right.unscaled().as_ref(), scale),
-    })
+    }
 }
 
 /// Divides with the scale that PostgreSQL chooses, from an estimate of the quotient's size.

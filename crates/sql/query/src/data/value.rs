@@ -229,7 +229,7 @@ impl Value {
 }
 
 /// Estimates the memory of a list of values.
-pub(crate) fn row_bytes(row: &[Value]) -> usize {
+pub fn row_bytes(row: &[Value]) -> usize {
     size_of_val(row) + row.iter().map(Value::heap_bytes).sum::<usize>()
 }
 

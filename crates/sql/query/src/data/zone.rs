@@ -3,11 +3,13 @@ use super::calendar::{CYCLE_DAYS, DAY, HOUR, MINUTE, SECOND};
 use crate::{Interval, Result, Value, error::error};
 use jiff::{
     Timestamp,
+    fmt::temporal::{DateTimeParser, DateTimePrinter},
     tz::{AmbiguousOffset, Offset, TimeZone},
 };
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 /// A time zone.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Zone(TimeZone);
 
 /// Abbreviations, with their minutes east of UTC. In a query they have no daylight saving time.
@@ -157,4 +159,18 @@ fn in_range(micros: i64) -> Timestamp {
         micros.max(-cycle)
     };
     Timestamp::from_second(micros.div_euclid(SECOND)).expect("the year is between 1570 and 2770")
+}
+
+impl Serialize for Zone {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let text = DateTimePrinter::new().time_zone_to_string(&self.0);
+        serializer.serialize_str(&text.map_err(ser::Error::custom)?)
+    }
+}
+
+impl<'de> Deserialize<'de> for Zone {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let zone = DateTimeParser::new().parse_time_zone(String::deserialize(deserializer)?);
+        zone.map(Self).map_err(de::Error::custom)
+    }
 }

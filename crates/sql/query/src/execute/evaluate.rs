@@ -6,8 +6,7 @@ use super::{
 };
 use crate::{
     Field, Result, Value,
-    error::fail,
-    functions::Call,
+    functions::{Call, too_many_rows},
     plan::{Expr, Op},
     syntax::tree::{Quantifier, SubqueryKind},
 };
@@ -246,10 +245,7 @@ impl Execution {
             SubqueryKind::Scalar => {
                 let value = self.slots[query.outputs[0]].detached();
                 if rows(self)? {
-                    fail!(
-                        CARDINALITY_VIOLATION,
-                        "more than one row returned by a subquery used as an expression"
-                    );
+                    return Err(too_many_rows());
                 }
                 Ok(value)
             }

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     Result, Value,
+    data::row_bytes,
     error::fail,
     functions::{Body, State, WindowFunction},
     plan::{Expr, Op, Plan, Slot},
@@ -58,7 +59,7 @@ impl Execution {
         let mut results = RowBuffer::new(self.reservation());
         for members in positions.chunk_by(|a, b| partition_key(a) == partition_key(b)) {
             let partition = Partition::new(&rows, members, first_key, order);
-            self.compute_partition(plan, &partition, &mut results)?;
+            self.compute_partition(&plan.exprs, &partition, &mut |row| results.push(row?))?;
         }
 
         let slots = plan.slots.clone();
@@ -72,6 +73,35 @@ impl Execution {
             run.write(&slots, results.row(index))?;
             Ok(true)
         }))
+    }
+
+    /// Computes functions over the sorted rows of one partition, each of which has all slots.
+    pub(super) fn window_over(
+        &mut self,
+        functions: &[Expr],
+        sorted: &[&[Value]],
+    ) -> Result<Vec<Result<Vec<Value>>>> {
+        let (keys, order) = functions[0].window_keys();
+        let mut rows = RowBuffer::new(self.reservation());
+        for slots in sorted {
+            (*slots).clone_into(&mut self.slots);
+            let mut row = self.evaluate_all(keys)?;
+            for function in functions {
+                self.append_window_inputs(function, &mut row)?;
+            }
+            rows.push(&row)?;
+        }
+
+        let positions: Vec<_> = (0..rows.count()).collect();
+        let partition = Partition::new(&rows, &positions, keys.len() - order.len(), order);
+        let mut results = Vec::new();
+        let mut memory = self.reservation();
+        self.compute_partition(functions, &partition, &mut |row| {
+            memory.grow(row.as_deref().map_or(0, row_bytes))?;
+            results.push(row.map(<[Value]>::to_vec));
+            Ok(())
+        })?;
+        Ok(results)
     }
 
     fn buffer_window_input(
@@ -111,16 +141,16 @@ impl Execution {
         Ok(())
     }
 
-    /// Appends to `results` one row for each of the partition, with the value of each function.
+    /// Calls `emit` for each row of the partition, with the value of each function or an error.
     fn compute_partition(
         &self,
-        plan: &Plan,
+        functions: &[Expr],
         partition: &Partition<'_>,
-        results: &mut RowBuffer,
+        emit: &mut dyn FnMut(Result<&[Value]>) -> Result<()>,
     ) -> Result<()> {
         let mut evaluators = Vec::new();
-        let mut first_input = plan.exprs[0].window_keys().0.len();
-        for expr in &plan.exprs {
+        let mut first_input = functions[0].window_keys().0.len();
+        for expr in functions {
             let Op::Window { frame, .. } = &expr.op else {
                 continue;
             };
@@ -142,13 +172,14 @@ impl Execution {
         for index in 0..partition.count() {
             self.session.step()?;
             row.clear();
-            for evaluator in &mut evaluators {
+            let outcome: Result<()> = evaluators.iter_mut().try_for_each(|evaluator| {
                 row.push(match evaluator.call.function().body {
                     Body::Window(function) => evaluator.value(function, index)?,
                     _ => evaluator.aggregate(self, index)?,
                 });
-            }
-            results.push(&row)?;
+                Ok(())
+            });
+            emit(outcome.map(|()| row.as_slice()))?;
         }
         Ok(())
     }
@@ -191,7 +222,9 @@ impl<'a> Evaluator<'a> {
             if self.inputs(index)[FILTER].is_true() {
                 let bytes = self
                     .state
-                    .add(&run.call(self.call, self.arguments(index)))?;
+                    .add(&run.call(self.call, self.arguments(index)))
+                    // No later frame may continue a state that lacks rows.
+                    .inspect_err(|_| self.added.end = usize::MAX)?;
                 self.memory.grow(bytes)?;
             }
         }

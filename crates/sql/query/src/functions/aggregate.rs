@@ -44,7 +44,7 @@ const fn called_on_null(transition: Transition, result: Final) -> Body {
 pub(crate) struct State {
     /// The number of rows that were added.
     pub(super) count: i64,
-    integer_sum: i128,
+    pub(super) integer_sum: i128,
     /// The running result, such as a sum or a minimum. It begins as NULL.
     pub(super) value: Value,
     /// The collected arguments, or several running sums.

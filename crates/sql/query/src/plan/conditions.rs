@@ -1,9 +1,13 @@
 //! Splits lists of conditions, and picks those that can move to another step.
 use super::{Comparison, Expr, Op, Plan, Slots, inference::split_row_equality};
+use crate::Type;
 use std::mem::take;
 
+/// The branches of a larger `OR` are not compared with each other.
+const MAX_FACTORED_SIZE: usize = 2000;
+
 /// Splits conditions at each `AND`.
-pub(super) fn conjuncts(conditions: Vec<Expr>) -> Vec<Expr> {
+pub(crate) fn conjuncts(conditions: Vec<Expr>) -> Vec<Expr> {
     let mut parts = Vec::new();
     for mut condition in conditions {
         split_row_equality(&mut condition);
@@ -15,8 +19,35 @@ pub(super) fn conjuncts(conditions: Vec<Expr>) -> Vec<Expr> {
     parts
 }
 
+/// Splits conditions at each `AND`, also where `(a AND b) OR (a AND c)` hides `a AND (b OR c)`.
+pub(crate) fn factored(conditions: Vec<Expr>) -> Vec<Expr> {
+    let mut parts = Vec::new();
+    for mut condition in conjuncts(conditions) {
+        if condition.op == Op::Or
+            && condition.size() <= MAX_FACTORED_SIZE
+            && !condition.is_volatile()
+        {
+            let branches = take(&mut condition.operands).into_iter();
+            let branches: Vec<_> = branches.map(|branch| factored(vec![branch])).collect();
+            let mut common = branches[0].clone();
+            common.retain(|part| branches[1..].iter().all(|branch| branch.contains(part)));
+
+            for mut branch in branches {
+                branch.retain(|part| !common.contains(part));
+                condition.operands.push(match branch.len() {
+                    1 => branch.remove(0),
+                    _ => Expr::new(Op::And, branch, Type::Bool),
+                });
+            }
+            parts.append(&mut common);
+        }
+        parts.push(condition);
+    }
+    parts
+}
+
 /// Removes and returns the conditions that pass a test.
-pub(super) fn extract(conditions: &mut Vec<Expr>, test: &dyn Fn(&Expr) -> bool) -> Vec<Expr> {
+pub(crate) fn extract(conditions: &mut Vec<Expr>, test: &dyn Fn(&Expr) -> bool) -> Vec<Expr> {
     conditions
         .extract_if(.., |condition| test(condition))
         .collect()
@@ -24,7 +55,7 @@ pub(super) fn extract(conditions: &mut Vec<Expr>, test: &dyn Fn(&Expr) -> bool) 
 
 /// Removes and returns the conditions that read only key columns. Those keep or drop whole groups,
 /// so they can run before the grouping.
-pub(super) fn extract_on_keys(conditions: &mut Vec<Expr>, keys: &[Expr]) -> Vec<Expr> {
+pub(crate) fn extract_on_keys(conditions: &mut Vec<Expr>, keys: &[Expr]) -> Vec<Expr> {
     extract(conditions, &|condition| {
         !condition.reads(&|slot| keys.iter().all(|key| key.slot() != Some(slot)))
     })
@@ -61,7 +92,7 @@ pub(super) fn extract_keys(conditions: &mut Vec<Expr>, own: &Slots) -> Vec<Expr>
 
 /// Removes the conditions that read nothing that the step computes, and returns them in terms of
 /// its input.
-pub(super) fn extract_for_input(plan: &Plan, conditions: &mut Vec<Expr>) -> Vec<Expr> {
+pub(crate) fn extract_for_input(plan: &Plan, conditions: &mut Vec<Expr>) -> Vec<Expr> {
     fn rename(expr: &mut Expr, source: &dyn Fn(usize) -> Option<usize>) {
         if let Some(slot) = expr.slot().and_then(source) {
             expr.op = Op::Column(slot);

@@ -61,7 +61,7 @@ impl Program {
     }
 }
 
-fn depends_only_on_operands(op: &Op) -> bool {
+pub(crate) fn depends_only_on_operands(op: &Op) -> bool {
     match op {
         Op::Column(_) | Op::Subject | Op::Grouping => false,
         Op::Call(function) => function.is_scalar() && !function.is_volatile(),
@@ -74,7 +74,7 @@ fn is_external_call(expr: &Expr) -> bool {
 }
 
 /// Removes a cast of a column that changes no value. Only a bare column can bound a scan.
-fn remove_needless_cast(expr: &mut Expr) {
+pub(crate) fn remove_needless_cast(expr: &mut Expr) {
     if let (Op::Cast, [operand]) = (&expr.op, expr.operands.as_slice())
         && let Some(slot) = operand.slot()
         && expr.modifier < 0
@@ -86,7 +86,7 @@ fn remove_needless_cast(expr: &mut Expr) {
 
 /// Turns `value = ANY (array)` into a binary search. The array must be constant, so that it is
 /// sorted only once.
-fn search_constant_array(expr: &mut Expr) {
+pub(crate) fn search_constant_array(expr: &mut Expr) {
     let Op::Quantified(Quantifier::Any, test) = &expr.op else {
         return;
     };

@@ -21,12 +21,17 @@ pub(crate) struct Expr {
 }
 
 /// What an expression computes, and what its operands mean.
-#[derive(Clone, PartialEq)]
+///
+/// The plans of materialized views store the names of the variants and their fields.
+#[derive(Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Op {
+    #[serde(skip)]
     Constant(Value),
+    #[serde(skip)]
     Parameter(usize),
     Column(Slot),
     /// A constant of the program, which an execution evaluates at most once.
+    #[serde(skip)]
     Once(usize),
     /// Returns the second operand, in which [`Op::Subject`] is the value of the first.
     WithSubject,
@@ -44,6 +49,7 @@ pub(crate) enum Op {
     /// Compares records field by field, so that a NULL can make the result NULL.
     CompareRows(Comparison),
     /// Applies a comparison or a function to a value and each element of an array.
+    #[serde(skip)]
     Quantified(Quantifier, Box<Op>),
     /// `= ANY`, by a binary search in the result of [`Op::SortedSet`].
     InSet,
@@ -54,15 +60,19 @@ pub(crate) enum Op {
     Coalesce,
     Array,
     /// Builds a record with these field names.
+    #[serde(skip)]
     Row(Vec<Arc<str>>),
     Field(usize),
+    #[serde(skip)]
     Call(Arc<Function>),
     /// The operands are the call, the filter, and the sort keys.
+    #[serde(skip)]
     Aggregate {
         is_distinct: bool,
         order: Vec<Direction>,
     },
     /// `GROUPING()`. After grouping, the operands are the numbers of group keys.
+    #[serde(skip)]
     Grouping,
     /// The operands are the call, the filter, the frame's start and end, the partition keys, and
     /// the sort keys. The start and the end are distances, but with `RANGE` they are values of the
@@ -72,6 +82,7 @@ pub(crate) enum Op {
         order: Vec<Direction>,
     },
     /// The operands are the outer columns that it reads.
+    #[serde(skip)]
     Subquery {
         kind: SubqueryKind,
         index: usize,
@@ -79,7 +90,7 @@ pub(crate) enum Op {
     },
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Comparison {
     Equal,
     NotEqual,
@@ -111,6 +122,18 @@ impl Comparison {
             Self::AtMost => order.is_le(),
             Self::Greater => order.is_gt(),
             Self::AtLeast => order.is_ge(),
+        }
+    }
+
+    /// The comparison that is true where this one is false.
+    pub(crate) fn negated(self) -> Self {
+        match self {
+            Self::Equal => Self::NotEqual,
+            Self::NotEqual => Self::Equal,
+            Self::Less => Self::AtLeast,
+            Self::AtMost => Self::Greater,
+            Self::Greater => Self::AtMost,
+            Self::AtLeast => Self::Less,
         }
     }
 

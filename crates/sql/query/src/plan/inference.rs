@@ -32,7 +32,7 @@ pub(super) fn split_row_equality(condition: &mut Expr) {
 
 /// From `a = b` among the equalities and `a = 5` or `a IN (...)` among the facts, returns the same
 /// for `b`.
-pub(super) fn carry_constants(equalities: &[Expr], facts: &[Expr]) -> Vec<Expr> {
+pub(crate) fn carry_constants(equalities: &[Expr], facts: &[Expr]) -> Vec<Expr> {
     let mut inferred = Vec::new();
     for equality in equalities
         .iter()
@@ -81,7 +81,7 @@ fn fixed_column(condition: &Expr) -> Option<Slot> {
 
 /// Whether a condition cannot be true while these slots are NULL. Such a condition makes an outer
 /// join an inner one.
-pub(super) fn rejects_nulls(condition: &Expr, slots: &Slots) -> bool {
+pub(crate) fn rejects_nulls(condition: &Expr, slots: &Slots) -> bool {
     let is_null = |operand: &Expr| {
         let column = if operand.op == Op::Cast {
             &operand.operands[0]

@@ -5,7 +5,7 @@
 //! condition goes before a cross join.
 use super::{
     Expr, Plan, Program, Slot, Slots, Step, Usage,
-    conditions::{conjuncts, extract, extract_keys},
+    conditions::{conjuncts, extract, extract_keys, factored},
     inference::{carry_constants, rejects_nulls},
     pushdown::Frequency,
 };
@@ -45,7 +45,7 @@ impl Program {
 
         let right = plan.pop_input();
         let left = plan.pop_input();
-        let mut on = conjuncts(plan.exprs);
+        let mut on = factored(plan.exprs);
         let nullable = right.written_slots();
 
         // A full join keeps the unmatched rows of both sides, so no condition can move into either.
@@ -111,6 +111,7 @@ impl Program {
         let mut joined = None;
         flatten(plan, &mut inputs, &mut conditions);
 
+        let mut conditions = factored(conditions);
         let volatile = extract(&mut conditions, &Expr::is_volatile);
         conditions.append(&mut carry_constants(&conditions, &conditions));
 

@@ -54,7 +54,7 @@ pub(crate) enum Form {
     Subquery(SubqueryKind, Box<Query>),
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Quantifier {
     Any,
     All,
@@ -96,7 +96,7 @@ pub(crate) struct SortKey {
     pub direction: Direction,
 }
 
-#[derive(Clone, Copy, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Direction {
     pub is_descending: bool,
     pub nulls_first: bool,
@@ -114,14 +114,14 @@ pub(crate) struct Window {
     pub at: usize,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Frame {
     pub unit: FrameUnit,
     pub bounds: [FrameBound; 2],
     pub exclusion: Exclusion,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum FrameUnit {
     Rows,
     Range,
@@ -129,7 +129,7 @@ pub(crate) enum FrameUnit {
 }
 
 /// The start or the end of a frame. The order of the variants is that of their rows.
-#[derive(Clone, Copy, PartialEq, PartialOrd)]
+#[derive(Clone, Copy, PartialEq, PartialOrd, serde::Serialize, serde::Deserialize)]
 pub(crate) enum FrameBound {
     UnboundedPreceding,
     Preceding,
@@ -138,7 +138,7 @@ pub(crate) enum FrameBound {
     UnboundedFollowing,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Exclusion {
     NoOthers,
     CurrentRow,

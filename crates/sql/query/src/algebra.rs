@@ -1,0 +1,89 @@
+//! Queries as plain relational algebra, for engines that maintain a result incrementally.
+//!
+//! An ad-hoc plan runs a subquery again for each row, and its steps share one array of slots.
+//! [`translate`] turns the same bound query into a [`Graph`] without subqueries, in which each
+//! [`Operation`] is a function of its inputs' rows, and columns are positions in those rows.
+//!
+//! Invariants: an [`Expression`] always gives the same value for the same row, so that a retraction
+//! matches its insertion. What would break that is refused. The serialized form of an operation is
+//! stored with each view, so the names of its variants and fields must not change.
+//!
+//! Not here: state, partitions and epochs.
+mod clock;
+mod decorrelation;
+mod expression;
+mod grouping;
+mod joins;
+mod operation;
+mod planner;
+mod properties;
+mod pruning;
+mod ranking;
+mod scalar;
+mod steps;
+mod subqueries;
+
+pub use crate::{
+    data::{
+        encoding::{decode_row, encode_row},
+        ordered_key::{canonical_number, encode_key, invert_key},
+        row_bytes,
+    },
+    execute::RowEvaluator,
+    functions::{Moments, Series, Totals},
+};
+pub use expression::Expression;
+pub use operation::{
+    Aggregate, Aggregation, Join, JoinKey, JoinType, Method, Operation, SortKey, Threshold, Top,
+    Window,
+};
+pub use properties::{Node, has_one_form, map_columns};
+
+use crate::{Catalog, Column, Options, Result, Table, bind, syntax};
+use planner::Planner;
+
+/// A query as a list of nodes. Each reads only earlier ones, and the last has the result.
+#[derive(Debug)]
+pub struct Graph {
+    /// The nodes. Several can read the same input.
+    pub nodes: Vec<Node>,
+    /// What [`Operation::Scan`] refers to. Each table is listed and scanned once.
+    pub sources: Vec<Source>,
+    /// The columns of the result.
+    pub columns: Vec<Column>,
+}
+
+/// A table that a query reads.
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+pub struct Source {
+    /// The table, as the catalog returned it.
+    pub table: Table,
+    /// The indexes of the columns that are read, in ascending order.
+    pub columns: Vec<usize>,
+    /// Whether its rows are never updated or deleted.
+    pub is_append_only: bool,
+}
+
+/// Parses and binds a query, and translates it. Needs [`STACK_BYTES`](crate::STACK_BYTES).
+pub fn translate(
+    sql: &str,
+    catalog: &dyn Catalog,
+    options: &Options,
+    is_append_only: &dyn Fn(&Table) -> bool,
+) -> Result<Graph> {
+    let query = syntax::parse_query(sql)?;
+    let (program, description) = bind::bind(&query, &[], catalog, options)?;
+
+    let mut planner = Planner::new(&program, options, is_append_only);
+    let statement = program.statement();
+    let relation = planner.lower(&statement.plan, Vec::new(), None)?;
+    let outputs = relation.positions(&statement.outputs);
+
+    let (nodes, sources) =
+        pruning::prune(&planner.nodes[..=relation.node], &planner.sources, &outputs);
+    Ok(Graph {
+        nodes,
+        sources,
+        columns: description.columns,
+    })
+}

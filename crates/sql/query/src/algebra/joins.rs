@@ -1,0 +1,326 @@
+//! Translates joins, and orders the inner ones.
+//!
+//! There are no statistics. An input that is joined by a unique key goes first, because it cannot
+//! multiply the rows that later joins store. An input without an equality goes last.
+use super::{
+    Join, JoinKey, JoinType, Operation,
+    decorrelation::Dependent,
+    planner::{Planner, Relation},
+    scalar::{column, needs_operation, not},
+    steps::is_stateless,
+};
+use crate::{
+    Result,
+    plan::{
+        Comparison, Expr, Op, Plan, Slot, Slots, Step,
+        conditions::{extract, factored},
+        constants::remove_needless_cast,
+        inference::{carry_constants, rejects_nulls},
+    },
+    syntax::tree::JoinKind,
+};
+use std::mem::take;
+
+/// One of the relations of a tree of inner joins.
+enum Input<'p> {
+    Independent(Relation),
+    /// It reads these columns of other inputs, or of an outer query.
+    Lateral(&'p Plan, Vec<Slot>),
+}
+
+/// How well an input suits as the next one, from the best.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    ManyToOne,
+    OneToMany,
+    ManyToMany,
+    CrossProduct,
+    NotReady,
+}
+
+impl Planner<'_> {
+    pub(super) fn inner_join(
+        &mut self,
+        plan: &Plan,
+        conditions: Vec<Expr>,
+        domain: Option<&Relation>,
+    ) -> Result<Relation> {
+        let mut plans = Vec::new();
+        let mut on = Vec::new();
+        flatten(plan, &mut plans, &mut on);
+        on.extend(conditions);
+        let mut conditions = factored(on);
+        conditions.append(&mut carry_constants(&conditions, &conditions));
+
+        let mut inputs = Vec::new();
+        for plan in plans {
+            let outer = plan.outer_slots();
+            inputs.push(if outer.is_empty() {
+                let local = extract_local(&mut conditions, plan);
+                Input::Independent(self.lower(plan, local, None)?)
+            } else {
+                Input::Lateral(plan, outer)
+            });
+        }
+
+        let mut joined = match domain {
+            Some(domain) => domain.clone(),
+            None => match inputs.remove(0) {
+                Input::Independent(first) => first,
+                Input::Lateral(..) => unreachable!("the first input can read only a domain"),
+            },
+        };
+        while let Some(next) =
+            (0..inputs.len()).min_by_key(|index| self.fit(&joined, &inputs[*index], &conditions))
+        {
+            self.count(inputs.len())?;
+            self.join_input(&mut joined, inputs.remove(next), &mut conditions)?;
+        }
+        self.filter(&mut joined, conditions)?;
+        Ok(joined)
+    }
+
+    /// Adds an input to an inner join, and takes the conditions that can then be checked.
+    fn join_input(
+        &mut self,
+        joined: &mut Relation,
+        input: Input<'_>,
+        conditions: &mut Vec<Expr>,
+    ) -> Result<()> {
+        let right = match input {
+            Input::Independent(rows) => Some(rows.into()),
+            Input::Lateral(plan, _) if is_stateless(plan) => {
+                *joined = self.lower(plan, Vec::new(), Some(joined))?;
+                None
+            }
+            Input::Lateral(plan, _) => {
+                let local = extract_local(conditions, plan);
+                Some(self.decorrelate(joined, plan, local, &[])?)
+            }
+        };
+
+        let mut available = joined.slot_set();
+        available.extend(right.iter().flat_map(|right: &Dependent| &right.rows.slots));
+        let mut ready = extract(conditions, &|condition| condition.reads_only(&available));
+        if let Some(right) = right {
+            let own = joined.slot_set();
+            self.filter(
+                joined,
+                extract(&mut ready, &|condition| condition.reads_only(&own)),
+            )?;
+
+            let on = extract(&mut ready, &|condition| !needs_operation(condition));
+            self.join(JoinType::Inner, joined, right, on)?;
+        }
+        self.filter(joined, ready)
+    }
+
+    fn fit(&self, joined: &Relation, input: &Input<'_>, conditions: &[Expr]) -> Fit {
+        let right = match input {
+            Input::Independent(right) => right,
+            Input::Lateral(_, outer) if outer.iter().all(|slot| joined.slots.contains(slot)) => {
+                return Fit::ManyToMany;
+            }
+            Input::Lateral(..) => return Fit::NotReady,
+        };
+
+        let sides = [joined.slot_set(), right.slot_set()];
+        let pairs: Vec<_> = conditions
+            .iter()
+            .filter_map(|it| equality(it, &sides))
+            .collect();
+        let slots = |side: usize| Vec::from_iter(pairs.iter().filter_map(|pair| pair[side].slot()));
+        if pairs.is_empty() {
+            Fit::CrossProduct
+        } else if self.is_unique_in(right, &slots(1)) {
+            Fit::ManyToOne
+        } else if self.is_unique_in(joined, &slots(0)) {
+            Fit::OneToMany
+        } else {
+            Fit::ManyToMany
+        }
+    }
+
+    /// Translates a left join, or a right join as a left one with swapped inputs.
+    pub(super) fn left_join(
+        &mut self,
+        plan: &Plan,
+        mut conditions: Vec<Expr>,
+        domain: Option<&Relation>,
+    ) -> Result<Relation> {
+        let (left, right) = match plan.step {
+            Step::Join(JoinKind::Right) => (&plan.inputs[1], &plan.inputs[0]),
+            _ => (&plan.inputs[0], &plan.inputs[1]),
+        };
+
+        let nullable = right.written_slots();
+        if conditions
+            .iter()
+            .any(|condition| rejects_nulls(condition, &nullable))
+        {
+            let inner = Plan {
+                step: Step::Join(JoinKind::Inner),
+                ..plan.clone()
+            };
+            return self.inner_join(&inner, conditions, domain);
+        }
+
+        let passing = extract(&mut conditions, &|condition| {
+            !condition.reads_any_of(&nullable)
+        });
+        let mut joined = self.lower(left, passing, domain)?;
+        let (right, on) = self.right_side(&mut joined, right, &plan.exprs)?;
+        self.join(JoinType::Left, &mut joined, right, on)?;
+        self.filter(&mut joined, conditions)?;
+        Ok(joined)
+    }
+
+    pub(super) fn full_join(&mut self, plan: &Plan, domain: Option<&Relation>) -> Result<Relation> {
+        let mut left = self.lower(&plan.inputs[0], Vec::new(), domain)?;
+        let mut right = self.lower(&plan.inputs[1], Vec::new(), domain)?;
+        if domain.is_none() && !plan.exprs.iter().any(needs_operation) {
+            self.join(
+                JoinType::Full,
+                &mut left,
+                right.into(),
+                factored(plan.exprs.clone()),
+            )?;
+            return Ok(left);
+        }
+
+        // It is a left join, together with the right rows that have no match.
+        let (partners, on) = self.right_side(&mut left, &plan.inputs[1], &plan.exprs)?;
+        self.join(JoinType::Left, &mut left, partners, on)?;
+
+        let (partners, on) = self.right_side(&mut right, &plan.inputs[0], &plan.exprs)?;
+        let has_match = self.mark(&mut right, partners, on)?;
+        self.filter(&mut right, vec![not(has_match)])?;
+
+        let slots = left.slots.clone();
+        self.union(&[left, right], slots)
+    }
+
+    /// Translates the right side of a left or mark join. Also returns the conditions that remain.
+    pub(super) fn right_side(
+        &mut self,
+        left: &mut Relation,
+        plan: &Plan,
+        on: &[Expr],
+    ) -> Result<(Dependent, Vec<Expr>)> {
+        let mut on = factored(on.to_vec());
+        let local = extract_local(&mut on, plan);
+
+        let own = left.slot_set();
+        for condition in on.iter_mut().filter(|condition| condition.reads_only(&own)) {
+            self.hoist_condition(left, condition)?;
+        }
+
+        // A join cannot run a subquery for each pair of rows. But a correlated filter on the right
+        // side can, and means the same as `ON`.
+        let mut plan = plan.clone();
+        if on.iter().any(needs_operation) {
+            plan = plan.filtered(take(&mut on));
+        }
+        Ok((self.decorrelate(left, &plan, local, &[])?, on))
+    }
+
+    /// Appends a column that tells whether a row has a match, and returns it.
+    pub(super) fn mark(
+        &mut self,
+        left: &mut Relation,
+        right: Dependent,
+        on: Vec<Expr>,
+    ) -> Result<Expr> {
+        self.join(JoinType::Mark, left, right, on)?;
+        Ok(column(left.slots[left.slots.len() - 1]))
+    }
+
+    /// Adds a join whose conditions have no subqueries.
+    pub(super) fn join(
+        &mut self,
+        kind: JoinType,
+        left: &mut Relation,
+        right: Dependent,
+        on: Vec<Expr>,
+    ) -> Result<()> {
+        let Dependent {
+            rows: mut right,
+            outer: mut left_keys,
+            inner: mut right_keys,
+        } = right;
+        let domain_width = left_keys.len();
+
+        let sides = [left.slot_set(), right.slot_set()];
+        let mut conditions = Vec::new();
+        for condition in on {
+            match equality(&condition, &sides) {
+                Some([left_key, right_key]) => {
+                    left_keys.push(self.slot_for(left, left_key)?);
+                    right_keys.push(self.slot_for(&mut right, right_key)?);
+                }
+                None => conditions.push(condition),
+            }
+        }
+
+        // Only the first and the last right row of a key can change a mark.
+        if kind == JoinType::Mark && conditions.is_empty() {
+            right = self.distinct(&right, &right_keys)?;
+        }
+
+        let key = |index: usize| JoinKey {
+            columns: [
+                left.position(left_keys[index]),
+                right.position(right_keys[index]),
+            ],
+            matches_null: index < domain_width,
+        };
+        let join = Join {
+            kind,
+            keys: (0..left_keys.len()).map(key).collect(),
+            conditions: self.compile(conditions, &[&left.slots[..], &right.slots].concat())?,
+            widths: [left.slots.len(), right.slots.len()],
+        };
+
+        left.node = self.add(Operation::Join(join), vec![left.node, right.node])?;
+        if kind == JoinType::Mark {
+            left.slots.push(self.new_slot());
+        } else {
+            left.slots.append(&mut right.slots);
+            left.order.append(&mut right.order);
+        }
+        Ok(())
+    }
+}
+
+/// Collects the inputs and the conditions of nested inner joins.
+fn flatten<'p>(plan: &'p Plan, inputs: &mut Vec<&'p Plan>, conditions: &mut Vec<Expr>) {
+    if !matches!(plan.step, Step::Join(JoinKind::Inner)) {
+        return inputs.push(plan);
+    }
+    for input in &plan.inputs {
+        flatten(input, inputs, conditions);
+    }
+    conditions.extend_from_slice(&plan.exprs);
+}
+
+/// Removes and returns the conditions that read only the columns of a plan.
+fn extract_local(conditions: &mut Vec<Expr>, plan: &Plan) -> Vec<Expr> {
+    let own = plan.written_slots();
+    extract(conditions, &|condition| condition.reads_only(&own))
+}
+
+/// Returns the operands of an equality between two sides, in the order of the sides.
+fn equality(condition: &Expr, [left, right]: &[Slots; 2]) -> Option<[Expr; 2]> {
+    if condition.op != Op::Compare(Comparison::Equal) || needs_operation(condition) {
+        return None;
+    }
+
+    let belongs = |expr: &Expr, side: &Slots| expr.reads_columns() && expr.reads_only(side);
+    let (first, second) = (&condition.operands[0], &condition.operands[1]);
+    let mut pair = [[first, second], [second, first]]
+        .into_iter()
+        .find(|pair| belongs(pair[0], left) && belongs(pair[1], right))?
+        .map(Expr::clone);
+    pair.iter_mut().for_each(remove_needless_cast);
+    Some(pair)
+}

@@ -1,0 +1,270 @@
+//! The exact binary form of rows, in which materialized views store and exchange them.
+//!
+//! A row is the number of its values, and then each value behind a tag. So it can be read without
+//! its types, and no row is a prefix of another. Two rows have the same bytes only if no function
+//! can tell them apart: 1.0 and 1.00 differ. This is a stored format, so a tag keeps its meaning.
+use super::{Field, Interval, Json, Type, Value};
+use base::varint::{from_zigzag, split_varint, to_zigzag, write_varint};
+use schema::data::Decimal;
+use std::sync::Arc;
+
+const NULL: u8 = 0;
+const FALSE: u8 = 1;
+const TRUE: u8 = 2;
+const INT: u8 = 3;
+const FLOAT: u8 = 4;
+const NUMERIC: u8 = 5;
+const TEXT: u8 = 6;
+const BYTES: u8 = 7;
+const DATE: u8 = 8;
+const TIME: u8 = 9;
+const TIMESTAMP: u8 = 10;
+const INTERVAL: u8 = 11;
+const JSONB: u8 = 12;
+const ARRAY: u8 = 13;
+const RECORD: u8 = 14;
+const OBJECT: u8 = 15;
+
+/// Damaged bytes must not exhaust the stack. No query makes a value that is nested as deeply.
+const MAX_DEPTH: usize = 1000;
+
+/// Appends the exact form of a row.
+pub fn encode_row(row: &[Value], out: &mut Vec<u8>) {
+    write_varint(row.len() as u64, out);
+    for value in row {
+        write_value(value, out);
+    }
+}
+
+/// Reads what [`encode_row`] has written. Returns `None` for any other bytes.
+pub fn decode_row(bytes: &[u8]) -> Option<Vec<Value>> {
+    let mut reader = Reader::new(bytes);
+    reader.list(Reader::value).filter(|_| reader.is_at_end())
+}
+
+fn write_value(value: &Value, out: &mut Vec<u8>) {
+    match value {
+        Value::Null => out.push(NULL),
+        Value::Bool(truth) => out.push(if *truth { TRUE } else { FALSE }),
+        Value::Int(number) => write_tagged(INT, *number, out),
+        Value::Date(days) => write_tagged(DATE, (*days).into(), out),
+        Value::Time(micros) => write_tagged(TIME, *micros, out),
+        Value::Timestamp(micros) => write_tagged(TIMESTAMP, *micros, out),
+        Value::Float(number) => {
+            // Processors differ in the bits that they give NaN.
+            let number = if number.is_nan() { f64::NAN } else { *number };
+            out.push(FLOAT);
+            out.extend(number.to_be_bytes());
+        }
+        Value::Numeric(number) => {
+            out.push(NUMERIC);
+            write_decimal(number, out);
+        }
+        Value::Text(text) => {
+            out.push(TEXT);
+            write_bytes(text.as_utf8(), out);
+        }
+        Value::Bytes(bytes) => {
+            out.push(BYTES);
+            write_bytes(bytes, out);
+        }
+        Value::Interval(interval) => {
+            write_tagged(INTERVAL, interval.months.into(), out);
+            write_integer(interval.days.into(), out);
+            write_integer(interval.micros, out);
+        }
+        Value::Jsonb(json) => {
+            out.push(JSONB);
+            write_json(json, out);
+        }
+        Value::Array(items) => {
+            out.push(ARRAY);
+            encode_row(items, out);
+        }
+        Value::Record(fields) => {
+            out.push(RECORD);
+            write_varint(fields.len() as u64, out);
+            for field in fields.iter() {
+                write_bytes(field.name.as_bytes(), out);
+                write_integer(field.kind.oid().into(), out);
+                write_value(&field.value, out);
+            }
+        }
+        Value::Object(oid, name) => {
+            write_tagged(OBJECT, (*oid).into(), out);
+            write_bytes(name.as_bytes(), out);
+        }
+    }
+}
+
+fn write_json(json: &Json, out: &mut Vec<u8>) {
+    match json {
+        Json::Null => out.push(NULL),
+        Json::Bool(truth) => out.push(if *truth { TRUE } else { FALSE }),
+        Json::String(text) => {
+            out.push(TEXT);
+            write_bytes(text.as_bytes(), out);
+        }
+        Json::Number(number) => {
+            out.push(NUMERIC);
+            write_decimal(number, out);
+        }
+        Json::Array(items) => {
+            out.push(ARRAY);
+            write_varint(items.len() as u64, out);
+            items.iter().for_each(|item| write_json(item, out));
+        }
+        Json::Object { entries, is_struct } => {
+            out.push(if *is_struct { RECORD } else { OBJECT });
+            write_varint(entries.len() as u64, out);
+            for (key, member) in entries.iter() {
+                write_bytes(key.as_bytes(), out);
+                write_json(member, out);
+            }
+        }
+    }
+}
+
+/// Writes twice the scale and the digits. One is added if the digits need more than 64 bits.
+pub(crate) fn write_decimal(number: &Decimal, out: &mut Vec<u8>) {
+    let small = number
+        .unscaled_i128()
+        .and_then(|digits| i64::try_from(digits).ok());
+    write_integer(
+        2 * i64::from(number.scale()) + i64::from(small.is_none()),
+        out,
+    );
+    match small {
+        Some(digits) => write_integer(digits, out),
+        None => write_bytes(&number.to_signed_bytes(), out),
+    }
+}
+
+pub(crate) fn write_integer(number: i64, out: &mut Vec<u8>) {
+    write_varint(to_zigzag(number), out);
+}
+
+fn write_tagged(tag: u8, number: i64, out: &mut Vec<u8>) {
+    out.push(tag);
+    write_integer(number, out);
+}
+
+fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    write_varint(bytes.len() as u64, out);
+    out.extend_from_slice(bytes);
+}
+
+/// Reads values from the front of some bytes.
+pub(crate) struct Reader<'a> {
+    rest: &'a [u8],
+    depth: usize,
+}
+
+impl<'a> Reader<'a> {
+    pub(crate) fn new(rest: &'a [u8]) -> Self {
+        Self { rest, depth: 0 }
+    }
+
+    pub(crate) fn is_at_end(&self) -> bool {
+        self.rest.is_empty()
+    }
+
+    pub(crate) fn integer<T: TryFrom<i64>>(&mut self) -> Option<T> {
+        T::try_from(from_zigzag(split_varint(&mut self.rest)?)).ok()
+    }
+
+    pub(crate) fn decimal(&mut self) -> Option<Decimal> {
+        let header: i64 = self.integer()?;
+        let scale = i32::try_from(header >> 1).ok()?;
+        Some(if header & 1 == 0 {
+            Decimal::new(self.integer()?, scale)
+        } else {
+            Decimal::from_signed_bytes(self.bytes()?, scale)
+        })
+    }
+
+    fn value(&mut self) -> Option<Value> {
+        Some(match *self.rest.split_off_first()? {
+            NULL => Value::Null,
+            FALSE => Value::Bool(false),
+            TRUE => Value::Bool(true),
+            INT => Value::Int(self.integer()?),
+            FLOAT => Value::Float(f64::from_be_bytes(
+                self.rest.split_off(..8)?.try_into().ok()?,
+            )),
+            NUMERIC => Value::Numeric(Arc::new(self.decimal()?)),
+            TEXT => Value::text(self.text()?),
+            BYTES => Value::Bytes(self.bytes()?.into()),
+            DATE => Value::Date(self.integer()?),
+            TIME => Value::Time(self.integer()?),
+            TIMESTAMP => Value::Timestamp(self.integer()?),
+            INTERVAL => Value::Interval(Interval {
+                months: self.integer()?,
+                days: self.integer()?,
+                micros: self.integer()?,
+            }),
+            JSONB => Value::Jsonb(self.json()?),
+            ARRAY => Value::array(self.list(Self::value)?),
+            RECORD => Value::Record(self.list(Self::field)?.into()),
+            OBJECT => Value::object(self.integer()?, self.text()?),
+            _ => return None,
+        })
+    }
+
+    fn field(&mut self) -> Option<Field> {
+        Some(Field {
+            name: self.text()?.into(),
+            kind: Type::from_oid(self.integer()?)?,
+            value: self.value()?,
+        })
+    }
+
+    fn json(&mut self) -> Option<Json> {
+        Some(match *self.rest.split_off_first()? {
+            NULL => Json::Null,
+            FALSE => Json::Bool(false),
+            TRUE => Json::Bool(true),
+            TEXT => Json::String(self.text()?.into()),
+            NUMERIC => Json::Number(Arc::new(self.decimal()?)),
+            ARRAY => Json::Array(self.list(Self::json)?.into()),
+            tag @ (RECORD | OBJECT) => Json::Object {
+                entries: self.list(Self::json_entry)?.into(),
+                is_struct: tag == RECORD,
+            },
+            _ => return None,
+        })
+    }
+
+    fn json_entry(&mut self) -> Option<(Arc<str>, Json)> {
+        Some((self.text()?.into(), self.json()?))
+    }
+
+    fn list<T>(&mut self, read: fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+        const MAX_RESERVED_ITEMS: usize = 256;
+        if self.depth == MAX_DEPTH {
+            return None;
+        }
+
+        let count = self.length()?;
+        let mut items = Vec::with_capacity(count.min(MAX_RESERVED_ITEMS));
+        self.depth += 1;
+        for _ in 0..count {
+            items.push(read(self)?);
+        }
+        self.depth -= 1;
+        Some(items)
+    }
+
+    fn text(&mut self) -> Option<&'a str> {
+        std::str::from_utf8(self.bytes()?).ok()
+    }
+
+    fn bytes(&mut self) -> Option<&'a [u8]> {
+        let length = self.length()?;
+        self.rest.split_off(..length)
+    }
+
+    fn length(&mut self) -> Option<usize> {
+        usize::try_from(split_varint(&mut self.rest)?).ok()
+    }
+}

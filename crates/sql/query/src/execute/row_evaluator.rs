@@ -1,0 +1,171 @@
+//! Evaluates the expressions of materialized views, with the code that runs ad-hoc queries.
+use super::Execution;
+use crate::{
+    Environment, Options, Result, Scan, ScanRequest, Type, Value,
+    algebra::Expression,
+    error::fail,
+    functions::{Moments, Series, State, Totals},
+    plan::Expr,
+};
+use std::{fmt, mem::swap, sync::Arc};
+
+/// Computes [`Expression`]s for rows that the caller provides.
+///
+/// A row is passed as a mutable vector only so that it need not be copied. It is left unchanged.
+pub struct RowEvaluator(Execution);
+
+impl RowEvaluator {
+    /// Returns an evaluator with the time zone and the memory limit of `options`.
+    pub fn new(options: &Options) -> Self {
+        Self(Execution::new(
+            Arc::default(),
+            Arc::new(NoEnvironment),
+            options,
+        ))
+    }
+
+    /// Returns the value of each expression.
+    pub fn values(
+        &mut self,
+        expressions: &[Expression],
+        row: &mut Vec<Value>,
+    ) -> Result<Vec<Value>> {
+        self.with_row(row, |run| {
+            let mut values = Vec::with_capacity(expressions.len());
+            for Expression(expr) in expressions {
+                values.push(run.evaluate(expr)?);
+            }
+            Ok(values)
+        })
+    }
+
+    /// Returns whether all conditions are true. NULL counts as false.
+    pub fn satisfies(&mut self, conditions: &[Expression], row: &mut Vec<Value>) -> Result<bool> {
+        self.with_row(row, |run| {
+            for Expression(condition) in conditions {
+                if !run.satisfies(std::slice::from_ref(condition))? {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        })
+    }
+
+    /// Returns the value of an expression without columns, in which `now()` is `time_micros`.
+    pub fn value_at(&mut self, expression: &Expression, time_micros: i64) -> Result<Value> {
+        self.0.session.set_time(time_micros);
+        self.constant(&expression.0)
+    }
+
+    /// Starts a function that returns rows.
+    pub fn series(
+        &mut self,
+        Expression(call): &Expression,
+        row: &mut Vec<Value>,
+    ) -> Result<Series> {
+        let arguments = self.with_row(row, |run| run.evaluate_all(&call.operands))?;
+        call.function().run_for_rows(&self.0.call(call, &arguments))
+    }
+
+    /// Computes an aggregate from its totals.
+    pub fn finish(
+        &self,
+        function: &Expression,
+        moments: Moments,
+        totals: &Totals,
+    ) -> Result<Value> {
+        totals.result(moments, &self.0.call(&function.0, &[]))
+    }
+
+    /// Computes an aggregate from the arguments of all its rows, each with its number of copies.
+    pub fn aggregate(&self, function: &Expression, rows: &[(Vec<Value>, i64)]) -> Result<Value> {
+        let mut state = State::default();
+        let mut memory = self.0.reservation();
+        for (arguments, count) in rows {
+            for _ in 0..*count {
+                memory.grow(state.add(&self.0.call(&function.0, arguments))?)?;
+            }
+        }
+        state.result(&self.0.call(&function.0, &[]))
+    }
+
+    /// Computes window functions over the sorted rows of one partition. Returns their values, or
+    /// the error, for each row.
+    pub fn window(
+        &mut self,
+        functions: &[Expression],
+        rows: &[&[Value]],
+    ) -> Result<Vec<Result<Vec<Value>>>> {
+        let functions: Vec<_> = functions
+            .iter()
+            .map(|function| function.0.clone())
+            .collect();
+        self.0.window_over(&functions, rows)
+    }
+
+    /// Fails if this many bytes exceed the memory limit.
+    pub fn check_memory(&self, bytes: usize) -> Result<()> {
+        self.0.session.memory.check(bytes)
+    }
+
+    pub(crate) fn constant(&mut self, expr: &Expr) -> Result<Value> {
+        self.0.evaluate(expr)
+    }
+
+    fn with_row<T>(
+        &mut self,
+        row: &mut Vec<Value>,
+        compute: impl FnOnce(&mut Execution) -> T,
+    ) -> T {
+        swap(&mut self.0.slots, row);
+        let result = compute(&mut self.0);
+        swap(&mut self.0.slots, row);
+
+        // An ad-hoc query ends at its first error, and so never releases the operands of that row.
+        self.0.operand_bytes = 0;
+        result
+    }
+}
+
+impl fmt::Debug for RowEvaluator {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("RowEvaluator")
+            .finish_non_exhaustive()
+    }
+}
+
+/// The planner refuses every expression that needs an environment.
+struct NoEnvironment;
+
+impl Environment for NoEnvironment {
+    fn scan(&self, request: &ScanRequest) -> Result<Box<dyn Scan>> {
+        fail!(
+            FEATURE_NOT_SUPPORTED,
+            "this expression cannot read {}",
+            request.table.name
+        )
+    }
+
+    fn call(&self, name: &str, _: &[Value]) -> Result<Value> {
+        fail!(
+            FEATURE_NOT_SUPPORTED,
+            "a materialized view cannot call {name}"
+        )
+    }
+
+    fn resolve_object(&self, kind: Type, _: &Value) -> Result<Value> {
+        fail!(
+            FEATURE_NOT_SUPPORTED,
+            "a materialized view cannot use the type {kind}"
+        )
+    }
+
+    fn check_interrupt(&self) -> Result<()> {
+        Ok(())
+    }
+
+    fn reserve_memory(&self, _: usize) -> Result<()> {
+        Ok(())
+    }
+}
