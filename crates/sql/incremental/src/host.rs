@@ -1,0 +1,93 @@
+//! What a task needs from its caller, and what it gives back.
+use query::Value;
+
+pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
+/// A key and its value.
+pub(crate) type Entry = (Vec<u8>, Vec<u8>);
+
+/// The ordered store of one task. Reads see earlier writes.
+///
+/// No value is empty, and no key begins with `0xff`.
+pub trait State {
+    /// Returns the value of a key.
+    fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>>;
+
+    /// Sets the value of a key.
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<()>;
+
+    /// Removes a key.
+    fn delete(&mut self, key: &[u8]) -> Result<()>;
+
+    /// Returns the first `limit` entries with `from <= key < to`, in ascending order.
+    fn scan(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>>;
+}
+
+/// Receives the output of a task.
+pub trait Sink {
+    /// Takes one output.
+    fn emit(&mut self, output: Output) -> Result<()>;
+
+    /// Returns whether the task should store its unfinished work and return, as before a commit.
+    fn should_pause(&mut self) -> bool;
+}
+
+/// What a task produces.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Output {
+    /// A change for [`Task::push`](crate::Task::push) of a later stage, in the same epoch. The
+    /// changes from one task to another must stay in order.
+    Send {
+        /// The index of the stage.
+        stage: usize,
+        /// The partition of its task.
+        partition: u32,
+        /// The row, and which operator it is for.
+        row: Vec<u8>,
+        /// How many copies are inserted, or retracted if it is negative.
+        weight: i64,
+    },
+    /// A change of the result. A key always comes from the same task, at most once in an epoch.
+    Row {
+        /// The values of [`ViewPlan::key_columns`](crate::ViewPlan::key_columns).
+        key: Vec<Value>,
+        /// The row that the key had before.
+        old: Option<Vec<Value>>,
+        /// The row that it has now.
+        new: Option<Vec<Value>>,
+    },
+    /// The number of rows with some error has changed. Each task of the last stage counts its own.
+    Failure {
+        /// The SQLSTATE.
+        code: String,
+        /// What failed.
+        message: String,
+        /// The new number of rows, which is 0 if the error is gone.
+        count: i64,
+    },
+}
+
+/// Whether some work is complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// It is complete.
+    Done,
+    /// The next call continues it.
+    Paused,
+}
+
+/// Why a task cannot go on. The error of a single row is an [`Output::Failure`] instead.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The caller's [`State`] or [`Sink`] has failed.
+    #[error(transparent)]
+    Host(Box<dyn std::error::Error + Send + Sync>),
+    /// Stored or received bytes are not what a task has written.
+    #[error("the state of the view is damaged: {0}")]
+    Corrupt(&'static str),
+    /// The plan is damaged, or a newer release has written it.
+    #[error("cannot read the plan of the view: {0}")]
+    UnreadablePlan(String),
+    /// A value, a group or a window partition is too large.
+    #[error(transparent)]
+    Limit(query::Error),
+}

@@ -1,0 +1,36 @@
+//! Pure: keeps the result of a query in PostgreSQL's dialect up to date as its inputs change.
+//!
+//! [`compile`] turns a query into a [`ViewPlan`], whose operators are split into [`Stage`]s. A
+//! [`Task`] runs one partition of one stage. A change is a row with a signed weight: an update
+//! retracts the old row with -1, and inserts the new one with +1. An error, such as a division by
+//! zero, is a weighted row too, so correcting the row that caused it heals the view.
+//!
+//! Changes come in epochs. Within an epoch, operators may see and produce rows that belong to no
+//! state of the inputs. Those cancel out before the result is published at the end of the epoch.
+//!
+//! Invariants: no writer retracts a row before it has inserted it. All state is in a [`State`]
+//! whenever [`Task::run`] returns. Memory does not grow with the inputs, except that one window
+//! partition, or one group of an aggregate such as `string_agg`, must fit into the task's limit.
+//!
+//! Not here: topics, transactions, clocks, and when an epoch starts.
+//! Source: Budiu and others, "DBSP: Automatic Incremental View Maintenance for Rich Query
+//! Languages" (2023).
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
+mod change;
+mod host;
+mod operators;
+mod pending;
+mod plan;
+mod table;
+mod task;
+
+pub use change::decode_row;
+pub use host::{Error, Output, Progress, Sink, State};
+pub use plan::{PlanOptions, Stage, ViewPlan, compile};
+pub use query::algebra::{Source, encode_key, encode_row};
+pub use task::Task;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,172 @@
+//! The operators. Each turns the changes of its inputs into those of its output.
+//!
+//! One change can cause any number of others. So an operator pauses when its [`Context`] is full,
+//! and continues after the operators behind it have consumed that output.
+mod aggregate;
+mod exchange;
+mod failures;
+mod group;
+mod join;
+mod publish;
+mod stateless;
+mod threshold;
+mod top;
+mod window;
+
+pub(crate) use exchange::{FAILURES, split_address};
+
+use crate::{
+    ViewPlan,
+    change::{BUFFER_BYTES, Change, ENTRY_BYTES, Row},
+    host::{Error, Progress, Result, Sink, State},
+    plan::StepKind,
+};
+use exchange::{Exchange, PartialAggregate};
+use query::{
+    SqlState, Value,
+    algebra::{Operation, RowEvaluator, row_bytes},
+};
+
+pub(crate) trait Operator: Send {
+    /// Applies a change. After a pause it gets the same change again, with the cursor that it left.
+    fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress>;
+
+    /// Completes its output, after the last change of an epoch.
+    fn end_epoch(&mut self, _time_micros: i64, _: &mut Context<'_>) -> Result<Progress> {
+        Ok(Progress::Done)
+    }
+
+    /// Moves what it has only in memory into the state or the sink.
+    fn save(&mut self, _: &mut Context<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// Returns the time at which its output changes without any input.
+    fn next_due(&self) -> Option<i64> {
+        None
+    }
+}
+
+/// What an operator works with during one turn.
+pub(crate) struct Context<'a> {
+    state: &'a mut dyn State,
+    sink: &'a mut dyn Sink,
+    evaluator: &'a mut RowEvaluator,
+    pub output: Vec<Change>,
+    /// Rows of an error's code and message.
+    pub failures: Vec<Change>,
+    /// The size of the output, and a share for each row that was read.
+    pub work_bytes: usize,
+}
+
+impl<'a> Context<'a> {
+    pub(crate) fn new(
+        state: &'a mut dyn State,
+        sink: &'a mut dyn Sink,
+        evaluator: &'a mut RowEvaluator,
+    ) -> Self {
+        Self {
+            state,
+            sink,
+            evaluator,
+            output: Vec::new(),
+            failures: Vec::new(),
+            work_bytes: 0,
+        }
+    }
+
+    /// Counts one unit of work, and returns whether the turn is over.
+    pub(crate) fn is_full(&mut self) -> bool {
+        self.work_bytes += ENTRY_BYTES;
+        self.work_bytes > BUFFER_BYTES
+    }
+
+    fn emit(&mut self, row: Row, weight: i64) {
+        if weight != 0 {
+            self.work_bytes += row_bytes(&row);
+            self.output.push(Change::new(row, weight));
+        }
+    }
+
+    /// Returns the result of a computation for a row, or records its error with the row's weight.
+    fn check<T>(&mut self, result: query::Result<T>, weight: i64) -> Result<Option<T>> {
+        match result {
+            Ok(value) => Ok(Some(value)),
+            Err(error) => {
+                self.fail(failure_row(error)?, weight);
+                Ok(None)
+            }
+        }
+    }
+
+    fn fail(&mut self, failure: Row, weight: i64) {
+        self.work_bytes += row_bytes(&failure);
+        self.failures.push(Change::new(failure, weight));
+    }
+}
+
+/// Turns an error into a row. Lack of memory stops the task instead, because the limit can differ
+/// when the row is retracted.
+fn failure_row(error: query::Error) -> Result<Row> {
+    if error.code() == SqlState::OUT_OF_MEMORY {
+        return Err(Error::Limit(error));
+    }
+    Ok(vec![
+        Value::text(error.code().0),
+        Value::text(error.message()),
+    ])
+}
+
+/// Returns the operator for the step with this number.
+pub(crate) fn open(
+    plan: &ViewPlan,
+    number: usize,
+    partition: u32,
+    state: &mut dyn State,
+) -> Result<Box<dyn Operator>> {
+    let steps = &plan.0.layout.steps;
+    let step = &steps[number];
+    let operation = match &step.kind {
+        StepKind::Compute(operation) => operation.clone(),
+        StepKind::Exchange(route) => {
+            return Ok(Box::new(Exchange::new(plan, number, route.clone())?));
+        }
+        StepKind::PartialAggregate(key) => {
+            return Ok(Box::new(PartialAggregate::new(plan, number, key)?));
+        }
+        StepKind::Publish => return Ok(Box::new(publish::Publish::open(plan, number, state)?)),
+    };
+
+    Ok(match operation {
+        Operation::Scan(_) | Operation::Union => Box::new(stateless::Filter(Vec::new())),
+        Operation::OneRow => Box::new(stateless::OneRow::open(number, partition, state)?),
+        Operation::Map(expressions) => Box::new(stateless::Map(expressions)),
+        Operation::Filter(conditions) => Box::new(stateless::Filter(conditions)),
+        Operation::Expand(calls) => Box::new(stateless::Expand::new(calls)),
+        Operation::Repeat(column) => Box::new(stateless::Repeat(column)),
+        Operation::Join(join) => Box::new(join::JoinOperator::new(number, join)),
+        Operation::Aggregate(aggregation) => Box::new(aggregate::AggregateOperator::open(
+            steps,
+            number,
+            aggregation,
+            state,
+        )?),
+        Operation::Top(top) => Box::new(top::TopOperator::new(number, top, step.is_append_only)),
+        Operation::Window(window) => Box::new(window::WindowOperator::open(number, window, state)?),
+        Operation::Threshold(threshold) => Box::new(threshold::ThresholdOperator::open(
+            number, threshold, state,
+        )?),
+    })
+}
+
+/// Returns the operator that takes the errors of a task. They travel on to the last stage.
+pub(crate) fn open_failures(
+    plan: &ViewPlan,
+    stage: usize,
+    state: &mut dyn State,
+) -> Result<Box<dyn Operator>> {
+    Ok(match plan.stages()[stage].downstream.last() {
+        Some(next) => Box::new(Exchange::for_failures(*next)),
+        None => Box::new(failures::Failures::open(state)?),
+    })
+}

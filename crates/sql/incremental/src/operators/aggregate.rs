@@ -1,0 +1,257 @@
+//! Aggregation. A group that has changed is emitted once, at the end of the epoch.
+//!
+//! Sums are part of the group's entry. `min`, `max`, `DISTINCT` and aggregates that need all rows
+//! have an ordered, counted entry for each value, so that a change touches only its own.
+use super::{
+    Context, Operator, failure_row,
+    group::{Group, Outcome, arguments},
+};
+use crate::{
+    change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, Row, decode_row, multiply},
+    host::{Error, Progress, Result, State},
+    pending::Pending,
+    plan::{Step, StepKind},
+    table::{Scan, Table, count_of, row_of, with_order, with_row},
+};
+use query::{
+    Value,
+    algebra::{Aggregate, Aggregation, Method, encode_key, row_bytes},
+};
+
+pub(super) struct AggregateOperator {
+    key_columns: Vec<usize>,
+    aggregates: Vec<Aggregate>,
+    is_append_only: bool,
+    /// For each port, whether it gets partial aggregates instead of rows.
+    is_partial: Vec<bool>,
+    groups: Table,
+    values: Table,
+    /// The groups that have changed in this epoch.
+    changed: Pending,
+    /// Changed groups whose entries are not written yet.
+    cache: ByteMap<Group>,
+    cache_bytes: usize,
+}
+
+impl AggregateOperator {
+    pub(super) fn open(
+        steps: &[Step],
+        number: usize,
+        aggregation: Aggregation,
+        state: &mut dyn State,
+    ) -> Result<Self> {
+        let [groups, values, changed] = Table::of(number);
+        let is_partial =
+            |input: &usize| matches!(steps[*input].kind, StepKind::PartialAggregate(_));
+        Ok(Self {
+            key_columns: (0..aggregation.key_count).collect(),
+            aggregates: aggregation.aggregates,
+            is_append_only: steps[number].is_append_only,
+            is_partial: steps[number].inputs.iter().map(is_partial).collect(),
+            groups,
+            values,
+            changed: Pending::open(changed, state)?,
+            cache: ByteMap::default(),
+            cache_bytes: 0,
+        })
+    }
+
+    fn load(&mut self, key: &[u8], state: &mut dyn State) -> Result<Group> {
+        let count = self.aggregates.len();
+        let stored = state.get(key)?;
+        self.cache_bytes +=
+            2 * key.len() + (1 + count) * ENTRY_BYTES + stored.as_ref().map_or(0, Vec::len);
+        stored.map_or_else(
+            || Ok(Group::new(count)),
+            |bytes| Group::decode(&bytes, count),
+        )
+    }
+
+    fn write_cache(&mut self, state: &mut dyn State) -> Result<()> {
+        self.cache_bytes = 0;
+        std::mem::take(&mut self.cache)
+            .into_iter()
+            .try_for_each(|(key, group)| state.put(&key, &group.encode()))
+    }
+
+    /// Returns the prefix of the values of one aggregate in one group.
+    fn values_of(&self, group_key: &[u8], index: usize) -> Vec<u8> {
+        let mut key = self.values.adopt(group_key);
+        key.extend((index as u16).to_be_bytes());
+        key
+    }
+
+    fn add_row(
+        &self,
+        key: &[u8],
+        group: &mut Group,
+        change: &Change,
+        state: &mut dyn State,
+    ) -> Result<()> {
+        let Change { row, weight, .. } = change;
+        for (index, aggregate) in self.aggregates.iter().enumerate() {
+            let Some(arguments) = arguments(aggregate, row) else {
+                continue;
+            };
+            let prefix = || self.values_of(key, index);
+            let entry = || with_row(with_order(prefix(), &aggregate.order, row), &arguments);
+
+            match aggregate.method {
+                Method::Totals(_, moments) if aggregate.is_distinct => {
+                    let mut value = prefix();
+                    encode_key(&arguments, &mut value);
+                    let copies = state.add(&value, *weight)?;
+                    let presence = copies.signum() - (copies - weight).signum();
+                    group.totals[index].add(moments, &arguments, presence);
+                }
+                Method::Totals(_, moments) => group.totals[index].add(moments, &arguments, *weight),
+                Method::First if arguments[0].is_null() => {}
+                // Without retractions, a value that is not the first can never become it.
+                Method::First if self.is_append_only => {
+                    let (prefix, entry) = (prefix(), entry());
+                    if state.get(&prefix)?.is_none_or(|first| entry < first) {
+                        state.put(&prefix, &entry)?;
+                    }
+                }
+                Method::First | Method::AllRows(_) => _ = state.add(&entry(), *weight)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn outcome(&self, key: &[u8], group: &Group, context: &mut Context<'_>) -> Result<Outcome> {
+        let Some(mut row) = group.key()?.map(decode_row).transpose()? else {
+            return Ok(Outcome::Nothing);
+        };
+
+        for (index, aggregate) in self.aggregates.iter().enumerate() {
+            let result = match &aggregate.method {
+                Method::Totals(function, moments) => {
+                    context
+                        .evaluator
+                        .finish(function, *moments, &group.totals[index])
+                }
+                Method::First => Ok(self.first_value(&self.values_of(key, index), context.state)?),
+                Method::AllRows(function) => {
+                    let rows = all_rows(aggregate, &self.values_of(key, index), context)?;
+                    context.evaluator.aggregate(function, &rows)
+                }
+            };
+            match result {
+                Ok(value) => row.push(value),
+                Err(error) => return failure_row(error).map(Outcome::Failure),
+            }
+        }
+        Ok(Outcome::Row(row))
+    }
+
+    fn first_value(&self, prefix: &[u8], state: &mut dyn State) -> Result<Value> {
+        let entry = if self.is_append_only {
+            state.get(prefix)?
+        } else {
+            state.first(prefix)?.map(|(key, _)| key)
+        };
+        entry.map_or(Ok(Value::Null), |entry| Ok(row_of(&entry)?.pop().into()))
+    }
+}
+
+impl Operator for AggregateOperator {
+    fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
+        let key = self.groups.group(&change.row, &self.key_columns);
+        let mut group = match self.cache.remove(&key) {
+            Some(group) => group,
+            None => {
+                self.changed
+                    .add(self.changed.table().adopt(&key), 1, context.state)?;
+                self.load(&key, context.state)?
+            }
+        };
+
+        match change.row.split_at(self.key_columns.len()) {
+            (values, [count, totals @ ..]) if self.is_partial[change.port] => {
+                group.count_rows(values, multiply(count.as_int(), change.weight)?);
+                group.merge(totals, change.weight)?;
+            }
+            (values, _) => {
+                group.count_rows(values, change.weight);
+                self.add_row(&key, &mut group, change, context.state)?;
+            }
+        }
+
+        self.cache.insert(key, group);
+        if self.cache_bytes > BUFFER_BYTES {
+            self.write_cache(context.state)?;
+        }
+        Ok(Progress::Done)
+    }
+
+    fn end_epoch(&mut self, _: i64, context: &mut Context<'_>) -> Result<Progress> {
+        while let Some((key, _)) = self.changed.pop(context.state)? {
+            let key = self.groups.adopt(&key);
+            let mut group = match self.cache.remove(&key) {
+                Some(group) => group,
+                None => self.load(&key, context.state)?,
+            };
+
+            let outcome = self.outcome(&key, &group, context)?;
+            if !outcome.is_identical(&group.outcome) {
+                emit(
+                    std::mem::replace(&mut group.outcome, outcome.clone()),
+                    -1,
+                    context,
+                );
+                emit(outcome, 1, context);
+            }
+            match group.outcome {
+                Outcome::Nothing => context.state.delete(&key)?,
+                _ => context.state.put(&key, &group.encode())?,
+            }
+
+            if context.is_full() {
+                return Ok(Progress::Paused);
+            }
+        }
+        Ok(Progress::Done)
+    }
+
+    fn save(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.write_cache(context.state)?;
+        self.changed.save(context.state)
+    }
+}
+
+fn emit(outcome: Outcome, weight: i64, context: &mut Context<'_>) {
+    match outcome {
+        Outcome::Nothing => {}
+        Outcome::Row(row) => context.emit(row, weight),
+        Outcome::Failure(failure) => context.fail(failure, weight),
+    }
+}
+
+/// Reads the arguments of all rows of a group in order, each with its number of copies.
+fn all_rows(
+    aggregate: &Aggregate,
+    prefix: &[u8],
+    context: &mut Context<'_>,
+) -> Result<Vec<(Row, i64)>> {
+    let mut rows = Vec::<(Row, i64)>::new();
+    let mut bytes = 0;
+    let mut scan = Scan::prefix(prefix);
+    while let Some((key, value)) = scan.next(context.state)? {
+        let row = row_of(&key)?;
+        bytes += row_bytes(&row) + ENTRY_BYTES;
+        context
+            .evaluator
+            .check_memory(bytes)
+            .map_err(Error::Limit)?;
+
+        // With `DISTINCT`, the order is that of the arguments, so equal ones are neighbours.
+        if !aggregate.is_distinct {
+            rows.push((row, count_of(&value)?));
+        } else if rows.last().is_none_or(|(last, _)| *last != row) {
+            rows.push((row, 1));
+        }
+    }
+    context.work_bytes += bytes;
+    Ok(rows)
+}

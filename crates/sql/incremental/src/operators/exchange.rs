@@ -1,0 +1,191 @@
+//! Sends rows to a later stage. Identical rows are summed first, and often cancel out.
+//!
+//! A message is the number of the exchange's step, as a varint, and then the row.
+use super::{Context, Operator, group::arguments};
+use crate::{
+    ViewPlan,
+    change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, decode_row, encoded},
+    host::{Error, Output, Progress, Result},
+    plan::{Route, Step, StepKind, partition_for},
+};
+use base::varint::{split_varint, write_varint};
+use query::{
+    Value,
+    algebra::{Aggregation, Method, Operation, Totals, encode_row},
+};
+use std::{mem::take, ops::Range};
+
+/// The number that messages with errors have. The first step has no input, and so is no exchange.
+pub(crate) const FAILURES: usize = 0;
+
+/// Reads the number of the exchange from the front of a message.
+pub(crate) fn split_address(message: &mut &[u8]) -> Option<usize> {
+    usize::try_from(split_varint(message)?).ok()
+}
+
+pub(super) struct Exchange {
+    number: usize,
+    route: Route,
+    stage: usize,
+    partitions: u32,
+    buffer: ByteMap<Buffered>,
+    buffer_bytes: usize,
+}
+
+struct Buffered {
+    /// Keeps the order of arrival. Rows then reach the store in about the order of their keys.
+    position: usize,
+    partitions: Range<u32>,
+    weight: i64,
+}
+
+impl Exchange {
+    pub(super) fn new(plan: &ViewPlan, number: usize, route: Route) -> Result<Self> {
+        Ok(Self {
+            number,
+            route,
+            partitions: plan.partitions(),
+            ..Self::for_failures(reader(plan, number)?.stage)
+        })
+    }
+
+    pub(super) fn for_failures(stage: usize) -> Self {
+        Self {
+            number: FAILURES,
+            route: Route::Hash(Vec::new()),
+            stage,
+            partitions: 1,
+            buffer: ByteMap::default(),
+            buffer_bytes: 0,
+        }
+    }
+}
+
+impl Operator for Exchange {
+    fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
+        let mut message = Vec::with_capacity(ENTRY_BYTES);
+        write_varint(self.number as u64, &mut message);
+        encode_row(&change.row, &mut message);
+
+        let position = self.buffer.len();
+        let buffered = self.buffer.entry(message).or_insert_with_key(|message| {
+            let partitions = match &self.route {
+                Route::Broadcast => 0..self.partitions,
+                Route::Hash(columns) => {
+                    let partition = partition_for(&change.row, columns, self.partitions);
+                    partition..partition + 1
+                }
+            };
+            self.buffer_bytes += partitions.len() * (message.len() + ENTRY_BYTES);
+            Buffered {
+                position,
+                partitions,
+                weight: 0,
+            }
+        });
+        buffered.weight += change.weight;
+
+        if self.buffer_bytes > BUFFER_BYTES {
+            context.work_bytes += self.buffer_bytes;
+            self.save(context)?;
+        }
+        Ok(Progress::Done)
+    }
+
+    fn save(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.buffer_bytes = 0;
+        let mut messages = Vec::from_iter(take(&mut self.buffer));
+        messages.retain(|(_, buffered)| buffered.weight != 0);
+        messages.sort_unstable_by_key(|(_, buffered)| buffered.position);
+
+        for (
+            message,
+            Buffered {
+                partitions, weight, ..
+            },
+        ) in messages
+        {
+            for (row, partition) in std::iter::repeat_n(message, partitions.len()).zip(partitions) {
+                context.sink.emit(Output::Send {
+                    stage: self.stage,
+                    partition,
+                    row,
+                    weight,
+                })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Sends one row for each group: its key, its number of rows, and the totals of each aggregate.
+pub(super) struct PartialAggregate {
+    aggregation: Aggregation,
+    exchange: Exchange,
+    groups: ByteMap<(i64, Vec<Totals>)>,
+    group_bytes: usize,
+}
+
+impl PartialAggregate {
+    pub(super) fn new(plan: &ViewPlan, number: usize, key: &[usize]) -> Result<Self> {
+        let StepKind::Compute(Operation::Aggregate(aggregation)) = &reader(plan, number)?.kind
+        else {
+            return Err(Error::UnreadablePlan(format!(
+                "no aggregation reads step {number}"
+            )));
+        };
+        Ok(Self {
+            aggregation: aggregation.clone(),
+            exchange: Exchange::new(plan, number, Route::Hash(key.to_vec()))?,
+            groups: ByteMap::default(),
+            group_bytes: 0,
+        })
+    }
+}
+
+impl Operator for PartialAggregate {
+    fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
+        let Aggregation {
+            key_count,
+            aggregates,
+        } = &self.aggregation;
+        let key = encoded(&change.row[..*key_count]);
+        let (count, totals) = self.groups.entry(key).or_insert_with_key(|key| {
+            self.group_bytes += key.len() + (1 + aggregates.len()) * ENTRY_BYTES;
+            (0, vec![Totals::default(); aggregates.len()])
+        });
+
+        *count += change.weight;
+        for (aggregate, totals) in aggregates.iter().zip(totals) {
+            if let Method::Totals(_, moments) = aggregate.method
+                && let Some(arguments) = arguments(aggregate, &change.row)
+            {
+                totals.add(moments, &arguments, change.weight);
+            }
+        }
+
+        if self.group_bytes > BUFFER_BYTES {
+            self.save(context)?;
+        }
+        Ok(Progress::Done)
+    }
+
+    fn save(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.group_bytes = 0;
+        for (key, (count, totals)) in take(&mut self.groups) {
+            let mut row = decode_row(&key)?;
+            row.push(Value::Int(count));
+            row.extend(totals.iter().map(Totals::to_value));
+            self.exchange.apply(&mut Change::new(row, 1), context)?;
+        }
+        self.exchange.save(context)
+    }
+}
+
+/// Returns the step that reads an exchange.
+fn reader(plan: &ViewPlan, number: usize) -> Result<&Step> {
+    let found = plan.0.layout.steps[number..]
+        .iter()
+        .find(|step| step.inputs.contains(&number));
+    found.ok_or_else(|| Error::UnreadablePlan(format!("nothing reads step {number}")))
+}

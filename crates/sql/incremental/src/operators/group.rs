@@ -1,0 +1,119 @@
+//! The entry that an aggregation stores for each group.
+use crate::{
+    change::{Row, bytes_of, decode_fields, encoded},
+    host::{Error, Result},
+};
+use query::{
+    Value,
+    algebra::{Aggregate, Totals},
+};
+use std::borrow::Cow;
+
+const DAMAGED: Error = Error::Corrupt("a group cannot be read");
+
+pub(super) struct Group {
+    /// The number of rows for each form of the key, such as 1.0 and 1.00, in the order of their
+    /// bytes. The first is shown, so the result never has a form that was deleted.
+    forms: Vec<(Vec<u8>, i64)>,
+    /// One for each aggregate. It is empty for those with another method.
+    pub totals: Vec<Totals>,
+    /// What was last emitted for the group.
+    pub outcome: Outcome,
+}
+
+/// What a group contributes to the output.
+#[derive(Clone, Default)]
+pub(super) enum Outcome {
+    #[default]
+    Nothing,
+    Row(Row),
+    Failure(Row),
+}
+
+impl Outcome {
+    pub(super) fn is_identical(&self, other: &Self) -> bool {
+        encoded(&self.to_fields()) == encoded(&other.to_fields())
+    }
+
+    fn to_fields(&self) -> [Value; 2] {
+        match self {
+            Self::Nothing => [Value::Null, Value::Null],
+            Self::Row(row) => [Value::array(row.clone()), Value::Null],
+            Self::Failure(failure) => [Value::Null, Value::array(failure.clone())],
+        }
+    }
+}
+
+impl Group {
+    pub(super) fn new(aggregate_count: usize) -> Self {
+        Self {
+            forms: Vec::new(),
+            totals: vec![Totals::default(); aggregate_count],
+            outcome: Outcome::Nothing,
+        }
+    }
+
+    /// Returns the encoded values of its key, unless it has no rows.
+    pub(super) fn key(&self) -> Result<Option<&[u8]>> {
+        if self.forms.iter().any(|(_, count)| *count < 0) {
+            return Err(Error::Corrupt("a group has lost more rows than it had"));
+        }
+        Ok(self.forms.first().map(|(form, _)| form.as_slice()))
+    }
+
+    pub(super) fn count_rows(&mut self, key: &[Value], weight: i64) {
+        let form = encoded(key);
+        match self.forms.binary_search_by(|(known, _)| known.cmp(&form)) {
+            Ok(index) => self.forms[index].1 += weight,
+            Err(index) => self.forms.insert(index, (form, weight)),
+        }
+        self.forms.retain(|(_, count)| *count != 0);
+    }
+
+    /// Adds the stored totals of each aggregate `weight` times.
+    pub(super) fn merge(&mut self, stored: &[Value], weight: i64) -> Result<()> {
+        for (totals, stored) in self.totals.iter_mut().zip(stored) {
+            totals.merge(stored, weight).ok_or(DAMAGED)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let form = |(form, count): &(Vec<u8>, i64)| {
+            [Value::Bytes(form.as_slice().into()), Value::Int(*count)]
+        };
+        let forms = Value::Array(self.forms.iter().flat_map(form).collect());
+        let totals = Value::Array(self.totals.iter().map(Totals::to_value).collect());
+        let [row, failure] = self.outcome.to_fields();
+        encoded(&[forms, totals, row, failure])
+    }
+
+    pub(super) fn decode(bytes: &[u8], aggregate_count: usize) -> Result<Self> {
+        let [forms, totals, row, failure] = decode_fields(bytes)?;
+        let mut group = Self::new(aggregate_count);
+        for [form, count] in forms.items().as_chunks::<2>().0 {
+            group
+                .forms
+                .push((bytes_of(form).ok_or(DAMAGED)?, count.as_int()));
+        }
+        group.merge(totals.items(), 1)?;
+        group.outcome = match (row, failure) {
+            (Value::Array(row), _) => Outcome::Row(row.to_vec()),
+            (_, Value::Array(failure)) => Outcome::Failure(failure.to_vec()),
+            _ => Outcome::Nothing,
+        };
+        Ok(group)
+    }
+}
+
+/// Returns the arguments of an aggregate in a row, unless its filter rejects the row.
+pub(super) fn arguments<'a>(aggregate: &Aggregate, row: &'a [Value]) -> Option<Cow<'a, [Value]>> {
+    matches!(row[aggregate.filter], Value::Bool(true)).then(|| match aggregate.arguments[..] {
+        [only] => Cow::Borrowed(&row[only..=only]),
+        _ => aggregate
+            .arguments
+            .iter()
+            .map(|column| row[*column].clone())
+            .collect(),
+    })
+}

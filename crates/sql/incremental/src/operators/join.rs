@@ -1,0 +1,146 @@
+//! Joins of all kinds.
+//!
+//! Both inputs are stored by their key. A change is paired with the stored rows of the other side,
+//! and is then stored itself. A row of a preserved side also counts its matches, so that it is
+//! known when it gains its first or loses its last one.
+use super::{Context, Operator};
+use crate::{
+    change::{Change, multiply},
+    host::{Entry, Progress, Result},
+    table::{
+        Scan, Table, after, after_prefix, changed_count, encode_counts, row_of, split_count,
+        with_row,
+    },
+};
+use query::{
+    Value,
+    algebra::{Join, JoinType},
+};
+use std::{iter::repeat_n, mem::take};
+
+const LEFT: usize = 0;
+
+pub(super) struct JoinOperator {
+    join: Join,
+    key_columns: [Vec<usize>; 2],
+    /// The value of a row is the number of its copies, and that of its matches.
+    rows: [Table; 2],
+}
+
+impl JoinOperator {
+    pub(super) fn new(number: usize, join: Join) -> Self {
+        Self {
+            key_columns: [0, 1].map(|side| join.key_columns(side)),
+            rows: Table::of(number),
+            join,
+        }
+    }
+
+    /// Whether the rows of a side are returned also without a match.
+    fn preserves(&self, side: usize) -> bool {
+        match self.join.kind {
+            JoinType::Inner => false,
+            JoinType::Left | JoinType::Mark => side == LEFT,
+            JoinType::Full => true,
+        }
+    }
+
+    /// Pairs a change with a stored row of the other side. Returns the number of matches.
+    fn pair(
+        &self,
+        change: &Change,
+        (key, value): &Entry,
+        context: &mut Context<'_>,
+    ) -> Result<i64> {
+        let other = row_of(key)?;
+        let mut counts = value.as_slice();
+        let copies = split_count(&mut counts)?;
+        let weight = multiply(change.weight, copies)?;
+
+        let mut pair = match change.port {
+            LEFT => [&change.row[..], &other].concat(),
+            _ => [&other[..], &change.row].concat(),
+        };
+        let is_match = context
+            .evaluator
+            .satisfies(&self.join.conditions, &mut pair);
+        if context.check(is_match, weight)? != Some(true) {
+            return Ok(0);
+        }
+        if self.join.kind != JoinType::Mark {
+            context.emit(pair, weight);
+        }
+
+        let side = 1 - change.port;
+        if self.preserves(side) {
+            let before = split_count(&mut counts)?;
+            let matches = changed_count(before, change.weight)?;
+            context.state.put(key, &encode_counts(&[copies, matches]))?;
+            if before == 0 || matches == 0 {
+                self.emit_alone(side, &other, before, -copies, context);
+                self.emit_alone(side, &other, matches, copies, context);
+            }
+        }
+        Ok(copies)
+    }
+
+    /// Emits what a row with this many matches contributes besides its pairs.
+    fn emit_alone(
+        &self,
+        side: usize,
+        row: &[Value],
+        matches: i64,
+        weight: i64,
+        context: &mut Context<'_>,
+    ) {
+        let values = row.iter().cloned();
+        let nulls = repeat_n(Value::Null, self.join.widths[1 - side]);
+        let row = match self.join.kind {
+            _ if !self.preserves(side) => return,
+            JoinType::Mark => values.chain([Value::Bool(matches > 0)]).collect(),
+            _ if matches > 0 => return,
+            _ if side == LEFT => values.chain(nulls).collect(),
+            _ => nulls.chain(values).collect(),
+        };
+        context.emit(row, weight);
+    }
+}
+
+impl Operator for JoinOperator {
+    fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
+        // A row with a NULL key never matches, and so need not be stored.
+        let side = change.port;
+        if self
+            .join
+            .keys
+            .iter()
+            .any(|key| !key.matches_null && change.row[key.columns[side]].is_null())
+        {
+            self.emit_alone(side, &change.row, 0, change.weight, context);
+            return Ok(Progress::Done);
+        }
+
+        let own = self.rows[side].group(&change.row, &self.key_columns[side]);
+        let partners = self.rows[1 - side].adopt(&own);
+        let end = after_prefix(&partners);
+        let mut scan = Scan::range(partners.max(take(&mut change.cursor.key)), end);
+        while let Some(entry) = scan.next(context.state)? {
+            change.cursor.count += self.pair(change, &entry, context)?;
+            if context.is_full() {
+                change.cursor.key = after(&entry.0);
+                return Ok(Progress::Paused);
+            }
+        }
+
+        let matches = change.cursor.count;
+        let key = with_row(own, &change.row);
+        match changed_count(context.state.count(&key)?, change.weight)? {
+            copies @ 1.. if self.preserves(side) => context
+                .state
+                .put(&key, &encode_counts(&[copies, matches]))?,
+            copies => context.state.set_count(&key, copies)?,
+        }
+        self.emit_alone(side, &change.row, matches, change.weight, context);
+        Ok(Progress::Done)
+    }
+}

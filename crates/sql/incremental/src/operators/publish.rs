@@ -1,0 +1,126 @@
+//! Turns the net changes of an epoch into one upsert or tombstone for each key.
+use super::{Context, Operator};
+use crate::{
+    ViewPlan,
+    change::{Change, Row, decode_row},
+    host::{Error, Output, Progress, Result, State},
+    pending::Pending,
+    plan::ResultKey,
+    table::{Table, after_prefix, row_of, split_row, with_row},
+};
+use query::{
+    Value,
+    algebra::{canonical_number, has_one_form},
+};
+use xxhash_rust::xxh3::xxh3_128;
+
+pub(super) struct Publish {
+    plan: ViewPlan,
+    /// The number of copies of each row, by its hash, if the result has no unique key.
+    copies: Table,
+    changes: Pending,
+}
+
+impl Publish {
+    pub(super) fn open(plan: &ViewPlan, number: usize, state: &mut dyn State) -> Result<Self> {
+        let [copies, changes] = Table::of(number);
+        Ok(Self {
+            plan: plan.clone(),
+            copies,
+            changes: Pending::open(changes, state)?,
+        })
+    }
+
+    /// Combines a change with the other one of its key, if there is one.
+    fn by_columns(&mut self, entry: Vec<u8>, weight: i64, state: &mut dyn State) -> Result<Output> {
+        let end = after_prefix(split_row(&entry)?.0);
+        let mut next = Some((entry, weight));
+        let (mut old, mut new) = (None, None);
+        while let Some((entry, weight)) = next {
+            match weight {
+                -1 if old.is_none() => old = Some(row_of(&entry)?),
+                1 if new.is_none() => new = Some(row_of(&entry)?),
+                _ => return Err(Error::Corrupt("two rows of the result have the same key")),
+            }
+            next = self.changes.pop_before(&end, state)?;
+        }
+
+        let row = new.as_ref().or(old.as_ref()).expect("the key has a change");
+        Ok(Output::Row {
+            key: self.key_of(row),
+            old,
+            new,
+        })
+    }
+
+    fn key_of(&self, row: &[Value]) -> Row {
+        let field = |index: &usize| match &self.plan.columns()[*index] {
+            column if has_one_form(column.kind, column.modifier) => row[*index].clone(),
+            _ => canonical_number(&row[*index]),
+        };
+        match self.plan.key() {
+            Some(columns) => columns.iter().map(field).collect(),
+            None => vec![Value::Int(1)],
+        }
+    }
+
+    /// Adds or removes the last copy of a row, and leaves the rest of its weight for later.
+    fn by_hash(&mut self, entry: Vec<u8>, weight: i64, state: &mut dyn State) -> Result<Output> {
+        let (_, bytes) = split_row(&entry)?;
+        let (row, hash) = (Some(decode_row(bytes)?), xxh3_128(bytes));
+        let count = state.add(
+            &[self.copies.prefix(), &hash.to_be_bytes()].concat(),
+            weight.signum(),
+        )?;
+        if weight.abs() > 1 {
+            self.changes.add(entry, weight - weight.signum(), state)?;
+        }
+
+        let key = |number: i64| vec![format!("{hash:032x}").into(), Value::Int(number)];
+        Ok(if weight > 0 {
+            Output::Row {
+                key: key(count),
+                old: None,
+                new: row,
+            }
+        } else {
+            Output::Row {
+                key: key(count + 1),
+                old: row,
+                new: None,
+            }
+        })
+    }
+}
+
+impl Operator for Publish {
+    fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
+        let key = self
+            .changes
+            .table()
+            .group(&change.row, self.plan.key().unwrap_or_default());
+        self.changes
+            .add(with_row(key, &change.row), change.weight, context.state)?;
+        Ok(Progress::Done)
+    }
+
+    fn end_epoch(&mut self, _: i64, context: &mut Context<'_>) -> Result<Progress> {
+        while let Some((entry, weight)) = self.changes.pop(context.state)? {
+            context.work_bytes += entry.len();
+            let output = match self.plan.0.key {
+                ResultKey::Columns(_) => self.by_columns(entry, weight, context.state)?,
+                ResultKey::Hash => self.by_hash(entry, weight, context.state)?,
+            };
+            context.sink.emit(output)?;
+
+            if context.is_full() {
+                return Ok(Progress::Paused);
+            }
+        }
+        Ok(Progress::Done)
+    }
+
+    fn save(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.changes.save(context.state)
+    }
+}

@@ -1,0 +1,280 @@
+//! The physical plan of a view. It is stored with the view, so an upgrade never plans it again.
+//!
+//! [`VERSION`] covers the JSON, the layout of state, the routing of rows and the results of
+//! functions. A release that changes one of them must still run the plans of earlier versions as
+//! they ran before, because a retraction must match the row that was inserted.
+mod explain;
+mod placement;
+
+use crate::{
+    host::{Error, Result},
+    table::push_columns,
+};
+use query::{
+    Catalog, Column, Options, Table, Type, Value, Zone,
+    algebra::{self, Graph, Operation, Source, has_one_form},
+};
+use serde::{Deserialize, Serialize};
+use std::{fmt, sync::Arc};
+use xxhash_rust::xxh3::xxh3_64;
+
+const VERSION: u32 = 1;
+
+/// What a plan depends on, besides its query.
+pub struct PlanOptions<'a> {
+    /// The number of tasks of each stage.
+    pub partitions: u32,
+    /// Tells whether the rows of a table are never updated or deleted.
+    pub is_append_only: &'a dyn Fn(&Table) -> bool,
+}
+
+/// Plans a query as a materialized view, or says why it cannot be one.
+///
+/// It needs [`query::STACK_BYTES`] of stack, and relies on the key of each table being unique.
+pub fn compile(
+    sql: &str,
+    catalog: &dyn Catalog,
+    options: &Options,
+    plan: &PlanOptions<'_>,
+) -> query::Result<ViewPlan> {
+    let mut graph = algebra::translate(sql, catalog, options, plan.is_append_only)?;
+    let key = choose_key(&graph);
+    let partitions = plan.partitions.max(1);
+    let layout = placement::place(&graph, &key, partitions)?;
+
+    // A table that is created again gets another OID, but its readers have the same plan.
+    for Source { table, .. } in &mut graph.sources {
+        table.oid = 0;
+        table
+            .columns
+            .iter_mut()
+            .for_each(|column| column.origin = None);
+    }
+    graph
+        .columns
+        .iter_mut()
+        .for_each(|column| column.origin = None);
+
+    Ok(ViewPlan(Arc::new(Content {
+        version: VERSION,
+        zone: options.zone.clone(),
+        warnings: explain::warnings(&graph),
+        columns: graph.columns,
+        sources: graph.sources,
+        key,
+        partitions,
+        layout,
+    })))
+}
+
+/// The plan of a materialized view. Clones share it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ViewPlan(pub(crate) Arc<Content>);
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Content {
+    version: u32,
+    zone: Zone,
+    columns: Vec<Column>,
+    warnings: Vec<String>,
+    sources: Vec<Source>,
+    partitions: u32,
+    pub key: ResultKey,
+    pub layout: Layout,
+}
+
+/// What identifies a row of the result.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum ResultKey {
+    /// These columns. Without any, there is at most one row.
+    Columns(Vec<usize>),
+    /// The hash of the row, and the number of its copy.
+    Hash,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Layout {
+    pub stages: Vec<Stage>,
+    /// Each step reads only earlier ones. Its index is part of the keys of its state.
+    pub steps: Vec<Step>,
+    /// The columns that decide which task has a row of the result.
+    pub result_partitioning: Vec<usize>,
+}
+
+/// Operators that run together. Rows are repartitioned between stages.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stage {
+    /// The source that it reads. Such a stage may have any number of tasks.
+    pub source: Option<usize>,
+    /// The earlier stages that must end an epoch before this one does.
+    pub upstream: Vec<usize>,
+    /// The later stages to which it may send rows.
+    pub downstream: Vec<usize>,
+}
+
+/// One operator of a plan.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Step {
+    pub stage: usize,
+    pub kind: StepKind,
+    /// The steps that it reads, by port. One in another stage is an exchange.
+    pub inputs: Vec<usize>,
+    /// Whether its inputs never retract a row.
+    pub is_append_only: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum StepKind {
+    Compute(Operation),
+    /// Sends rows to the stage of the one step that reads it.
+    Exchange(Route),
+    /// Like an exchange by these columns, but sums the rows for the aggregation that reads it.
+    PartialAggregate(Vec<usize>),
+    Publish,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Route {
+    /// By the hash of these columns. Without any, all rows go to the first partition.
+    Hash(Vec<usize>),
+    Broadcast,
+}
+
+impl ViewPlan {
+    /// Returns it as JSON. The same query over the same tables gives the same text.
+    pub fn to_stored(&self) -> String {
+        serde_json::to_string(&*self.0).expect("a plan has only operations that can be stored")
+    }
+
+    /// Reads the result of [`Self::to_stored`].
+    pub fn from_stored(text: &str) -> Result<Self> {
+        #[derive(Deserialize)]
+        struct Header {
+            version: u32,
+        }
+
+        let unreadable = |error: serde_json::Error| Error::UnreadablePlan(error.to_string());
+        let Header { version } = serde_json::from_str(text).map_err(unreadable)?;
+        if version != VERSION {
+            return Err(Error::UnreadablePlan(format!(
+                "it has version {version}, and this release runs version {VERSION}; upgrade this server"
+            )));
+        }
+        Ok(Self(Arc::new(
+            serde_json::from_str(text).map_err(unreadable)?,
+        )))
+    }
+
+    /// Returns it with other names for its first columns.
+    pub fn with_column_names(&self, names: &[String]) -> Self {
+        let mut content = Content::clone(&self.0);
+        for (column, name) in content.columns.iter_mut().zip(names) {
+            column.name.clone_from(name);
+        }
+        Self(Arc::new(content))
+    }
+
+    /// Returns the columns of the result.
+    pub fn columns(&self) -> &[Column] {
+        &self.0.columns
+    }
+
+    /// Returns the indexes of the columns that identify a row, unless the key is made up.
+    pub fn key(&self) -> Option<&[usize]> {
+        match &self.0.key {
+            ResultKey::Columns(columns) if !columns.is_empty() => Some(columns),
+            _ => None,
+        }
+    }
+
+    /// Returns the fields of a row's key.
+    pub fn key_columns(&self) -> Vec<Column> {
+        let number = Column::new("row_number", Type::Int8);
+        match self.key() {
+            Some(key) => key
+                .iter()
+                .map(|index| self.0.columns[*index].clone())
+                .collect(),
+            None if self.0.key == ResultKey::Hash => {
+                vec![Column::new("row_hash", Type::Text), number]
+            }
+            None => vec![number],
+        }
+    }
+
+    /// Returns the partition of the task that publishes a key, unless the key is made up.
+    pub fn partition_of(&self, key: &[Value]) -> Option<u32> {
+        let columns = self.key()?;
+        let field = |column| columns.iter().position(|known| known == column);
+        let fields: Vec<_> = self
+            .0
+            .layout
+            .result_partitioning
+            .iter()
+            .filter_map(field)
+            .collect();
+        Some(partition_for(key, &fields, self.partitions()))
+    }
+
+    /// Returns the number of tasks of each stage that reads no source.
+    pub fn partitions(&self) -> u32 {
+        self.0.partitions
+    }
+
+    /// Returns the time zone in which its expressions are evaluated.
+    pub fn zone(&self) -> &Zone {
+        &self.0.zone
+    }
+
+    /// Returns the tables that it reads, each once. Their OIDs are 0.
+    pub fn sources(&self) -> &[Source] {
+        &self.0.sources
+    }
+
+    /// Returns a stage for each source, and then at least one more. The last publishes the result.
+    pub fn stages(&self) -> &[Stage] {
+        &self.0.layout.stages
+    }
+
+    /// Returns whether its result can change merely because time passes.
+    pub fn uses_time(&self) -> bool {
+        self.0.layout.steps.iter().any(|step| {
+            matches!(&step.kind, StepKind::Compute(Operation::Threshold(it)) if it.clock.is_some())
+        })
+    }
+
+    /// Returns sentences about the parts of the query that are costly to maintain.
+    pub fn warnings(&self) -> &[String] {
+        &self.0.warnings
+    }
+}
+
+impl fmt::Debug for PlanOptions<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("PlanOptions")
+            .field("partitions", &self.partitions)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Returns the partition of a row under [`Route::Hash`].
+pub(crate) fn partition_for(row: &[Value], columns: &[usize], partitions: u32) -> u32 {
+    if columns.is_empty() || partitions == 1 {
+        return 0;
+    }
+    let mut key = Vec::new();
+    push_columns(&mut key, row, columns);
+    (xxh3_64(&key) % u64::from(partitions)) as u32
+}
+
+/// Chooses the shortest unique key whose equal values can be written the same way.
+fn choose_key(graph: &Graph) -> ResultKey {
+    let is_suitable = |index: &usize| {
+        let Column { kind, modifier, .. } = graph.columns[*index];
+        has_one_form(kind, modifier) || matches!(kind, Type::Numeric | Type::Float4 | Type::Float8)
+    };
+    let mut keys = graph.nodes[graph.nodes.len() - 1].keys.iter();
+    let key = keys.find(|key| key.iter().all(is_suitable));
+    key.cloned().map_or(ResultKey::Hash, ResultKey::Columns)
+}

@@ -1,0 +1,244 @@
+//! Runs the operators of one partition of one stage.
+//!
+//! Each operator has a queue of changes. The last operator that has any takes a turn, so its output
+//! is consumed before more is made, and the queues stay short. When an epoch ends, one operator
+//! after the other completes its output.
+mod backlog;
+
+use crate::{
+    ViewPlan,
+    change::{BUFFER_BYTES, Change, consolidate, decode_row},
+    host::{Error, Progress, Result, Sink, State},
+    operators::{self, Context, FAILURES, Operator, split_address},
+    plan::StepKind,
+};
+use backlog::{Backlog, Ending};
+use query::{
+    Options, Value,
+    algebra::{Operation, RowEvaluator},
+};
+use std::{collections::BTreeMap, fmt, iter::repeat_n};
+
+/// A task does at least this much work before it pauses.
+const MIN_WORK_BYTES: usize = 4 * BUFFER_BYTES;
+
+/// One partition of one stage of a view.
+///
+/// After an error, or when its writes to the state are rolled back, it must be opened again.
+pub struct Task {
+    /// In the order of the plan. The last one takes the errors.
+    nodes: Vec<Node>,
+    /// Where the rows of each exchange of an earlier stage go.
+    entrances: BTreeMap<usize, Port>,
+    backlog: Backlog,
+    evaluator: RowEvaluator,
+}
+
+struct Node {
+    operator: Box<dyn Operator>,
+    readers: Vec<Port>,
+    /// Whether a reader touches state for each change, so that cancelling changes first pays.
+    consolidates: bool,
+}
+
+/// One input of one node.
+#[derive(Clone, Copy)]
+struct Port {
+    node: usize,
+    index: usize,
+}
+
+impl Node {
+    fn new(operator: Box<dyn Operator>) -> Self {
+        Self {
+            operator,
+            readers: Vec::new(),
+            consolidates: false,
+        }
+    }
+}
+
+impl Task {
+    /// Returns a task that continues from its state. If it was paused, [`Self::run`] comes first.
+    ///
+    /// `max_memory_bytes` limits one value, one window partition, or one group that is read whole.
+    pub fn open(
+        plan: &ViewPlan,
+        stage: usize,
+        partition: u32,
+        max_memory_bytes: usize,
+        state: &mut dyn State,
+    ) -> Result<Self> {
+        let mut nodes = Vec::<Node>::new();
+        let mut node_of_step = BTreeMap::<usize, usize>::new();
+        let mut entrances = BTreeMap::new();
+
+        let steps = plan.0.layout.steps.iter().enumerate();
+        for (number, step) in steps.filter(|(_, step)| step.stage == stage) {
+            let is_costly = matches!(
+                step.kind,
+                StepKind::Compute(Operation::Join(_) | Operation::Top(_) | Operation::Threshold(_))
+            );
+            for (index, input) in step.inputs.iter().enumerate() {
+                let port = Port {
+                    node: nodes.len(),
+                    index,
+                };
+                if let Some(writer) = node_of_step.get(input) {
+                    nodes[*writer].readers.push(port);
+                    nodes[*writer].consolidates |= is_costly;
+                } else {
+                    entrances.insert(*input, port);
+                }
+            }
+            node_of_step.insert(number, nodes.len());
+            nodes.push(Node::new(operators::open(plan, number, partition, state)?));
+        }
+        entrances.insert(
+            FAILURES,
+            Port {
+                node: nodes.len(),
+                index: 0,
+            },
+        );
+        nodes.push(Node::new(operators::open_failures(plan, stage, state)?));
+
+        let evaluator = RowEvaluator::new(&Options {
+            zone: plan.zone().clone(),
+            now_micros: 0,
+            seed: 0,
+            max_memory_bytes,
+            memory_setting: "the memory limit of views",
+        });
+        Ok(Self {
+            backlog: Backlog::load(nodes.len(), state)?,
+            nodes,
+            entrances,
+            evaluator,
+        })
+    }
+
+    /// Queues a change of the stage's source. The row has the values of
+    /// [`Source::columns`](crate::Source::columns). A retraction goes to the task that got the row.
+    pub fn push_source(&mut self, row: Vec<Value>, weight: i64) {
+        self.backlog.queues[0].push_back(Change::new(row, weight));
+    }
+
+    /// Queues the content of an [`Output::Send`](crate::Output::Send).
+    pub fn push(&mut self, mut row: &[u8], weight: i64) -> Result<()> {
+        let port = split_address(&mut row)
+            .and_then(|exchange| self.entrances.get(&exchange))
+            .ok_or(Error::Corrupt("a row was sent to the wrong stage"))?;
+        self.backlog.queues[port.node].push_back(Change {
+            port: port.index,
+            ..Change::new(decode_row(row)?, weight)
+        });
+        Ok(())
+    }
+
+    /// Declares that all changes of the epoch are queued. `time_micros` is its value of `now()`.
+    pub fn end_epoch(&mut self, time_micros: i64) {
+        self.backlog.ending.get_or_insert(Ending {
+            time_micros,
+            next_node: 0,
+        });
+    }
+
+    /// Works until nothing is queued, or until the sink asks for a pause. Either way, the state and
+    /// the sink then have everything. After a pause, nothing may be queued until it is done.
+    pub fn run(&mut self, state: &mut dyn State, sink: &mut dyn Sink) -> Result<Progress> {
+        let mut work_bytes = 0;
+        while !self.backlog.is_empty() {
+            work_bytes += self.take_turn(state, sink)?;
+
+            // A pause stores the queues, which must not cost more than the work between pauses.
+            if work_bytes > MIN_WORK_BYTES && sink.should_pause() {
+                break;
+            }
+        }
+
+        let mut context = Context::new(state, sink, &mut self.evaluator);
+        for node in &mut self.nodes {
+            node.operator.save(&mut context)?;
+        }
+        self.backlog.save(state)?;
+        Ok(if self.backlog.is_empty() {
+            Progress::Done
+        } else {
+            Progress::Paused
+        })
+    }
+
+    /// Returns the time, in microseconds, at which the result changes without any new input.
+    pub fn next_due(&self) -> Option<i64> {
+        self.nodes
+            .iter()
+            .filter_map(|node| node.operator.next_due())
+            .min()
+    }
+
+    /// Lets one operator work, queues its output, and returns the amount of that work.
+    fn take_turn(&mut self, state: &mut dyn State, sink: &mut dyn Sink) -> Result<usize> {
+        let Backlog { queues, ending, .. } = &mut self.backlog;
+        let mut context = Context::new(state, sink, &mut self.evaluator);
+
+        let index = if let Some(index) = queues.iter().rposition(|queue| !queue.is_empty()) {
+            while !context.is_full()
+                && let Some(change) = queues[index].front_mut()
+                && self.nodes[index].operator.apply(change, &mut context)? == Progress::Done
+            {
+                queues[index].pop_front();
+            }
+            index
+        } else if let Some(Ending {
+            time_micros,
+            next_node: index,
+        }) = *ending
+        {
+            if self.nodes[index]
+                .operator
+                .end_epoch(time_micros, &mut context)?
+                == Progress::Done
+            {
+                let next_node = index + 1;
+                *ending = (next_node < self.nodes.len()).then_some(Ending {
+                    time_micros,
+                    next_node,
+                });
+            }
+            index
+        } else {
+            return Ok(0);
+        };
+
+        let Context {
+            mut output,
+            failures,
+            work_bytes,
+            ..
+        } = context;
+        let Node {
+            readers,
+            consolidates,
+            ..
+        } = &self.nodes[index];
+        if *consolidates {
+            consolidate(&mut output);
+        }
+        for (reader, changes) in readers.iter().zip(repeat_n(output, readers.len())) {
+            let addressed = |change: Change| Change {
+                port: reader.index,
+                ..change
+            };
+            queues[reader.node].extend(changes.into_iter().map(addressed));
+        }
+        queues[self.nodes.len() - 1].extend(failures);
+        Ok(work_bytes)
+    }
+}
+
+impl fmt::Debug for Task {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Task").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,212 @@
+//! All tasks of a view in one thread. They pause, restart and interleave at random.
+use super::database::{MAX_MEMORY_BYTES, Random, Update};
+use crate::{
+    Output, Progress, Sink, State, Task, ViewPlan,
+    change::{Row, encoded},
+    host::{Entry, Result},
+};
+use std::collections::{BTreeMap, VecDeque};
+
+#[derive(Default)]
+pub(super) struct Store {
+    pub entries: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The number of entries that were read or written.
+    pub accesses: usize,
+}
+
+impl State for Store {
+    fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        self.accesses += 1;
+        Ok(self.entries.get(key).cloned())
+    }
+
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
+        assert!(!value.is_empty() && key[0] != 0xff);
+        self.accesses += 1;
+        self.entries.insert(key.to_vec(), value.to_vec());
+        Ok(())
+    }
+
+    fn delete(&mut self, key: &[u8]) -> Result<()> {
+        self.accesses += 1;
+        self.entries.remove(key);
+        Ok(())
+    }
+
+    fn scan(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>> {
+        let range = self.entries.range(from.to_vec()..to.to_vec()).take(limit);
+        let page: Vec<_> = range
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
+        self.accesses += 1 + page.len();
+        Ok(page)
+    }
+}
+
+/// Decides when tasks are disturbed, and collects their output.
+struct Host {
+    /// Without it, they are never disturbed.
+    random: Option<Random>,
+    outputs: Vec<Output>,
+}
+
+impl Host {
+    fn below(&mut self, bound: usize) -> usize {
+        self.random.as_mut().map_or(0, |random| random.below(bound))
+    }
+}
+
+impl Sink for Host {
+    fn emit(&mut self, output: Output) -> Result<()> {
+        self.outputs.push(output);
+        Ok(())
+    }
+
+    fn should_pause(&mut self) -> bool {
+        self.below(4) == 1
+    }
+}
+
+/// A stage and a partition.
+type TaskId = (usize, u32);
+
+pub(super) struct Worker {
+    pub task: Task,
+    pub store: Store,
+    /// What each earlier task has sent.
+    inbox: BTreeMap<TaskId, VecDeque<(Vec<u8>, i64)>>,
+}
+
+impl Worker {
+    fn run(&mut self, plan: &ViewPlan, (stage, partition): TaskId, host: &mut Host) -> Result<()> {
+        loop {
+            let progress = self.task.run(&mut self.store, host)?;
+            if host.below(3) == 1 {
+                self.task = Task::open(plan, stage, partition, MAX_MEMORY_BYTES, &mut self.store)?;
+            }
+            if progress == Progress::Done {
+                return Ok(());
+            }
+        }
+    }
+}
+
+pub(super) struct Cluster {
+    plan: ViewPlan,
+    host: Host,
+    pub workers: BTreeMap<TaskId, Worker>,
+    /// The result by the bytes of its keys, as a compacted topic has it.
+    pub rows: BTreeMap<Vec<u8>, Row>,
+    /// The codes of the current errors, by partition and message.
+    pub failures: BTreeMap<(u32, String), String>,
+}
+
+impl Cluster {
+    pub(super) fn new(plan: &ViewPlan, random: Option<Random>) -> Self {
+        let plan = ViewPlan::from_stored(&plan.to_stored()).unwrap();
+        let mut workers = BTreeMap::new();
+        for stage in 0..plan.stages().len() {
+            for partition in 0..plan.partitions() {
+                let mut store = Store::default();
+                let task =
+                    Task::open(&plan, stage, partition, MAX_MEMORY_BYTES, &mut store).unwrap();
+                workers.insert(
+                    (stage, partition),
+                    Worker {
+                        task,
+                        store,
+                        inbox: BTreeMap::new(),
+                    },
+                );
+            }
+        }
+
+        let host = Host {
+            random,
+            outputs: Vec::new(),
+        };
+        Self {
+            plan,
+            host,
+            workers,
+            rows: BTreeMap::new(),
+            failures: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn run_epoch(&mut self, updates: &[Update], time_micros: i64) -> Result<()> {
+        for (table, row, weight) in updates {
+            let sources = self.plan.sources();
+            if let Some(stage) = sources
+                .iter()
+                .position(|source| source.table.name == *table)
+            {
+                let partition = row[0].as_int() as u32 % self.plan.partitions();
+                let values = sources[stage]
+                    .columns
+                    .iter()
+                    .map(|column| row[*column].clone());
+                let worker = self.workers.get_mut(&(stage, partition)).unwrap();
+                worker.task.push_source(values.collect(), *weight);
+            }
+        }
+
+        for id in Vec::from_iter(self.workers.keys().copied()) {
+            self.run_task(id, time_micros)?;
+            for output in std::mem::take(&mut self.host.outputs) {
+                self.deliver(id, output);
+            }
+        }
+        Ok(())
+    }
+
+    fn run_task(&mut self, id: TaskId, time_micros: i64) -> Result<()> {
+        let worker = self.workers.get_mut(&id).unwrap();
+        let mut queues = Vec::from_iter(std::mem::take(&mut worker.inbox).into_values());
+        while !queues.is_empty() {
+            let writer = self.host.below(queues.len());
+            match queues[writer].pop_front() {
+                Some((row, weight)) => worker.task.push(&row, weight)?,
+                None => _ = queues.swap_remove(writer),
+            }
+            if self.host.below(10) == 1 {
+                worker.run(&self.plan, id, &mut self.host)?;
+            }
+        }
+
+        worker.task.end_epoch(time_micros);
+        worker.run(&self.plan, id, &mut self.host)
+    }
+
+    fn deliver(&mut self, writer: TaskId, output: Output) {
+        match output {
+            Output::Send {
+                stage,
+                partition,
+                row,
+                weight,
+            } => {
+                assert!(stage > writer.0 && self.plan.stages()[stage].upstream.contains(&writer.0));
+                let inbox = &mut self.workers.get_mut(&(stage, partition)).unwrap().inbox;
+                inbox.entry(writer).or_default().push_back((row, weight));
+            }
+            Output::Row { key, old, new } => {
+                assert!(
+                    self.plan
+                        .partition_of(&key)
+                        .is_none_or(|owner| owner == writer.1)
+                );
+                assert_eq!(self.rows.remove(&encoded(&key)), old);
+                self.rows.extend(new.map(|row| (encoded(&key), row)));
+            }
+            Output::Failure {
+                message, count: 0, ..
+            } => {
+                self.failures.remove(&(writer.1, message)).unwrap();
+            }
+            Output::Failure { code, message, .. } => {
+                self.failures.insert((writer.1, message), code);
+            }
+        }
+    }
+}
