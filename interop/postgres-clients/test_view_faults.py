@@ -195,8 +195,15 @@ class Faults(Case):
         server.query(
             "CREATE MATERIALIZED VIEW bounded WITH (max_state_bytes = 5000) AS SELECT sum(n) FROM swelling"
         )
+        server.query("CREATE MATERIALIZED VIEW above AS SELECT * FROM bounded")
         table.write([{"id": n, "n": n} for n in range(1000)])
         self.assertIn("max_state_bytes", until(lambda: statuses(server)["bounded"]["error"]))
+        self.assertEqual(statuses(server)["above"]["state"], "WAITING")
+
+        group = statuses(server)["bounded"]["group"]
+        server.query("CREATE OR REPLACE MATERIALIZED VIEW bounded AS SELECT sum(n) FROM swelling")
+        self.assertEqual(difference(server, "above", "SELECT sum(n) FROM swelling"), "")
+        self.assertEqual(statuses(server)["bounded"]["group"], group)
 
 
 class Pipeline(Case):

@@ -31,7 +31,8 @@ pub trait Worker: Send {
     fn step(&mut self, context: &mut WorkerContext<'_>) -> Result<WorkerStep, BoxError>;
 
     /// Stores or sends all that is only in memory, because the task commits. Returns a short
-    /// report, which is committed as the metadata of its offsets. One commit can call it twice.
+    /// report, which is committed as the metadata of its offsets. One commit can call it twice,
+    /// with no step in between.
     fn checkpoint(&mut self, context: &mut WorkerContext<'_>) -> Result<String, BoxError>;
 }
 

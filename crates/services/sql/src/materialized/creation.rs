@@ -53,14 +53,27 @@ impl MaterializedViews {
 
         let mut warnings = new.plan.warnings().to_vec();
         warnings.extend(rounding_warning(&new));
+        let extents = Box::pin(self.extents(&new)).await?;
+        let loss = lost_history(&new, &extents);
         if let Some(previous) = &new.previous
-            && Box::pin(self.can_resume(previous, &new)).await?
+            && self.should_resume(previous, &new, loss.is_some())
+            && Box::pin(self.is_intact(previous)).await?
         {
-            return Ok((Definition::clone(previous), warnings));
+            let resumed = Definition {
+                max_state_bytes: new.options.max_state_bytes,
+                ..Definition::clone(previous)
+            };
+            return Ok((resumed, warnings));
         }
 
-        let extents = Box::pin(self.extents(&new)).await?;
-        warnings.extend(check_history(&new, &extents)?);
+        if let Some(loss) = loss {
+            if !new.options.accepts_loss && new.dropped_at_ms.is_none() {
+                let hint =
+                    "To build it from the records that are left, add WITH (accept_loss = true).";
+                return Err(Error::new(NOT_READY, loss).with_hint(hint));
+            }
+            warnings.push(loss);
+        }
         Ok((
             Box::pin(self.next_generation(new, extents)).await?,
             warnings,
@@ -87,16 +100,20 @@ impl MaterializedViews {
         ))
     }
 
-    async fn can_resume(&self, previous: &Definition, new: &NewView) -> Result<bool> {
+    /// Repeating the statement of a view that has failed rebuilds it. That is not meant by a new
+    /// limit, or by a tool that drops and creates a view whose history would be lost.
+    fn should_resume(&self, previous: &Definition, new: &NewView, would_lose: bool) -> bool {
         let now = self.context.environment.now();
         let has_state = new
             .dropped_at_ms
             .is_none_or(|time| now - time < RESUMPTION_MS);
-        let is_healthy = self.known(previous).is_some_and(|it| it.check().is_ok());
-        if !(has_state && is_healthy && has_same_meaning(previous, new)) {
-            return Ok(false);
-        }
+        let wants_state = self.known(previous).is_some_and(|it| it.check().is_ok())
+            || previous.max_state_bytes != new.options.max_state_bytes
+            || (would_lose && new.dropped_at_ms.is_some() && !new.options.accepts_loss);
+        has_state && wants_state && has_same_meaning(previous, new)
+    }
 
+    async fn is_intact(&self, previous: &Definition) -> Result<bool> {
         match losses::check(&self.context, previous).await {
             Err(loss) if loss.code() == NOT_READY => Ok(false),
             checked => checked.map(|()| true),
@@ -280,7 +297,6 @@ fn has_same_meaning(previous: &Definition, new: &NewView) -> bool {
         && previous.sources.iter().zip(&new.sources).all(is_same)
         && previous.formats == options.formats()
         && previous.skips_errors == options.skips_errors
-        && previous.max_state_bytes == options.max_state_bytes
 }
 
 fn has_same_layout(previous: &Definition, new: &Definition) -> bool {
@@ -289,9 +305,8 @@ fn has_same_layout(previous: &Definition, new: &Definition) -> bool {
         && (&previous.formats, &previous.topic_id) == (&new.formats, &new.topic_id)
 }
 
-/// Refuses a replacement that cannot read all that the previous view has counted. Once that is
-/// accepted, or the previous view is dropped, it is a warning.
-fn check_history(new: &NewView, extents: &[Extent]) -> Result<Option<String>> {
+/// Says why a new generation cannot read all that the previous one has counted.
+fn lost_history(new: &NewView, extents: &[Extent]) -> Option<String> {
     let earlier = new
         .previous
         .iter()
@@ -307,22 +322,14 @@ fn check_history(new: &NewView, extents: &[Extent]) -> Result<Option<String>> {
             .iter()
             .enumerate()
             .any(|(partition, start)| *start > first(partition));
-        if now.topic_id == before.topic_id && !is_trimmed {
-            continue;
+        if now.topic_id != before.topic_id || is_trimmed {
+            return Some(format!(
+                "the topic {} no longer has all records that the view has covered so far",
+                now.topic
+            ));
         }
-
-        let loss = format!(
-            "the topic {} no longer has all records that the view has covered so far",
-            now.topic
-        );
-        if new.options.accepts_loss || new.dropped_at_ms.is_some() {
-            return Ok(Some(loss));
-        }
-        return Err(Error::new(NOT_READY, loss).with_hint(
-            "To build it from the records that are left, add WITH (accept_loss = true).",
-        ));
     }
-    Ok(None)
+    None
 }
 
 fn rounding_warning(new: &NewView) -> Option<String> {

@@ -139,7 +139,7 @@ impl Generation {
         let may_wait = Arc::new(());
         let wait = self.registry_wait(Arc::downgrade(&may_wait));
         let gate = Gate::default();
-        let application = Box::pin(launch(&self.context, &self.view, &gate, &wait)).await?;
+        let application = Box::pin(launch(&self.context, &wanted.definition, &gate, &wait)).await?;
         let handle = application.handle();
         let running = &self.context.applications().views;
         running
@@ -281,15 +281,21 @@ impl Generation {
     }
 }
 
-/// A new name needs no restart, and neither does the step from building to publishing.
+impl Target {
+    /// A new name needs no restart, and neither does the step from building to publishing.
+    pub(super) fn runs_like(&self, other: &WantedView) -> bool {
+        let Self::Keep(wanted) = self else {
+            return false;
+        };
+        (wanted.role == ViewRole::Suspended) == (other.role == ViewRole::Suspended)
+            && wanted.dropped_at_ms == other.dropped_at_ms
+            && (&wanted.owner, &wanted.needed) == (&other.owner, &other.needed)
+            && wanted.definition.max_state_bytes == other.definition.max_state_bytes
+    }
+}
+
 fn is_outdated(targets: &Targets, known: &WantedView) -> bool {
-    let Target::Keep(wanted) = targets.borrow().clone() else {
-        return true;
-    };
-    targets.has_changed().is_err()
-        || (wanted.role == ViewRole::Suspended) != (known.role == ViewRole::Suspended)
-        || (wanted.dropped_at_ms, &wanted.owner, &wanted.needed)
-            != (known.dropped_at_ms, &known.owner, &known.needed)
+    targets.has_changed().is_err() || !targets.borrow().runs_like(known)
 }
 
 async fn until_outdated(mut targets: Targets, known: &WantedView) {

@@ -64,7 +64,7 @@ impl ViewOptions {
             "value_format" => self.value_format = Some(given.format()?),
             "on_error" => self.skips_errors = given.one_of(&[("fail", false), ("skip", true)])?,
             "accept_loss" => {
-                self.accepts_loss = given.one_of(&[("false", false), ("true", true)])?
+                self.accepts_loss = given.one_of(&[("false", false), ("true", true)])?;
             }
             "max_state_bytes" => self.max_state_bytes = Some(given.number(1..=i64::MAX)?),
             name => {

@@ -82,7 +82,11 @@ impl MaterializedViews {
         let health = generation.health();
         let outage =
             (health == Some(Health::Unavailable)).then(|| "waiting for the brokers".to_owned());
-        let obstacle = generation.obstacle.lock().clone().or(outage);
+        let upstream = self
+            .check_upstream(&generation.view)
+            .err()
+            .map(|it| it.to_string());
+        let obstacle = generation.obstacle.lock().clone().or(outage).or(upstream);
         let error = generation.error.lock().clone();
         if error.is_some() {
             (status.state, status.error) = ("ERROR", error);

@@ -5,11 +5,15 @@ use super::{
     copy::ViewSnapshot,
     generation::{Generation, Target},
 };
-use crate::engine::definition::{Definition, ViewRole, WantedView};
+use crate::engine::definition::{Definition, ViewRole, ViewSource, WantedView};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use query::{Error, Result};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     sync::watch,
     task::JoinHandle,
@@ -69,7 +73,11 @@ impl MaterializedViews {
         for wanted in &all {
             let key = key_of(&wanted.definition);
             let entry = unwanted.remove(&key).unwrap_or_else(|| self.start(wanted));
-            entry.target.send_replace(Target::Keep(wanted.clone()));
+            let earlier = entry.target.send_replace(Target::Keep(wanted.clone()));
+            if wanted.role != ViewRole::Suspended && !earlier.runs_like(wanted) {
+                // The statement that waits for the new attempt must not get the last one's error.
+                *entry.generation.error.lock() = None;
+            }
             entries.insert(key, entry);
         }
 
@@ -153,19 +161,40 @@ impl MaterializedViews {
             .ok_or_else(gone)
     }
 
+    /// Fails if a view does not run that this one reads, directly or through others.
+    pub(super) fn check_upstream(&self, view: &Arc<Definition>) -> Result<()> {
+        let mut seen = BTreeSet::new();
+        let mut readers = vec![Arc::clone(view)];
+        while let Some(reader) = readers.pop() {
+            for source in reader.sources.iter().filter(|_| !reader.is_frozen) {
+                let ViewSource::View { id, .. } = source else {
+                    continue;
+                };
+                for (wanted, generation) in self.active(|it| it.definition.id == *id) {
+                    if wanted.role == ViewRole::Publishing && seen.insert(id.clone()) {
+                        generation.check()?;
+                        readers.push(wanted.definition);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the latest epoch. It waits for a backfill, and for an epoch that is partly written.
     pub(crate) async fn snapshot(&self, view: &Definition) -> Result<ViewSnapshot> {
         let began = Instant::now();
         loop {
             let generation = self.current(view)?;
+            let running = generation
+                .check()
+                .and_then(|()| self.check_upstream(&generation.view));
             if let Some(mut snapshot) = self.context.copy(view).snapshot(view).await? {
                 let stale = |error: Error| format!("the rows may be out of date, because {error}");
-                snapshot
-                    .warnings
-                    .extend(generation.check().err().map(stale));
+                snapshot.warnings.extend(running.err().map(stale));
                 return Ok(snapshot);
             }
-            generation.check()?;
+            running?;
             pause(began).await;
         }
     }

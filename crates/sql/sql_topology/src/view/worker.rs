@@ -173,7 +173,7 @@ impl ViewWorker {
             Phase::Reading => self.read(context)?,
             Phase::Draining => self.reach_barrier(context)?,
             Phase::Waiting if self.control.arrived == self.job.plan.partitions() => {
-                self.pass_barrier(context)?
+                self.pass_barrier(context)?;
             }
             Phase::Waiting => return self.receive(context),
             // The task has moved here during its first publication.
