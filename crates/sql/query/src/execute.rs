@@ -9,6 +9,7 @@ mod evaluate;
 mod frame;
 mod index;
 mod join;
+mod memo;
 mod memory;
 mod pipeline;
 mod row_evaluator;
@@ -49,6 +50,7 @@ pub(crate) struct Execution {
     operand_bytes: usize,
     /// The hash table of each [`Step::Index`], once it has been built.
     indexes: Vec<Option<Arc<index::Index>>>,
+    memo: memo::Memo,
 }
 
 impl Execution {
@@ -66,6 +68,7 @@ impl Execution {
             constant_memory: Reservation::new(&session.memory),
             operand_bytes: 0,
             indexes: vec![None; program.index_count],
+            memo: memo::Memo::default(),
             program,
             session,
         }

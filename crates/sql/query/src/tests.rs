@@ -195,6 +195,14 @@ fn pushes_columns_bounds_and_limits_down() {
 /// A million comparisons would exceed the time that `Numbers` allows.
 #[test]
 fn joins_and_subqueries_scan_once_and_hash() {
+    check(
+        "select count(*) from t x, t y where (x.a = y.a and x.b < 5) or (x.a = y.a and y.c = 9)",
+        "6",
+    );
+    check(
+        "select sum((select sum(b + c) from t where a % 2 = k)) from (select a % 2 k from t) x",
+        "499500000",
+    );
     check_scans(
         "select 1 from t x, t y, t z where x.a = z.c and z.c = y.b",
         &["[0]", "[2]", "[1]"],

@@ -156,6 +156,14 @@ impl Execution {
                 self.subject = outer;
                 result
             }
+            (
+                Op::Subquery {
+                    kind,
+                    index,
+                    is_volatile: false,
+                },
+                outer @ [_, ..],
+            ) => self.memoized(*kind, *index, outer),
             (Op::Subquery { kind, index, .. }, _) => self.subquery(*kind, *index),
             (op, operands) => {
                 // One or two operands stay on the stack, which saves an allocation per row.
@@ -231,7 +239,7 @@ impl Execution {
         })
     }
 
-    fn subquery(&mut self, kind: SubqueryKind, index: usize) -> Result<Value> {
+    pub(super) fn subquery(&mut self, kind: SubqueryKind, index: usize) -> Result<Value> {
         let program = Arc::clone(&self.program);
         let query = &program.queries[index];
 
