@@ -19,7 +19,9 @@
 #![warn(missing_docs)]
 
 mod change;
+mod front;
 mod host;
+mod index;
 mod operators;
 mod pending;
 mod plan;

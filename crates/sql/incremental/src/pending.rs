@@ -29,11 +29,14 @@ struct Weight {
 
 impl Pending {
     pub(crate) fn open(table: Table, state: &mut dyn State) -> Result<Self> {
+        let first = state
+            .scan(table.prefix(), &after_prefix(table.prefix()), 1)?
+            .pop();
         Ok(Self {
             table,
             memory: BTreeMap::new(),
             memory_bytes: 0,
-            spilled_from: state.first(table.prefix())?.map(|(key, _)| key),
+            spilled_from: first.map(|(key, _)| key),
             scan: None,
         })
     }

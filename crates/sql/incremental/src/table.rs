@@ -153,11 +153,6 @@ impl dyn State + '_ {
         self.set_count(key, count)?;
         Ok(count)
     }
-
-    /// Returns the first entry with a prefix.
-    pub(crate) fn first(&mut self, prefix: &[u8]) -> Result<Option<Entry>> {
-        Ok(self.scan(prefix, &after_prefix(prefix), 1)?.pop())
-    }
 }
 
 /// Reads a range of keys in pages. Entries that it has returned may be changed meanwhile.
@@ -176,6 +171,14 @@ impl Scan {
             to,
             page: Vec::new().into_iter(),
             page_size: FIRST_PAGE,
+        }
+    }
+
+    /// Returns entries that have been read already.
+    pub(crate) fn of(entries: Vec<Entry>) -> Self {
+        Self {
+            page: entries.into_iter(),
+            ..Self::range(Vec::new(), Vec::new())
         }
     }
 

@@ -108,7 +108,7 @@ impl Task {
             now_micros: 0,
             seed: 0,
             max_memory_bytes,
-            memory_setting: "the memory limit of views",
+            memory_setting: "mainstem.sql.adhoc.memory.bytes",
         });
         Ok(Self {
             backlog: Backlog::load(nodes.len(), state)?,

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, Row, decode_row, multiply},
+    front::Front,
     host::{Error, Progress, Result, State},
     pending::Pending,
     plan::{Step, StepKind},
@@ -94,7 +95,7 @@ impl AggregateOperator {
                 continue;
             };
             let prefix = || self.values_of(key, index);
-            let entry = || with_row(with_order(prefix(), &aggregate.order, row), &arguments);
+            let ranked = |key| with_row(with_order(key, &aggregate.order, row), &arguments);
 
             match aggregate.method {
                 Method::Totals(_, moments) if aggregate.is_distinct => {
@@ -106,20 +107,20 @@ impl AggregateOperator {
                 }
                 Method::Totals(_, moments) => group.totals[index].add(moments, &arguments, *weight),
                 Method::First if arguments[0].is_null() => {}
-                // Without retractions, a value that is not the first can never become it.
-                Method::First if self.is_append_only => {
-                    let (prefix, entry) = (prefix(), entry());
-                    if state.get(&prefix)?.is_none_or(|first| entry < first) {
-                        state.put(&prefix, &entry)?;
+                Method::First => {
+                    group.fronts[index].include(&ranked(Vec::new()));
+                    // Without retractions, a value that is not the first can never become it.
+                    if !self.is_append_only {
+                        state.add(&ranked(prefix()), *weight)?;
                     }
                 }
-                Method::First | Method::AllRows(_) => _ = state.add(&entry(), *weight)?,
+                Method::AllRows(_) => _ = state.add(&ranked(prefix()), *weight)?,
             }
         }
         Ok(())
     }
 
-    fn outcome(&self, key: &[u8], group: &Group, context: &mut Context<'_>) -> Result<Outcome> {
+    fn outcome(&self, key: &[u8], group: &mut Group, context: &mut Context<'_>) -> Result<Outcome> {
         let Some(mut row) = group.key()?.map(decode_row).transpose()? else {
             return Ok(Outcome::Nothing);
         };
@@ -131,7 +132,11 @@ impl AggregateOperator {
                         .evaluator
                         .finish(function, *moments, &group.totals[index])
                 }
-                Method::First => Ok(self.first_value(&self.values_of(key, index), context.state)?),
+                Method::First => Ok(self.first_value(
+                    &mut group.fronts[index],
+                    &self.values_of(key, index),
+                    context.state,
+                )?),
                 Method::AllRows(function) => {
                     let rows = all_rows(aggregate, &self.values_of(key, index), context)?;
                     context.evaluator.aggregate(function, &rows)
@@ -145,13 +150,19 @@ impl AggregateOperator {
         Ok(Outcome::Row(row))
     }
 
-    fn first_value(&self, prefix: &[u8], state: &mut dyn State) -> Result<Value> {
-        let entry = if self.is_append_only {
-            state.get(prefix)?
-        } else {
-            state.first(prefix)?.map(|(key, _)| key)
-        };
-        entry.map_or(Ok(Value::Null), |entry| Ok(row_of(&entry)?.pop().into()))
+    fn first_value(
+        &self,
+        front: &mut Front,
+        prefix: &[u8],
+        state: &mut dyn State,
+    ) -> Result<Value> {
+        if !self.is_append_only {
+            front.first(prefix, state)?;
+        }
+        front
+            .0
+            .as_deref()
+            .map_or(Ok(Value::Null), |key| Ok(row_of(key)?.pop().into()))
     }
 }
 
@@ -163,6 +174,7 @@ impl Operator for AggregateOperator {
             None => {
                 self.changed
                     .add(self.changed.table().adopt(&key), 1, context.state)?;
+                self.cache_bytes += row_bytes(&change.row);
                 self.load(&key, context.state)?
             }
         };
@@ -193,7 +205,7 @@ impl Operator for AggregateOperator {
                 None => self.load(&key, context.state)?,
             };
 
-            let outcome = self.outcome(&key, &group, context)?;
+            let outcome = self.outcome(&key, &mut group, context)?;
             if !outcome.is_identical(&group.outcome) {
                 emit(
                     std::mem::replace(&mut group.outcome, outcome.clone()),

@@ -1,6 +1,7 @@
 //! The entry that an aggregation stores for each group.
 use crate::{
     change::{Row, bytes_of, decode_fields, encoded},
+    front::Front,
     host::{Error, Result},
 };
 use query::{
@@ -17,6 +18,8 @@ pub(super) struct Group {
     forms: Vec<(Vec<u8>, i64)>,
     /// One for each aggregate. It is empty for those with another method.
     pub totals: Vec<Totals>,
+    /// Likewise, where the values of each `min` and `max` begin.
+    pub fronts: Vec<Front>,
     /// What was last emitted for the group.
     pub outcome: Outcome,
 }
@@ -49,6 +52,7 @@ impl Group {
         Self {
             forms: Vec::new(),
             totals: vec![Totals::default(); aggregate_count],
+            fronts: vec![Front::default(); aggregate_count],
             outcome: Outcome::Nothing,
         }
     }
@@ -84,12 +88,13 @@ impl Group {
         };
         let forms = Value::Array(self.forms.iter().flat_map(form).collect());
         let totals = Value::Array(self.totals.iter().map(Totals::to_value).collect());
+        let fronts = Value::Array(self.fronts.iter().map(Front::to_value).collect());
         let [row, failure] = self.outcome.to_fields();
-        encoded(&[forms, totals, row, failure])
+        encoded(&[forms, totals, fronts, row, failure])
     }
 
     pub(super) fn decode(bytes: &[u8], aggregate_count: usize) -> Result<Self> {
-        let [forms, totals, row, failure] = decode_fields(bytes)?;
+        let [forms, totals, fronts, row, failure] = decode_fields(bytes)?;
         let mut group = Self::new(aggregate_count);
         for [form, count] in forms.items().as_chunks::<2>().0 {
             group
@@ -97,6 +102,9 @@ impl Group {
                 .push((bytes_of(form).ok_or(DAMAGED)?, count.as_int()));
         }
         group.merge(totals.items(), 1)?;
+        for (front, stored) in group.fronts.iter_mut().zip(fronts.items()) {
+            *front = Front::from_value(stored);
+        }
         group.outcome = match (row, failure) {
             (Value::Array(row), _) => Outcome::Row(row.to_vec()),
             (_, Value::Array(failure)) => Outcome::Failure(failure.to_vec()),

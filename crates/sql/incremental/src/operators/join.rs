@@ -7,16 +7,14 @@ use super::{Context, Operator};
 use crate::{
     change::{Change, multiply},
     host::{Entry, Progress, Result},
-    table::{
-        Scan, Table, after, after_prefix, changed_count, encode_counts, row_of, split_count,
-        with_row,
-    },
+    index::Index,
+    table::{Table, after, changed_count, row_of, split_count, with_row},
 };
 use query::{
     Value,
     algebra::{Join, JoinType},
 };
-use std::{iter::repeat_n, mem::take};
+use std::iter::repeat_n;
 
 const LEFT: usize = 0;
 
@@ -24,14 +22,18 @@ pub(super) struct JoinOperator {
     join: Join,
     key_columns: [Vec<usize>; 2],
     /// The value of a row is the number of its copies, and that of its matches.
-    rows: [Table; 2],
+    rows: [Index; 2],
 }
 
 impl JoinOperator {
     pub(super) fn new(number: usize, join: Join) -> Self {
+        let tables = Table::of::<2>(number);
         Self {
             key_columns: [0, 1].map(|side| join.key_columns(side)),
-            rows: Table::of(number),
+            rows: [0, 1].map(|side| Index {
+                table: tables[side],
+                is_unique: join.is_unique[side],
+            }),
             join,
         }
     }
@@ -75,7 +77,7 @@ impl JoinOperator {
         if self.preserves(side) {
             let before = split_count(&mut counts)?;
             let matches = changed_count(before, change.weight)?;
-            context.state.put(key, &encode_counts(&[copies, matches]))?;
+            self.rows[side].add(key, 0, matches, context.state)?;
             if before == 0 || matches == 0 {
                 self.emit_alone(side, &other, before, -copies, context);
                 self.emit_alone(side, &other, matches, copies, context);
@@ -120,10 +122,13 @@ impl Operator for JoinOperator {
             return Ok(Progress::Done);
         }
 
-        let own = self.rows[side].group(&change.row, &self.key_columns[side]);
-        let partners = self.rows[1 - side].adopt(&own);
-        let end = after_prefix(&partners);
-        let mut scan = Scan::range(partners.max(take(&mut change.cursor.key)), end);
+        let (own, other) = (&self.rows[side], &self.rows[1 - side]);
+        let group = own.table.group(&change.row, &self.key_columns[side]);
+        let mut scan = other.scan(
+            &other.table.adopt(&group),
+            &change.cursor.key,
+            context.state,
+        )?;
         while let Some(entry) = scan.next(context.state)? {
             change.cursor.count += self.pair(change, &entry, context)?;
             if context.is_full() {
@@ -132,14 +137,17 @@ impl Operator for JoinOperator {
             }
         }
 
-        let matches = change.cursor.count;
-        let key = with_row(own, &change.row);
-        match changed_count(context.state.count(&key)?, change.weight)? {
-            copies @ 1.. if self.preserves(side) => context
-                .state
-                .put(&key, &encode_counts(&[copies, matches]))?,
-            copies => context.state.set_count(&key, copies)?,
-        }
+        let matches = if self.preserves(side) {
+            change.cursor.count
+        } else {
+            0
+        };
+        own.add(
+            &with_row(group, &change.row),
+            change.weight,
+            matches,
+            context.state,
+        )?;
         self.emit_alone(side, &change.row, matches, change.weight, context);
         Ok(Progress::Done)
     }

@@ -7,6 +7,7 @@ use super::{Context, Operator};
 use crate::{
     change::{Change, bytes_of, decode_fields, encoded},
     host::{Error, Progress, Result, State},
+    index::Index,
     table::{Scan, Table, after, after_prefix, count_of, row_of, with_row},
 };
 use query::{
@@ -25,7 +26,7 @@ pub(super) struct ThresholdOperator {
     threshold: Threshold,
     rows: Table,
     /// The rows of the second input.
-    bounds: Table,
+    bounds: Index,
     /// The key under which the fields below are stored.
     status: Table,
     boundary: Boundary,
@@ -49,7 +50,10 @@ impl ThresholdOperator {
         Ok(Self {
             threshold,
             rows,
-            bounds,
+            bounds: Index {
+                table: bounds,
+                is_unique: true,
+            },
             status,
             boundary: bytes_of(&boundary),
             sweep: bytes_of(&from).map(|from| Sweep {
@@ -96,10 +100,15 @@ impl ThresholdOperator {
                 .value_at(clock, time_micros)
                 .map_err(Error::Limit)?;
             self.boundary_of(bound).max(self.boundary.clone())
-        } else if let Some((key, _)) = context.state.first(self.bounds.prefix())? {
-            self.boundary_of(row_of(&key)?.pop().into())
         } else {
-            None
+            let mut rows = self
+                .bounds
+                .scan(self.bounds.table.prefix(), &[], context.state)?;
+            let row = rows
+                .next(context.state)?
+                .map(|(key, _)| row_of(&key))
+                .transpose()?;
+            row.and_then(|mut row| self.boundary_of(row.pop()?))
         };
 
         if boundary != self.boundary {
@@ -179,9 +188,8 @@ impl Operator for ThresholdOperator {
             row, weight, port, ..
         } = &*change;
         if *port == BOUND_PORT {
-            context
-                .state
-                .add(&with_row(self.bounds.prefix().to_vec(), row), *weight)?;
+            let key = with_row(self.bounds.table.prefix().to_vec(), row);
+            self.bounds.add(&key, *weight, 0, context.state)?;
         } else if row[self.threshold.column].is_null() {
             emit(row, None, *weight, context);
         } else {

@@ -5,159 +5,195 @@
 //! only those, however large the limit is.
 use super::{Context, Operator};
 use crate::{
-    change::Change,
+    change::{Change, decode_fields, encoded},
+    front::Front,
     host::{Error, Progress, Result, State},
     table::{Table, count_of, row_of, with_order, with_row},
 };
-use query::algebra::{Top, invert_key};
-
-#[derive(Clone, Copy, PartialEq)]
-enum Part {
-    Head,
-    Tail,
-}
+use query::{
+    Value,
+    algebra::{Top, invert_key},
+};
 
 pub(super) struct TopOperator {
     top: Top,
     /// Without retractions no row ever leaves the tail, so that is not stored.
     is_append_only: bool,
-    /// The number of rows in each head.
-    sizes: Table,
+    /// The size of each partition's head, and the fronts of both parts.
+    partitions: Table,
     head: Table,
     tail: Table,
 }
 
-/// A row's place in the order of its partition.
-struct Place<'a> {
-    /// The partition's key in `sizes`.
-    partition: &'a [u8],
-    /// The sort keys and the row.
-    rank: Vec<u8>,
+struct Partition {
+    head_size: i64,
+    head: Part,
+    tail: Part,
+}
+
+/// The head or the tail of one partition. A row's *rank* is its sort keys and then its bytes.
+struct Part {
+    prefix: Vec<u8>,
+    front: Front,
+    is_reversed: bool,
+    is_stored: bool,
+    is_output: bool,
 }
 
 impl TopOperator {
     pub(super) fn new(number: usize, top: Top, is_append_only: bool) -> Self {
-        let [sizes, head, tail] = Table::of(number);
+        let [partitions, head, tail] = Table::of(number);
         Self {
             top,
             is_append_only,
-            sizes,
+            partitions,
             head,
             tail,
         }
     }
 
-    fn prefix(&self, part: Part, partition: &[u8]) -> Vec<u8> {
-        match part {
-            Part::Head => self.head.adopt(partition),
-            Part::Tail => self.tail.adopt(partition),
-        }
-    }
-
-    fn key(&self, part: Part, place: &Place<'_>) -> Vec<u8> {
-        let mut key = self.prefix(part, place.partition);
-        key.extend(&place.rank);
-        if part == Part::Head {
-            invert_key(&mut key[place.partition.len()..]);
-        }
-        key
-    }
-
-    /// Returns the row of a part that is next to the limit, and its number of copies.
-    fn edge<'a>(
-        &self,
-        part: Part,
-        partition: &'a [u8],
-        state: &mut dyn State,
-    ) -> Result<Option<(Place<'a>, i64)>> {
-        let Some((mut key, value)) = state.first(&self.prefix(part, partition))? else {
-            return Ok(None);
-        };
-        let mut rank = key.split_off(partition.len());
-        if part == Part::Head {
-            invert_key(&mut rank);
-        }
-        Ok(Some((Place { partition, rank }, count_of(&value)?)))
-    }
-
-    /// Changes the copies of a row in one part, and emits that if the part is the output.
-    fn add(
-        &self,
-        part: Part,
-        place: &Place<'_>,
-        weight: i64,
-        context: &mut Context<'_>,
-    ) -> Result<()> {
-        if weight == 0 {
-            return Ok(());
-        }
-        if part == Part::Head || !self.is_append_only {
-            context.state.add(&self.key(part, place), weight)?;
-        }
-        if (part == Part::Tail) == self.top.is_offset {
-            context.emit(row_of(&place.rank)?, weight);
-        }
-        Ok(())
-    }
-
-    /// Adds copies of a row, and returns how many of them have gone into free places of the head.
-    fn insert(&self, place: &Place<'_>, copies: i64, context: &mut Context<'_>) -> Result<i64> {
-        let free = copies.min(self.top.count - context.state.count(place.partition)?);
-        let mut in_head = free;
-        while in_head < copies
-            && let Some((last, count)) = self.edge(Part::Head, place.partition, context.state)?
-            && place.rank < last.rank
-        {
-            let moved = count.min(copies - in_head);
-            self.add(Part::Head, &last, -moved, context)?;
-            self.add(Part::Tail, &last, moved, context)?;
-            in_head += moved;
-        }
-
-        self.add(Part::Head, place, in_head, context)?;
-        self.add(Part::Tail, place, copies - in_head, context)?;
-        Ok(free)
-    }
-
-    /// Removes copies of a row, and returns how many places of the head have become free.
-    fn remove(&self, place: &Place<'_>, copies: i64, context: &mut Context<'_>) -> Result<i64> {
-        if self.is_append_only {
-            return Err(Error::Corrupt("a row of a stream is retracted"));
-        }
-
-        let in_tail = copies.min(context.state.count(&self.key(Part::Tail, place))?);
-        let mut free = copies - in_tail;
-        self.add(Part::Tail, place, -in_tail, context)?;
-        self.add(Part::Head, place, -free, context)?;
-
-        while free > 0
-            && let Some((next, count)) = self.edge(Part::Tail, place.partition, context.state)?
-        {
-            let moved = count.min(free);
-            self.add(Part::Tail, &next, -moved, context)?;
-            self.add(Part::Head, &next, moved, context)?;
-            free -= moved;
-        }
-        Ok(free)
+    fn partition(&self, key: &[u8], stored: Option<&[u8]>) -> Result<Partition> {
+        let [size, head, tail] = stored
+            .map(decode_fields::<3>)
+            .transpose()?
+            .unwrap_or_default();
+        Ok(Partition {
+            head_size: size.as_int(),
+            head: Part {
+                prefix: self.head.adopt(key),
+                front: Front::from_value(&head),
+                is_reversed: true,
+                is_stored: true,
+                is_output: !self.top.is_offset,
+            },
+            tail: Part {
+                prefix: self.tail.adopt(key),
+                front: Front::from_value(&tail),
+                is_reversed: false,
+                is_stored: !self.is_append_only,
+                is_output: self.top.is_offset,
+            },
+        })
     }
 }
 
 impl Operator for TopOperator {
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
         let Change { row, weight, .. } = &*change;
-        let place = Place {
-            partition: &self.sizes.group(row, &self.top.partition),
-            rank: with_row(with_order(Vec::new(), &self.top.order, row), row),
-        };
+        let rank = with_row(with_order(Vec::new(), &self.top.order, row), row);
+        let key = self.partitions.group(row, &self.top.partition);
+        let stored = context.state.get(&key)?;
+        let mut partition = self.partition(&key, stored.as_deref())?;
 
-        let growth = if *weight > 0 {
-            self.insert(&place, *weight, context)?
-        } else {
-            -self.remove(&place, -weight, context)?
-        };
-        if growth != 0 {
-            context.state.add(place.partition, growth)?;
+        match *weight {
+            copies @ 0.. => partition.insert(&rank, copies, self.top.count, context)?,
+            _ if self.is_append_only => {
+                return Err(Error::Corrupt("a row of a stream is retracted"));
+            }
+            weight => partition.remove(&rank, -weight, context)?,
+        }
+
+        match partition.encode() {
+            entry if entry == stored => {}
+            Some(entry) => context.state.put(&key, &entry)?,
+            None => context.state.delete(&key)?,
         }
         Ok(Progress::Done)
+    }
+}
+
+impl Partition {
+    fn encode(&self) -> Option<Vec<u8>> {
+        let fields = [
+            Value::Int(self.head_size),
+            self.head.front.to_value(),
+            self.tail.front.to_value(),
+        ];
+        (self.head_size > 0).then(|| encoded(&fields))
+    }
+
+    fn insert(
+        &mut self,
+        rank: &[u8],
+        copies: i64,
+        limit: i64,
+        context: &mut Context<'_>,
+    ) -> Result<()> {
+        let mut in_head = copies.min(limit - self.head_size);
+        self.head_size += in_head;
+
+        while in_head < copies
+            && let Some((last, count)) = self.head.edge(context.state)?
+            && rank < last.as_slice()
+        {
+            let moved = count.min(copies - in_head);
+            self.head.add(&last, -moved, context)?;
+            self.tail.add(&last, moved, context)?;
+            in_head += moved;
+        }
+
+        // If the row has displaced all others, as with `DISTINCT ON`, no scan needs to find it.
+        if in_head == self.head_size {
+            self.head.front = Front::default();
+        }
+        self.head.add(rank, in_head, context)?;
+        self.tail.add(rank, copies - in_head, context)
+    }
+
+    fn remove(&mut self, rank: &[u8], copies: i64, context: &mut Context<'_>) -> Result<()> {
+        let in_tail = copies.min(
+            context
+                .state
+                .count(&[&self.tail.prefix[..], rank].concat())?,
+        );
+        let mut free = copies - in_tail;
+        self.tail.add(rank, -in_tail, context)?;
+        self.head.add(rank, -free, context)?;
+
+        while free > 0
+            && let Some((next, count)) = self.tail.edge(context.state)?
+        {
+            let moved = count.min(free);
+            self.tail.add(&next, -moved, context)?;
+            self.head.add(&next, moved, context)?;
+            free -= moved;
+        }
+        self.head_size -= free;
+        Ok(())
+    }
+}
+
+impl Part {
+    /// Turns a rank into a key without its prefix, or the other way round.
+    fn oriented(&self, mut bytes: Vec<u8>) -> Vec<u8> {
+        if self.is_reversed {
+            invert_key(&mut bytes);
+        }
+        bytes
+    }
+
+    /// Returns the rank of the row that is next to the limit, and its number of copies.
+    fn edge(&mut self, state: &mut dyn State) -> Result<Option<(Vec<u8>, i64)>> {
+        let Some((key, value)) = self.front.first(&self.prefix, state)? else {
+            return Ok(None);
+        };
+        Ok(Some((self.oriented(key), count_of(&value)?)))
+    }
+
+    fn add(&mut self, rank: &[u8], weight: i64, context: &mut Context<'_>) -> Result<()> {
+        if weight == 0 {
+            return Ok(());
+        }
+        if self.is_stored {
+            let key = self.oriented(rank.to_vec());
+            context
+                .state
+                .add(&[&self.prefix[..], &key].concat(), weight)?;
+            self.front.include(&key);
+        }
+        if self.is_output {
+            context.emit(row_of(rank)?, weight);
+        }
+        Ok(())
     }
 }

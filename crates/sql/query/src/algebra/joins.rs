@@ -278,6 +278,10 @@ impl Planner<'_> {
             kind,
             keys: (0..left_keys.len()).map(key).collect(),
             conditions: self.compile(conditions, &[&left.slots[..], &right.slots].concat())?,
+            is_unique: [
+                self.is_unique_in(left, &left_keys),
+                self.is_unique_in(&right, &right_keys),
+            ],
             widths: [left.slots.len(), right.slots.len()],
         };
 

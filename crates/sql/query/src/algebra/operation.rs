@@ -43,6 +43,8 @@ pub struct Join {
     pub conditions: Vec<Expression>,
     /// The number of columns of each input.
     pub widths: [usize; 2],
+    /// Whether each input has at most one row for a key.
+    pub is_unique: [bool; 2],
 }
 
 /// Which rows a join returns.

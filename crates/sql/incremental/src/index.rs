@@ -1,0 +1,89 @@
+//! Rows that are found by a key, as each side of a join stores them.
+//!
+//! Usually each row has an entry of its own. Where the key is unique, its rows share one entry,
+//! the *bucket*, because a lookup costs far less than a scan, and an update leaves no tombstone. A
+//! bucket has several rows only within an epoch, when a new row has overtaken a retraction.
+use crate::{
+    host::{Entry, Error, Result, State},
+    table::{Scan, Table, after_prefix, changed_count, count_of, encode_counts, split_row},
+};
+use base::varint::{split_varint, write_varint};
+
+/// Its methods take and return the keys of single rows, however those are stored.
+pub(crate) struct Index {
+    pub table: Table,
+    pub is_unique: bool,
+}
+
+impl Index {
+    /// Reads the rows of a [group](Table::group), without those before the key `from`.
+    pub(crate) fn scan(&self, group: &[u8], from: &[u8], state: &mut dyn State) -> Result<Scan> {
+        if !self.is_unique {
+            return Ok(Scan::range(group.max(from).to_vec(), after_prefix(group)));
+        }
+        let mut rows = read_bucket(group, state)?;
+        rows.retain(|(key, _)| key.as_slice() >= from);
+        Ok(Scan::of(rows))
+    }
+
+    /// Changes the number of copies of a row, and stores its number of matches after that.
+    pub(crate) fn add(
+        &self,
+        key: &[u8],
+        weight: i64,
+        matches: i64,
+        state: &mut dyn State,
+    ) -> Result<()> {
+        if !self.is_unique {
+            return match changed_count(state.count(key)?, weight)? {
+                0 => state.delete(key),
+                copies => state.put(key, &encode_counts(&[copies, matches])),
+            };
+        }
+
+        let (group, _) = split_row(key)?;
+        let mut rows = read_bucket(group, state)?;
+        let (position, copies) = match rows.binary_search_by(|(known, _)| known.as_slice().cmp(key))
+        {
+            Ok(position) => (position, count_of(&rows.remove(position).1)?),
+            Err(position) => (position, 0),
+        };
+        if let copies @ 1.. = changed_count(copies, weight)? {
+            rows.insert(position, (key.to_vec(), encode_counts(&[copies, matches])));
+        }
+        write_bucket(group, &rows, state)
+    }
+}
+
+fn read_bucket(group: &[u8], state: &mut dyn State) -> Result<Vec<Entry>> {
+    let stored = state.get(group)?.unwrap_or_default();
+    let mut rest = stored.as_slice();
+    let mut rows = Vec::new();
+    while !rest.is_empty() {
+        let key = [group, split_field(&mut rest)?].concat();
+        rows.push((key, split_field(&mut rest)?.to_vec()));
+    }
+    Ok(rows)
+}
+
+fn write_bucket(group: &[u8], rows: &[Entry], state: &mut dyn State) -> Result<()> {
+    if rows.is_empty() {
+        return state.delete(group);
+    }
+
+    let mut bytes = Vec::new();
+    for field in rows
+        .iter()
+        .flat_map(|(key, value)| [&key[group.len()..], value.as_slice()])
+    {
+        write_varint(field.len() as u64, &mut bytes);
+        bytes.extend_from_slice(field);
+    }
+    state.put(group, &bytes)
+}
+
+fn split_field<'a>(bytes: &mut &'a [u8]) -> Result<&'a [u8]> {
+    split_varint(bytes)
+        .and_then(|length| bytes.split_off(..usize::try_from(length).ok()?))
+        .ok_or(Error::Corrupt("the rows of a key cannot be read"))
+}
