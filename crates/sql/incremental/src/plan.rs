@@ -97,8 +97,6 @@ pub(crate) struct Layout {
     pub stages: Vec<Stage>,
     /// Each step reads only earlier ones. Its index is part of the keys of its state.
     pub steps: Vec<Step>,
-    /// The columns that decide which task has a row of the result.
-    pub result_partitioning: Vec<usize>,
 }
 
 /// Operators that run together. Rows are repartitioned between stages.
@@ -165,15 +163,6 @@ impl ViewPlan {
         )))
     }
 
-    /// Returns it with other names for its first columns.
-    pub fn with_column_names(&self, names: &[String]) -> Self {
-        let mut content = Content::clone(&self.0);
-        for (column, name) in content.columns.iter_mut().zip(names) {
-            column.name.clone_from(name);
-        }
-        Self(Arc::new(content))
-    }
-
     /// Returns the columns of the result.
     pub fn columns(&self) -> &[Column] {
         &self.0.columns
@@ -202,20 +191,6 @@ impl ViewPlan {
         }
     }
 
-    /// Returns the partition of the task that publishes a key, unless the key is made up.
-    pub fn partition_of(&self, key: &[Value]) -> Option<u32> {
-        let columns = self.key()?;
-        let field = |column| columns.iter().position(|known| known == column);
-        let fields: Vec<_> = self
-            .0
-            .layout
-            .result_partitioning
-            .iter()
-            .filter_map(field)
-            .collect();
-        Some(partition_for(key, &fields, self.partitions()))
-    }
-
     /// Returns the number of tasks of each stage that reads no source.
     pub fn partitions(&self) -> u32 {
         self.0.partitions
@@ -234,13 +209,6 @@ impl ViewPlan {
     /// Returns a stage for each source, and then at least one more. The last publishes the result.
     pub fn stages(&self) -> &[Stage] {
         &self.0.layout.stages
-    }
-
-    /// Returns whether its result can change merely because time passes.
-    pub fn uses_time(&self) -> bool {
-        self.0.layout.steps.iter().any(|step| {
-            matches!(&step.kind, StepKind::Compute(Operation::Threshold(it)) if it.clock.is_some())
-        })
     }
 
     /// Returns sentences about the parts of the query that are costly to maintain.

@@ -136,6 +136,16 @@ fn a_row_is_due_when_it_expires_and_is_then_forgotten() {
 }
 
 #[test]
+fn a_join_key_is_not_computed_for_rows_that_cannot_match() {
+    let sql = "SELECT u.id FROM users u LEFT JOIN visits v ON u.n <> 0 AND 1 / u.n = v.id";
+    let mut cluster = Cluster::new(&plan(sql, 1), None);
+    cluster
+        .run_epoch(&[update("users", [1, 0], 0.0, 1)], 0)
+        .unwrap();
+    assert_eq!((cluster.rows.len(), cluster.failures.len()), (1, 0));
+}
+
+#[test]
 fn a_retracted_float_leaves_no_residue() {
     let mut cluster = Cluster::new(
         &plan("SELECT sum(ratio), var_pop(ratio) FROM users", 3),

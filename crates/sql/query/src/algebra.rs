@@ -74,7 +74,7 @@ pub fn translate(
     let query = syntax::parse_query(sql)?;
     let (program, description) = bind::bind(&query, &[], catalog, options)?;
 
-    let mut planner = Planner::new(&program, options, is_append_only);
+    let mut planner = Planner::new(&program, catalog, options, is_append_only);
     let statement = program.statement();
     let relation = planner.lower(&statement.plan, Vec::new(), None)?;
     let outputs = relation.positions(&statement.outputs);

@@ -75,7 +75,6 @@ pub(super) fn place(graph: &Graph, key: &ResultKey, partitions: u32) -> query::R
     Ok(Layout {
         stages: connect(&placer.steps, graph.sources.len(), stage + 1),
         steps: placer.steps,
-        result_partitioning: hashed_columns(&routes[0]).unwrap_or_default(),
     })
 }
 

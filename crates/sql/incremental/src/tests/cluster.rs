@@ -191,11 +191,6 @@ impl Cluster {
                 inbox.entry(writer).or_default().push_back((row, weight));
             }
             Output::Row { key, old, new } => {
-                assert!(
-                    self.plan
-                        .partition_of(&key)
-                        .is_none_or(|owner| owner == writer.1)
-                );
                 assert_eq!(self.rows.remove(&encoded(&key)), old);
                 self.rows.extend(new.map(|row| (encoded(&key), row)));
             }

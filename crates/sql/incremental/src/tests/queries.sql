@@ -6,6 +6,7 @@ SELECT 1
 SELECT FROM users
 SELECT id, n + 1, upper(word) FROM users WHERE n IN (1, 2, 5) OR word LIKE 'a%'
 SELECT n FROM events
+SELECT n * 1.0, n * 1.00, n * interval '1 day', n * interval '24 hours' FROM users
 SELECT id, repeat(word, 300), ROW(n, word)::text, jsonb_build_object('a', price) FROM users
 SELECT u.id, v.* FROM users u JOIN (VALUES (1, ARRAY[1]), (2, NULL), (2, '{}')) v(n, list) USING (n)
 SELECT id, s.* FROM users, generate_series(0, 4 * n) WITH ORDINALITY s
@@ -22,6 +23,7 @@ SELECT count(*) FROM users, visits, events
 SELECT u.id, v.id FROM users u, visits v WHERE (u.n = v.n AND u.id < 3) OR (u.n = v.n AND v.id > 4)
 SELECT u.id, v.id FROM users u FULL JOIN visits v ON u.n = v.n AND u.id + v.id IN (SELECT n FROM events)
 SELECT u.id, v.id FROM users u JOIN visits v ON u.price = v.n
+SELECT u.id, v.id FROM users u LEFT JOIN visits v ON u.n IS NOT DISTINCT FROM v.n AND u.id > 1
 WITH t AS (SELECT n, count(*) c FROM users GROUP BY n) SELECT a.*, b.* FROM t a FULL JOIN t b ON a.c = b.n
 
 -- Aggregates

@@ -6,7 +6,7 @@ use super::{
     Join, JoinKey, JoinType, Operation,
     decorrelation::Dependent,
     planner::{Planner, Relation},
-    scalar::{column, needs_operation, not},
+    scalar::{column, guarded, needs_operation, not},
     steps::is_stateless,
 };
 use crate::{
@@ -26,6 +26,14 @@ enum Input<'p> {
     Independent(Relation),
     /// It reads these columns of other inputs, or of an outer query.
     Lateral(&'p Plan, Vec<Slot>),
+}
+
+/// A condition that can be a key of a join.
+struct Equality {
+    /// In the order of the sides.
+    operands: [Expr; 2],
+    /// Whether it is `IS NOT DISTINCT FROM`.
+    is_null_safe: bool,
 }
 
 /// How well an input suits as the next one, from the best.
@@ -129,7 +137,9 @@ impl Planner<'_> {
             .iter()
             .filter_map(|it| equality(it, &sides))
             .collect();
-        let slots = |side: usize| Vec::from_iter(pairs.iter().filter_map(|pair| pair[side].slot()));
+        let slots = |side: usize| {
+            Vec::from_iter(pairs.iter().filter_map(|pair| pair.operands[side].slot()))
+        };
         if pairs.is_empty() {
             Fit::CrossProduct
         } else if self.is_unique_in(right, &slots(1)) {
@@ -248,18 +258,26 @@ impl Planner<'_> {
             outer: mut left_keys,
             inner: mut right_keys,
         } = right;
-        let domain_width = left_keys.len();
+        let mut matches_null = vec![true; left_keys.len()];
 
         let sides = [left.slot_set(), right.slot_set()];
+        let mut equalities = Vec::new();
         let mut conditions = Vec::new();
         for condition in on {
             match equality(&condition, &sides) {
-                Some([left_key, right_key]) => {
-                    left_keys.push(self.slot_for(left, left_key)?);
-                    right_keys.push(self.slot_for(&mut right, right_key)?);
-                }
+                Some(equality) => equalities.push(equality),
                 None => conditions.push(condition),
             }
+        }
+
+        for Equality {
+            operands: [left_key, right_key],
+            is_null_safe,
+        } in equalities
+        {
+            left_keys.push(self.key_slot(left, left_key, &conditions)?);
+            right_keys.push(self.key_slot(&mut right, right_key, &conditions)?);
+            matches_null.push(is_null_safe);
         }
 
         // Only the first and the last right row of a key can change a mark.
@@ -272,7 +290,7 @@ impl Planner<'_> {
                 left.position(left_keys[index]),
                 right.position(right_keys[index]),
             ],
-            matches_null: index < domain_width,
+            matches_null: matches_null[index],
         };
         let join = Join {
             kind,
@@ -294,6 +312,15 @@ impl Planner<'_> {
         }
         Ok(())
     }
+
+    /// Computes a join key, but not for rows that the conditions on their own side rule out. For
+    /// those it may fail, as in `ON kind = 'number' AND value::int = id`.
+    fn key_slot(&mut self, side: &mut Relation, key: Expr, conditions: &[Expr]) -> Result<Slot> {
+        let own = side.slot_set();
+        let mut guards = conditions.to_vec();
+        guards.retain(|condition| key.slot().is_none() && condition.reads_only(&own));
+        self.slot_for(side, guarded(key, &guards))
+    }
 }
 
 /// Collects the inputs and the conditions of nested inner joins.
@@ -313,18 +340,23 @@ fn extract_local(conditions: &mut Vec<Expr>, plan: &Plan) -> Vec<Expr> {
     extract(conditions, &|condition| condition.reads_only(&own))
 }
 
-/// Returns the operands of an equality between two sides, in the order of the sides.
-fn equality(condition: &Expr, [left, right]: &[Slots; 2]) -> Option<[Expr; 2]> {
-    if condition.op != Op::Compare(Comparison::Equal) || needs_operation(condition) {
-        return None;
-    }
+fn equality(condition: &Expr, [left, right]: &[Slots; 2]) -> Option<Equality> {
+    let (test, is_null_safe) = match (&condition.op, condition.operands.as_slice()) {
+        _ if needs_operation(condition) => return None,
+        (Op::Compare(Comparison::Equal), _) => (condition, false),
+        (Op::Not, [test]) if test.op == Op::IsDistinct => (test, true),
+        _ => return None,
+    };
 
     let belongs = |expr: &Expr, side: &Slots| expr.reads_columns() && expr.reads_only(side);
-    let (first, second) = (&condition.operands[0], &condition.operands[1]);
+    let (first, second) = (&test.operands[0], &test.operands[1]);
     let mut pair = [[first, second], [second, first]]
         .into_iter()
         .find(|pair| belongs(pair[0], left) && belongs(pair[1], right))?
         .map(Expr::clone);
     pair.iter_mut().for_each(remove_needless_cast);
-    Some(pair)
+    Some(Equality {
+        operands: pair,
+        is_null_safe,
+    })
 }

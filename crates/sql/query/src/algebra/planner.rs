@@ -9,7 +9,7 @@ use super::{
     scalar::{check_repeatable, column, columns, needs_operation, null, renumber},
 };
 use crate::{
-    Options, Result, Table, Value,
+    Catalog, Options, Result, Table, Value,
     error::fail,
     plan::{
         Expr, Op, Program, Slot, Slots,
@@ -86,6 +86,7 @@ pub(super) struct Planner<'a> {
     pub inexact_slots: Slots,
     pub evaluator: RowEvaluator,
     is_append_only: &'a dyn Fn(&Table) -> bool,
+    catalog: &'a dyn Catalog,
     slot_count: usize,
     size: usize,
 }
@@ -93,6 +94,7 @@ pub(super) struct Planner<'a> {
 impl<'a> Planner<'a> {
     pub(super) fn new(
         program: &'a Program,
+        catalog: &'a dyn Catalog,
         options: &Options,
         is_append_only: &'a dyn Fn(&Table) -> bool,
     ) -> Self {
@@ -111,6 +113,7 @@ impl<'a> Planner<'a> {
             inexact_slots,
             evaluator: RowEvaluator::new(options),
             is_append_only,
+            catalog,
             slot_count: program.slot_count,
             size: 0,
         }
@@ -142,6 +145,7 @@ impl<'a> Planner<'a> {
     pub(super) fn add(&mut self, operation: Operation, inputs: Vec<usize>) -> Result<usize> {
         let node = Node::new(operation, inputs, &self.nodes, &self.sources);
         self.count(1 + node.width)?;
+        self.catalog.check_planning()?;
 
         let is_same =
             |known: &Node| known.inputs == node.inputs && known.operation == node.operation;
