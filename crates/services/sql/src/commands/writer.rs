@@ -79,6 +79,7 @@ impl CommandWriter {
             ))
             .await?,
         );
+        risks.extend(self.engine.current().dialect_warning(statement));
         risks.extend(envelope_risk(&write));
         risks.extend(retention_risk(&write));
 

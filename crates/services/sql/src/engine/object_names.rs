@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     plan::DdlCommand,
-    text::{self, Error, NameRole, ViewStatement},
+    text::{self, Error, NameRole, Statement, ViewStatement},
 };
 use postgres_wire::PUBLIC;
 use query::definition::{Name, TEMPORARY};
@@ -130,6 +130,25 @@ impl Engine {
             self.objects.schema_of(name).is_some()
                 && (role != NameRole::Source || self.is_declared(name))
         })
+    }
+
+    /// Warns a statement of ksqlDB's dialect that reads a view in both dialects.
+    pub(crate) fn dialect_warning(&self, statement: &Statement) -> Option<String> {
+        let names = match statement {
+            _ if self.objects.views.is_empty() => return None,
+            Statement::Query(query) => query.sources(),
+            Statement::CreateAs(create) => create.query.sources(),
+            Statement::InsertInto { query, .. } => query.sources(),
+            _ => return None,
+        };
+        let view = names
+            .into_iter()
+            .find_map(|name| self.objects.by_target(&Target::Declared(name)))?;
+        Some(format!(
+            "this statement reads the view {} by ksqlDB's rules, so its rows can differ from \
+             those in PostgreSQL's dialect",
+            view.name
+        ))
     }
 
     /// Refuses a command of ksqlDB's dialect that would break a view of PostgreSQL's.

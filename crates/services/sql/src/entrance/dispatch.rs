@@ -159,6 +159,7 @@ impl Entrance {
             .transient
             .start(access, &statement, session, options)
             .await?;
+        self.warn_of_dialect(&statement, &options.warnings);
         Ok(Reply::new(rows, options.warnings.clone()))
     }
 
@@ -177,6 +178,7 @@ impl Entrance {
             .transient
             .start_without_gaps(access, statement, session, None, warnings.clone())
             .await?;
+        self.warn_of_dialect(statement, &warnings);
         Ok(Reply::new(rows, warnings))
     }
 
@@ -302,6 +304,16 @@ impl Entrance {
                 error.offset().unwrap_or(0),
             ))
         })
+    }
+
+    fn warn_of_dialect(&self, statement: &ClassifiedStatement<'_>, warnings: &Warnings) {
+        if let Some(warning) = self
+            .engine
+            .current()
+            .dialect_warning(&statement.parsed.statement)
+        {
+            warnings.push(warning);
+        }
     }
 
     /// Checks the settings of a request, and waits until the server can take it.

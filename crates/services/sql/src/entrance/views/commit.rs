@@ -145,8 +145,10 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
         // A table keeps its rows, whatever becomes of the relations that they came from.
         view.query.inputs.clear();
     }
+
+    let generation = |view: &View| Some(view.definition.as_ref()?.generation);
     Ok(
-        match replaced.filter(|old| old.definition.as_ref() != Some(&definition)) {
+        match replaced.filter(|old| generation(old) != Some(definition.generation)) {
             Some(old) => View {
                 replacement: Some(Replacement {
                     query: view.query,

@@ -76,6 +76,13 @@ impl<'a> Router<'a> {
             },
             Statement::Inspect(Inspection::Columns(name) | Inspection::Details(name)) => {
                 match ksql.map(|it| it.statement) {
+                    // To ksqlDB's clients, a materialized view is a table.
+                    Some(text::Statement::Describe(Description::Source { name, .. }))
+                        if self.dialect == Some(Dialect::Ksql)
+                            && self.engine.is_declared(&name) =>
+                    {
+                        false
+                    }
                     Some(text::Statement::Describe(Description::Source { .. })) => {
                         self.names_view(name)
                     }
