@@ -37,23 +37,10 @@ pub fn compile(
     options: &Options,
     plan: &PlanOptions<'_>,
 ) -> query::Result<ViewPlan> {
-    let mut graph = algebra::translate(sql, catalog, options, plan.is_append_only)?;
+    let graph = algebra::translate(sql, catalog, options, plan.is_append_only)?;
     let key = choose_key(&graph);
     let partitions = plan.partitions.max(1);
     let layout = placement::place(&graph, &key, partitions)?;
-
-    // A table that is created again gets another OID, but its readers have the same plan.
-    for Source { table, .. } in &mut graph.sources {
-        table.oid = 0;
-        table
-            .columns
-            .iter_mut()
-            .for_each(|column| column.origin = None);
-    }
-    graph
-        .columns
-        .iter_mut()
-        .for_each(|column| column.origin = None);
 
     Ok(ViewPlan(Arc::new(Content {
         version: VERSION,
@@ -141,7 +128,21 @@ pub(crate) enum Route {
 impl ViewPlan {
     /// Returns it as JSON. The same query over the same tables gives the same text.
     pub fn to_stored(&self) -> String {
-        serde_json::to_string(&*self.0).expect("a plan has only operations that can be stored")
+        // A table that is created again gets another OID, but its readers have the same plan.
+        let mut content = Content::clone(&self.0);
+        for Source { table, .. } in &mut content.sources {
+            table.oid = 0;
+            table
+                .columns
+                .iter_mut()
+                .for_each(|column| column.origin = None);
+        }
+        content
+            .columns
+            .iter_mut()
+            .for_each(|column| column.origin = None);
+
+        serde_json::to_string(&content).expect("a plan has only operations that can be stored")
     }
 
     /// Reads the result of [`Self::to_stored`].
@@ -201,7 +202,7 @@ impl ViewPlan {
         &self.0.zone
     }
 
-    /// Returns the tables that it reads, each once. Their OIDs are 0.
+    /// Returns the tables that it reads, each once. In a plan that was stored, their OIDs are 0.
     pub fn sources(&self) -> &[Source] {
         &self.0.sources
     }
