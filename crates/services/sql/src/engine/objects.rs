@@ -169,12 +169,8 @@ impl View {
         ksql_name(&self.schema, &self.name)
     }
 
-    /// A view that resumes after a drop gets its old OID, which is in the plans of its readers.
     pub(crate) fn oid(&self) -> u32 {
-        match &self.definition {
-            Some(definition) => table_oid(&definition.id, 0),
-            None => table_oid(&self.id.to_string(), 0),
-        }
+        table_oid(&self.id.to_string(), 0)
     }
 
     pub(crate) fn topic(&self) -> Option<&str> {
