@@ -23,7 +23,13 @@ pub(crate) fn unfold(statement: &str, database: &dyn Database) -> String {
 
         if follows_keyword && has_quotes {
             // The engine reports what is wrong with the name.
-            let _ = tokens.clone().name().and_then(|name| database.table(&name));
+            let _ = tokens
+                .clone()
+                .names(".")
+                .and_then(|names| match &names[..] {
+                    [schema, name] => database.table_in(schema, name),
+                    _ => database.table(&names[0]),
+                });
         }
 
         follows_keyword = tokens.is_any("into from join");

@@ -31,7 +31,7 @@ pub(super) async fn claim_name(
         .and_then(|name| engine.objects().schema_of(name));
     if let Some(schema) = schema.or_else(|| schema_of_function(&engine, statement)) {
         let owners = queries.queries.applications().map(|it| it.owners());
-        if !Roles::of(access, owners)
+        if !Roles::of(&access.caller, owners)
             .await?
             .may_create_in(engine.objects(), schema)
         {

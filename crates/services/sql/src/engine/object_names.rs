@@ -128,19 +128,38 @@ impl Engine {
         }
         text::join_qualified_names(&statement, &|name, role| {
             self.objects.schema_of(name).is_some()
-                && (role != NameRole::Source || self.is_declared(name))
+                && (role != NameRole::Source
+                    || self.is_declared(name)
+                    || self.postgres_view(name).is_some())
         })
+    }
+
+    /// Returns the names that a statement of ksqlDB's dialect reads, if any can be such a view.
+    fn possible_views(&self, statement: &Statement) -> Vec<String> {
+        match statement {
+            _ if self.objects.views.is_empty() => Vec::new(),
+            Statement::Query(query) => query.sources(),
+            Statement::CreateAs(create) => create.query.sources(),
+            Statement::InsertInto { query, .. } => query.sources(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Refuses a statement of ksqlDB's dialect that reads a plain view of PostgreSQL's.
+    pub(crate) fn check_readable(&self, statement: &Statement) -> Result<()> {
+        let is_plain = |name: &String| self.postgres_view(name).is_some_and(|it| it.is_plain());
+        let Some(name) = self.possible_views(statement).into_iter().find(is_plain) else {
+            return Ok(());
+        };
+        let error = Error::new(format!(
+            "{name} is a plain view, which only PostgreSQL's dialect reads."
+        ));
+        Err(error.advise("To follow its changes, make it a materialized view."))
     }
 
     /// Warns a statement of ksqlDB's dialect that reads a view in both dialects.
     pub(crate) fn dialect_warning(&self, statement: &Statement) -> Option<String> {
-        let names = match statement {
-            _ if self.objects.views.is_empty() => return None,
-            Statement::Query(query) => query.sources(),
-            Statement::CreateAs(create) => create.query.sources(),
-            Statement::InsertInto { query, .. } => query.sources(),
-            _ => return None,
-        };
+        let names = self.possible_views(statement);
         let view = names
             .into_iter()
             .find_map(|name| self.objects.by_target(&Target::Declared(name)))?;

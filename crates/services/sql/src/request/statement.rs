@@ -55,6 +55,9 @@ pub(crate) fn classify<'a>(
     session: &Session,
 ) -> Result<ClassifiedStatement<'a>, ExecutionError> {
     let parsed = parse_statement(engine, text, session)?;
+    engine
+        .check_readable(&parsed.statement)
+        .map_err(|error| ExecutionError::rejected(text, error.into()))?;
     let kind = StatementKind::of(&parsed.statement);
     Ok(ClassifiedStatement { text, parsed, kind })
 }

@@ -2,16 +2,12 @@
 //!
 //! A role is a user or a group of the cluster. Whoever may read the topics behind a view may read
 //! the view. For a role that it is granted to, the rights of its owner count instead.
-use super::access::Access;
-use crate::{
-    engine::{
-        Engine,
-        objects::{Objects, Privileges, View},
-    },
-    request::failure::Failure,
+use crate::engine::{
+    Engine,
+    objects::{Objects, Privileges, View},
 };
 use std::{collections::BTreeSet, sync::Arc};
-use web::{AccessRules, Denial, Judgement, Operation, Owner, Owners, Right};
+use web::{AccessRules, Caller, Denial, Judgement, Operation, Owner, Owners, Right};
 
 /// The principal of the role `PUBLIC`.
 const EVERYBODY: &str = "User:*";
@@ -45,17 +41,17 @@ impl Reads {
 }
 
 impl Roles {
-    pub(crate) async fn of(access: &Access, owners: Option<&Owners>) -> Result<Self, Failure> {
-        let Some(caller) = access.caller.owner().await? else {
+    pub(crate) async fn of(login: &Caller, owners: Option<&Owners>) -> Result<Self, Denial> {
+        let Some(caller) = login.owner().await? else {
             return Ok(Self::default());
         };
         let rules = match owners {
-            Some(owners) => Some(owners.rules().await.map_err(Denial::from)?),
+            Some(owners) => Some(owners.rules().await?),
             None => None,
         };
         Ok(Self {
             caller: Some(caller),
-            is_administrator: access.is_administrator().await?,
+            is_administrator: login.has(&[Operation::Alter.on_cluster()]).await? == [true],
             rules,
         })
     }

@@ -20,11 +20,17 @@ pub const FIRST_WORDS: &str =
 
 /// Parses one statement. Returns `None` for another kind of statement, such as one of ksqlDB's.
 pub fn parse(text: &str) -> Result<Option<Statement>> {
-    let Ok(mut parser) = Parser::new(text) else {
-        return Ok(None);
+    let mut parser = match Parser::new(text) {
+        Ok(parser) => parser,
+        Err(error) => {
+            // The words before the bad token tell whose mistake it is.
+            let start = text.get(..error.offset().unwrap_or(0)).unwrap_or_default();
+            let is_own = Parser::new(start).is_ok_and(|start| is_only_postgres(&start));
+            return if is_own { Err(error) } else { Ok(None) };
+        }
     };
-    let object = parser.peek(if parser.peek(1) == "or" { 3 } else { 1 });
-    let may_be_ksql = matches!(object, "table" | "view");
+    let may_be_ksql =
+        matches!(object_word(&parser, 0), "table" | "view") && !is_only_postgres(&parser);
 
     let parsed = parser.definition().and_then(|statement| {
         if statement.is_some() {
@@ -37,4 +43,17 @@ pub fn parse(text: &str) -> Result<Option<Statement>> {
         Err(error) if may_be_ksql && error.code() == SqlState::SYNTAX_ERROR => Ok(None),
         parsed => parsed,
     }
+}
+
+/// Returns a word of a statement, counted from the one after its verb and `OR REPLACE`.
+fn object_word<'p>(parser: &'p Parser<'_>, ahead: usize) -> &'p str {
+    parser.peek(ahead + if parser.peek(1) == "or" { 3 } else { 1 })
+}
+
+/// Whether a statement is about a materialized view, or about a view with a schema.
+fn is_only_postgres(parser: &Parser<'_>) -> bool {
+    matches!(
+        (object_word(parser, 0), object_word(parser, 2)),
+        ("materialized", _) | ("view", ".")
+    )
 }

@@ -172,29 +172,14 @@ impl Execution {
     }
 
     fn stored_source(&self, table: &Table) -> Result<(ViewSource, Vec<Right>)> {
-        // A plan has no OIDs. The name is not enough, because a topic can have that of a view.
-        let is_read = |known: &Table| {
-            (&known.schema, &known.name, &known.columns)
-                == (&table.schema, &table.name, &table.columns)
-        };
-
-        let view = self.engine.objects().view(&table.schema, &table.name);
-        if let Some(upstream) = view
-            .filter(|it| is_read(&it.table()))
-            .and_then(|it| it.definition.as_ref())
-        {
+        if let Some(upstream) = self.view_of(table).and_then(|it| it.definition.as_ref()) {
             return Ok((
                 ViewSource::of_view(upstream),
                 vec![Operation::Read.on_topic(&upstream.topic)],
             ));
         }
 
-        let Some(source) = self
-            .views
-            .sources()
-            .into_iter()
-            .find(|it| is_read(&it.table))
-        else {
+        let Some(source) = self.views.source_of(table) else {
             let message = format!(
                 "a materialized view cannot read {}.{}, which has no topic",
                 table.schema, table.name

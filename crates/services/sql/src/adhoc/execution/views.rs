@@ -57,7 +57,8 @@ impl Execution {
         if let Some(roles) = self.views.roles.get() {
             return Ok(roles);
         }
-        let roles = self.wait(pin!(Roles::of(&self.access, self.owners())))?;
+        let look_up = Roles::of(&self.access.caller, self.owners());
+        let roles = self.wait(pin!(async { Ok(look_up.await?) }))?;
         Ok(self.views.roles.get_or_init(|| roles))
     }
 

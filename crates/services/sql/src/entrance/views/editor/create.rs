@@ -106,7 +106,7 @@ impl Editor<'_> {
             changed.compile(&view)?;
         }
         Ok(format!(
-            "{verb} the {} {}.",
+            "{verb} the {} {}, in PostgreSQL's dialect.",
             view.kind.noun(),
             view.full_name()
         ))

@@ -12,7 +12,6 @@ use crate::{
         editor::Editor,
         routing::{ViewRequest, needs_postgres},
     },
-    request::dialect::Dialect,
     text::{ParsedStatement, ViewStatement},
 };
 use query::{
@@ -53,19 +52,13 @@ impl ViewSession<'_> {
             }
             Ok(_) => Ok(None),
             Err(_) => match self.change(&request.text, &in_postgres) {
+                Err(error) if error.code() == SqlState::SYNTAX_ERROR => Ok(None),
+                // The caller may not see a source, and ksqlDB's dialect names the missing right.
                 Err(error)
-                    if matches!(
-                        error.code(),
-                        SqlState::SYNTAX_ERROR | SqlState::UNDEFINED_TABLE
-                    ) =>
+                    if error.code() == SqlState::UNDEFINED_TABLE
+                        && has_declared_sources(&engine, parsed) =>
                 {
                     Ok(None)
-                }
-                Ok(response) if request.dialect == Some(Dialect::Auto) => {
-                    self.client.warn(
-                        "the view has PostgreSQL's dialect, because ksqlDB's refuses its query",
-                    );
-                    Ok(Some(response))
                 }
                 outcome => outcome.map(Some),
             },
@@ -138,6 +131,13 @@ impl ViewSession<'_> {
         commit(client, vec![editor.finish("")?])?;
         Ok(Response::Done("View created".to_owned()))
     }
+}
+
+fn has_declared_sources(engine: &Engine, parsed: &ParsedStatement) -> bool {
+    let Some(ViewStatement::Create { query, .. }) = parsed.statement.as_view() else {
+        return false;
+    };
+    query.sources().iter().all(|name| engine.is_declared(name))
 }
 
 /// Whether a column keeps its name, and its type unless that is a number which gets wider.
