@@ -398,11 +398,8 @@ fn rows_are_stored_exactly_and_keys_compare_as_their_values() {
 /// still run.
 #[test]
 fn the_stored_formats_do_not_change() {
-    let plan = plan(
-        "SELECT u.word, sum(e.price) FILTER (WHERE e.n IN (1, 2) OR NOT e.ratio > 0), min(e.ratio), lag(u.word) OVER (ORDER BY u.word) FROM users u LEFT JOIN events e USING (n) WHERE to_timestamp(u.id) > now() GROUP BY 1 ORDER BY 2 LIMIT 2",
-        2,
-    );
-    println!("PLAN {}", plan.to_stored());
+    // It has a comparison with the time, a left join, aggregates, `lag` and `LIMIT 2`.
+    let plan = ViewPlan::from_stored(include_str!("tests/plan_v1.json")).unwrap();
     let (mut database, mut random, mut updates) = (Database::default(), Random(1), Vec::new());
     (0..60).for_each(|_| database.change(&mut random, &mut updates));
 
@@ -410,5 +407,5 @@ fn the_stored_formats_do_not_change() {
     cluster.run_epoch(&updates, 0).unwrap();
     let stores = Vec::from_iter(cluster.workers.values().map(|worker| &worker.store.entries));
     let digest = xxhash_rust::xxh3::xxh3_64(format!("{stores:?}").as_bytes());
-    assert_eq!((cluster.rows.len(), digest), (2, 0));
+    assert_eq!((cluster.rows.len(), digest), (2, 4_995_672_616_338_013_364));
 }
