@@ -28,7 +28,6 @@ def main(kind: str, stage: Stage) -> None:
         check(catalogs.commits_with_lost_responses_count_once, stage)
         check(catalogs.records_choose_their_tables, stage)
         check(changes.changes_without_rows_are_applied_or_stop_the_task, stage)
-        check(other_catalogs.tasks_share_a_catalog_in_postgres, stage)
         check(guest.an_imported_table_keeps_its_history_and_is_loaded_again, stage)
     else:
         check(foreign.partitions_by_uuid_are_found, stage)
@@ -37,6 +36,7 @@ def main(kind: str, stage: Stage) -> None:
         check(foreign.copied_row_groups_keep_their_rows_and_bounds, stage)
         check(foreign.upserts_go_on_beside_another_writer, stage)
         check(catalogs.a_silent_catalog_shows_in_the_status, stage)
+        check(other_catalogs.tasks_share_a_catalog_in_postgres, stage)
         check(other_catalogs.files_of_another_format_are_left_to_apaches_sink, stage)
         if "SEAWEEDFS" in os.environ:
             check(other_catalogs.a_catalog_signs_the_requests_to_its_bucket, stage)

@@ -86,6 +86,7 @@ impl Partition {
         // A record that is newer than all that were written cannot be one of them.
         let is_new = origin.is_truncated()
             || max_timestamp.is_some_and(|max| first.record.timestamp > Some(max));
+        let mut repeats = None;
         if rewind.is_some() && is_new {
             return Err(created_anew(&log, floor, first));
         } else if let Some(number) = origin.new_reset(&log).filter(|_| plan.has_commit_log) {
@@ -97,6 +98,12 @@ impl Partition {
             };
             log.obey(store, plan, reset, first.offset)?;
             (floor, rewind) = (first.offset, None);
+            repeats = (floor < old_end).then(|| {
+                format!(
+                    "{at} is written again from offset {floor}; if earlier files before offset \
+                     {old_end} are still there, they can repeat records"
+                )
+            });
         } else if rewind.is_some() {
             tracing::info!(partition = %at, from = first.offset, to = floor, log = log.folder(), "skipping records that are written already");
         }
@@ -109,6 +116,7 @@ impl Partition {
             (Some(known), None) if plan.has_commit_log => Some(emptied(&at, known)),
             _ => None,
         };
+        let warning = warning.or(repeats);
         warning.iter().for_each(|text| tracing::warn!("{text}"));
         Ok(Self {
             warning,

@@ -15,6 +15,7 @@ use super::{
 use client::TopicPartition;
 use connect_api::{Result, config_def::Settings};
 use std::collections::BTreeMap;
+use terminal::word;
 
 #[derive(Default)]
 pub(super) struct CaptureChecks {
@@ -95,8 +96,8 @@ impl CaptureChecks {
                  the rows that {} already has; to send them again and go on, run `mainstem \
                  connect snapshot {} --accept-loss {}`",
                 table.name,
-                event.logical_name().as_deref().unwrap_or(topic),
-                plan.name
+                word(event.logical_name().as_deref().unwrap_or(topic)),
+                word(&plan.name)
             );
             plan.accepted
                 .check(&format!("{}.{column} {cause}", table.name), &message)
@@ -114,7 +115,8 @@ impl CaptureChecks {
         if let Some(name) = known.and(event.logical_name()) {
             self.new_column = Some(format!(
                 "{name} has a new column, which is null in earlier rows; if it has a default, run \
-                 `mainstem connect snapshot {name}`"
+                 `mainstem connect snapshot {}`",
+                word(&name)
             ));
         }
     }

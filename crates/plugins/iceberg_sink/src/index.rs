@@ -300,6 +300,11 @@ impl Index {
         files: &[ContentFile],
         changes: &BTreeMap<Key, Option<RowAddress>>,
     ) -> Result<()> {
+        // The next commit searches again, also if it has the same keys.
+        for backlog in self.backlog.values_mut() {
+            backlog.search_id = None;
+        }
+
         let first = self.next_file;
         for file in files {
             self.add_file(Arc::new(ContentFile {

@@ -101,10 +101,11 @@ fn table_keys() -> Vec<Key> {
         ),
         choice(
             tombstones::SETTING,
-            &["auto", "check", "apply", "drop"],
+            &["check", "auto", "apply", "drop"],
             "What a tombstone does with upserts. `apply` deletes the row whose id is its key. \
              `auto` does so unless most keys of the topic are not ids, and warns of any such key. \
-             With `check`, one such key makes all tombstones bad records.",
+             With `check`, one such key makes all tombstones bad records. Connectors that \
+             have run with an earlier release keep `auto`.",
         ),
         optional(
             "iceberg.tables.cdc-field",
@@ -314,6 +315,11 @@ fn policy() -> Policy {
         .without_effect(
             ["iceberg.hadoop.fs.s3a.connection.ssl.enabled"],
             "the scheme of the endpoint decides",
+        )
+        .refuse_unless(
+            "iceberg.catalog.ref",
+            &["main"],
+            "name the branch of Nessie in iceberg.catalog.prefix",
         )
         .refuse(
             ["iceberg.catalog.s3.acl"],

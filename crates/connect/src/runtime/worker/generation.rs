@@ -15,7 +15,7 @@ use connect_api::plugin::Kind;
 use std::time::Duration;
 use tokio::time::timeout;
 
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn find(
     shared: &WorkerContext,
@@ -37,7 +37,7 @@ pub(super) async fn find(
 
     let generation = if is_old { UNKNOWN } else { CURRENT };
     // A task can work while its store is full. The next start tries again.
-    if let Err(error) = store.store_generation(generation).await {
+    if let Ok(Err(error)) = timeout(STORE_TIMEOUT, store.store_generation(generation)).await {
         let error = error.trace();
         tracing::warn!(
             connector = name,
@@ -51,7 +51,7 @@ pub(super) async fn find(
 async fn has_offsets(shared: &WorkerContext, name: &str, settings: &Settings) -> Result<bool> {
     if lookup::connector(&shared.catalogue, settings)?.kind() == Kind::Source {
         // The read waits for open transactions, which an earlier task can have left.
-        return match timeout(READ_TIMEOUT, shared.offsets.read(name)).await {
+        return match timeout(STORE_TIMEOUT, shared.offsets.read(name)).await {
             Ok(offsets) => Ok(!offsets?.0.is_empty()),
             Err(_) => Ok(true),
         };

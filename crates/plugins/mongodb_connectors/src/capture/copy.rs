@@ -5,12 +5,13 @@ use crate::{
     client::Namespace,
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
+use ring::digest::{SHA256, digest};
 use std::collections::VecDeque;
 
 /// One collection of a copy.
 pub(super) struct CopyPart {
-    /// How many collections come before it.
-    pub(super) index: usize,
+    /// A hash of its name and the names of all collections before it.
+    pub(super) path_hash: String,
     pub(super) from: Namespace,
     pub(super) pipeline: Vec<Bson>,
     /// Where the results have their document's `_id`, if they are read in its order.
@@ -21,26 +22,29 @@ pub(super) struct CopyPart {
 /// shard can have the same `_id`. So the copy goes on with this document, and not behind it.
 #[derive(Clone, PartialEq)]
 pub(super) struct CopyPosition {
-    index: usize,
-    collection: String,
+    path_hash: String,
     /// `None` if the collection must begin again.
     id: Option<Bson>,
 }
 
 impl CopyPart {
+    pub(super) fn path_hash(previous: Option<&Self>, from: &Namespace) -> String {
+        let before = previous.map_or("", |part| part.path_hash.as_str());
+        BASE64_STANDARD.encode(digest(&SHA256, format!("{before} {from}").as_bytes()))
+    }
+
     pub(super) fn position_of(&self, document: &Document) -> CopyPosition {
         // An id whose invalid UTF-8 was replaced has another place in the order.
         let is_exact = |id: &&Bson| id.as_str().is_none_or(|text| !text.contains('\u{fffd}'));
         let id = self.id_path.and_then(|path| document.find(path));
         CopyPosition {
-            index: self.index,
-            collection: self.from.to_string(),
+            path_hash: self.path_hash.clone(),
             id: id.filter(is_exact).cloned(),
         }
     }
 
     fn has(&self, position: &CopyPosition) -> bool {
-        self.index == position.index && self.from.to_string() == position.collection
+        self.path_hash == position.path_hash
     }
 
     /// Returns the pipeline that reads the rest of the collection.
@@ -65,25 +69,23 @@ impl CopyPart {
 }
 
 impl CopyPosition {
-    /// Removes the finished collections. If their number has changed, the copy begins again.
+    /// Removes the finished collections. If their names have changed, the copy begins again.
     pub(super) fn skip_finished(&self, parts: &mut VecDeque<CopyPart>) {
-        if parts.get(self.index).is_some_and(|part| part.has(self)) {
-            parts.drain(..self.index);
+        if let Some(index) = parts.iter().position(|part| part.has(self)) {
+            parts.drain(..index);
         }
     }
 
     pub(super) fn parse(text: &str) -> Option<Self> {
         let document = Document::decode(&BASE64_STANDARD.decode(text).ok()?).ok()?;
         Some(Self {
-            index: document.int("index")?.try_into().ok()?,
-            collection: document.text("collection")?.to_owned(),
+            path_hash: document.text("collections")?.to_owned(),
             id: document.get("id").cloned(),
         })
     }
 
     pub(super) fn to_text(&self) -> Option<String> {
-        let mut document =
-            Document::of("index", self.index as i64).with("collection", self.collection.as_str());
+        let mut document = Document::of("collections", self.path_hash.as_str());
         if let Some(id) = &self.id {
             document.set("id", id.clone());
         }

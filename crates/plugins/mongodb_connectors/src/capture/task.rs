@@ -257,7 +257,7 @@ impl Task {
             for from in all {
                 if let Some(pipeline) = self.format.copy_pipeline(&from, signal) {
                     parts.push_back(CopyPart {
-                        index: parts.len(),
+                        path_hash: CopyPart::path_hash(parts.back(), &from),
                         id_path: self.format.id_path(&pipeline),
                         from,
                         pipeline,

@@ -12,13 +12,16 @@ const MAX_DEPTH: usize = 100;
 /// Maximum number of values in a response, each of which takes memory. No response of the default
 /// size has more.
 const MAX_VALUES: usize = 5_000_000;
+/// A larger response may have more values, unless it is denser than ordinary records are.
+const MIN_BYTES_PER_VALUE: usize = 8;
 
 pub(super) fn parse(body: &[u8]) -> Result<Value> {
     let mut reader = Reader::new(
         body.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(body),
         &Dialect::CONNECT,
     );
-    let value = read(&mut reader, 0, &mut 0)?;
+    let mut budget = MAX_VALUES.max(body.len() / MIN_BYTES_PER_VALUE);
+    let value = read(&mut reader, 0, &mut budget)?;
     reader.finish().map_err(invalid)?;
     Ok(value)
 }
@@ -27,13 +30,10 @@ fn invalid(error: json::Error) -> Error {
     Error::new("the response is not JSON; check the URL").because(error)
 }
 
-fn read(reader: &mut Reader<'_>, depth: usize, count: &mut usize) -> Result<Value> {
-    *count += 1;
-    if *count > MAX_VALUES {
-        return Err(Error::new(format!(
-            "the response has more than {MAX_VALUES} values; ask for smaller pages"
-        )));
-    }
+fn read(reader: &mut Reader<'_>, depth: usize, budget: &mut usize) -> Result<Value> {
+    *budget = budget
+        .checked_sub(1)
+        .ok_or_else(|| Error::new("the response has too many values; ask for smaller pages"))?;
     if depth > MAX_DEPTH {
         return Err(Error::new(format!(
             "the response has more than {MAX_DEPTH} levels"
@@ -49,14 +49,14 @@ fn read(reader: &mut Reader<'_>, depth: usize, count: &mut usize) -> Result<Valu
         Token::Array => {
             let mut items = Vec::new();
             while reader.element(&mut first).map_err(invalid)? {
-                items.push(read(reader, depth + 1, count)?);
+                items.push(read(reader, depth + 1, budget)?);
             }
             Value::Array(items.into())
         }
         Token::Object => {
             let mut entries = Vec::new();
             while let Some(name) = reader.key(&mut first).map_err(invalid)? {
-                entries.push((Value::string(name), read(reader, depth + 1, count)?));
+                entries.push((Value::string(name), read(reader, depth + 1, budget)?));
             }
             Value::unique_map(entries.into())
         }
