@@ -111,7 +111,13 @@ fn infer_keys(operation: &Operation, inputs: &[&Node], sources: &[Source]) -> Ve
     match operation {
         Operation::Scan(source) => {
             let Source { table, columns, .. } = &sources[*source];
-            if !table.key.is_empty() {
+
+            // A topic has different keys for 0 and -0, which are equal here.
+            let is_exact = |index: &usize| {
+                let column = &table.columns[*index];
+                has_one_form(column.kind, column.modifier)
+            };
+            if !table.key.is_empty() && table.key.iter().all(is_exact) {
                 keys.push(table.key.clone());
             }
             return map_columns(&keys, &|column| columns.binary_search(&column).ok());
