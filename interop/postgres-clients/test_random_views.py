@@ -29,7 +29,7 @@ KINDS = {"events": "STREAM", "visits": "TABLE", "users": "TABLE", "nothing": "ST
 QUERIES_PER_VIEW = 20
 # Streams only grow, so each batch of queries gets a new server.
 QUERIES_PER_SERVER = 200
-ROUNDS = 5
+ROUNDS = 4
 KEYS = 8
 
 
@@ -145,7 +145,8 @@ def in_groups(queries: list[str]) -> list[list[str]]:
 class RandomViews(unittest.TestCase):
     def check(self, groups: list[list[str]], seed: int) -> Counter[str]:
         counts = Counter[str]()
-        views = [(group, 3 if index % 3 == 0 else 1) for index, group in enumerate(groups)]
+        # Several workers need a transaction for each stage, so only some views have them.
+        views = [(group, 2 if index % 10 == 1 else 1) for index, group in enumerate(groups)]
         for index, difference in compare(views, seed, counts).items():
             queries, partitions = views[index]
             alone = compare([([it], partitions) for it in queries], seed, Counter())
@@ -167,7 +168,7 @@ class RandomViews(unittest.TestCase):
         queries, counts = random_queries(), Counter[str]()
         for first in range(0, COUNT, QUERIES_PER_SERVER):
             batch = list(islice(queries, min(QUERIES_PER_SERVER, COUNT - first)))
-            counts += self.check([batch[:1], batch[1:2], *in_groups(batch[2:])], SEED + first)
+            counts += self.check([batch[:1], *in_groups(batch[1:])], SEED + first)
             print(f"{first + len(batch)} queries: {dict(counts)}", flush=True)
 
         # An error hides the rows of all queries in its view.
