@@ -197,6 +197,7 @@ impl Entrance {
             let (query, session) = router
                 .subscription(&view, has_snapshot)
                 .map_err(|error| script::failure(text, &error))?;
+            let query = query + ";";
             return Box::pin(self.select_in_ksql(access, &query, &session, options)).await;
         }
 

@@ -10,7 +10,7 @@ use crate::{
     engine::{
         Session,
         object_changes::Edit,
-        objects::{Objects, Replacement, View},
+        objects::{Objects, Replacement, View, ViewQuery},
     },
     materialized::{creation::NewView, views::Goal},
     rights::read_only::check_topic,
@@ -154,7 +154,7 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
                     query: view.query,
                     definition,
                 }),
-                query: old.query.clone(),
+                query: running_query(old, committed, scope.objects()),
                 definition: old.definition.clone(),
                 ..view
             },
@@ -164,6 +164,21 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
             },
         },
     )
+}
+
+/// Returns the query that a view keeps until its swap. This transaction may have taken a view that
+/// it reads out of ksqlDB's dialect, which changes the way to refer to that.
+fn running_query(old: &View, committed: &Objects, edited: &Objects) -> ViewQuery {
+    let mut query = old.query.clone();
+    for input in &mut query.inputs {
+        let read = committed
+            .by_target(&input.target)
+            .and_then(|it| edited.views.get(&it.id));
+        if let Some(read) = read {
+            input.target = read.target();
+        }
+    }
+    query
 }
 
 /// Returns `NAME` or `SCHEMA-NAME`, with a number if a view that was renamed still has that topic.
@@ -272,5 +287,19 @@ fn await_rows(client: &Client, view: &View) -> Result<()> {
     let Some(definition) = next.or(view.definition.as_ref()) else {
         return Ok(());
     };
-    control.wait(adhoc.materialized.wait(definition, Goal::Published))?
+    control.wait(adhoc.materialized.wait(definition, Goal::Published))??;
+
+    // A table keeps its errors for ever, while a view heals when its rows are corrected.
+    if definition.is_frozen {
+        control.wait(adhoc.materialized.snapshot(definition))??;
+    } else if let count @ 1.. = control
+        .wait(adhoc.materialized.status(definition))?
+        .failing_rows
+    {
+        client.warn(format!(
+            "the query of {} fails for {count} rows; a SELECT from it says why",
+            view.full_name()
+        ));
+    }
+    Ok(())
 }

@@ -25,6 +25,8 @@ pub(super) struct Editor<'a> {
     roles: &'a Roles,
     pub objects: Objects,
     deleted_topic: Option<String>,
+    /// What the caller is told if the statement succeeds.
+    warnings: Vec<String>,
 }
 
 impl<'a> Editor<'a> {
@@ -34,6 +36,7 @@ impl<'a> Editor<'a> {
             roles: scope.execution.roles()?,
             objects: scope.objects().clone(),
             deleted_topic: None,
+            warnings: Vec::new(),
         })
     }
 
@@ -84,6 +87,10 @@ impl<'a> Editor<'a> {
     /// Checks the changed catalog as a whole.
     pub(super) fn finish(self, statement: &str) -> Result<Edit> {
         self.scope.with(&self.objects)?;
+        for warning in self.warnings {
+            self.scope.client.warn(warning);
+        }
+
         let mut edit = Edit::new(statement, self.scope.objects(), &self.objects);
         edit.deleted_topic = self.deleted_topic;
         Ok(edit)

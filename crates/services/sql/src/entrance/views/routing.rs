@@ -145,6 +145,7 @@ impl<'a> Router<'a> {
     }
 
     /// Returns the push query on the view's topic that SUBSCRIBE stands for, with its session.
+    /// The query has no semicolon.
     pub(crate) fn subscription(
         &self,
         name: &Name,
@@ -168,7 +169,7 @@ impl<'a> Router<'a> {
             .properties
             .insert("auto.offset.reset".to_owned(), start.to_owned());
         Ok((
-            format!("SELECT * FROM {} EMIT CHANGES;", quoted(&view.ksql_name())),
+            format!("SELECT * FROM {} EMIT CHANGES", quoted(&view.ksql_name())),
             session,
         ))
     }

@@ -53,9 +53,7 @@ impl Editor<'_> {
                 );
                 return Err(error.with_hint("Add CASCADE to drop the dependent objects too."));
             }
-            self.scope
-                .client
-                .warn(format!("drop cascades to {dependent}"));
+            self.warnings.push(format!("drop cascades to {dependent}"));
         }
         Ok(format!("Dropped {named}."))
     }
