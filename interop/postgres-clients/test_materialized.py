@@ -166,7 +166,8 @@ class Materialized(Case):
         until(lambda: sql("SELECT count(*) FROM alive") == [(3,)])
 
     def test_wrong_options_and_foreign_topics_are_refused(self) -> None:
-        stream("taken")
+        command("topic", "create", "taken")
+        produce("taken", ["a|b"])
         create = "CREATE MATERIALIZED VIEW refused WITH ({}) AS SELECT 1 AS n".format
         self.fails("22023", "from 1 to 64", sql, create("partitions = 0"))
         self.fails("22023", "kafka_topic", sql, create("fillfactor = 10"))

@@ -251,6 +251,10 @@ impl MaterializedViews {
         ] {
             log.configs.insert(name.to_owned(), value.to_string());
         }
+        if let Some(count) = find_setting(settings, "ksql.internal.topic.min.insync.replicas") {
+            log.configs
+                .insert("min.insync.replicas".to_owned(), count.to_owned());
+        }
         [public, log]
     }
 
