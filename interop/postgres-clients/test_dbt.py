@@ -1,5 +1,6 @@
 """dbt-postgres runs, tests and runs again one project, on Mainstem and on PostgreSQL."""
 
+import importlib
 import json
 import os
 import sys
@@ -7,7 +8,10 @@ from pathlib import Path
 
 from servers import PACKAGES, Case, Server, folder, pair
 
-from suitekit.processes import run
+# dbt takes seconds to import, so all its commands run in this process.
+sys.path.insert(0, str(PACKAGES.parent / "dbt"))
+os.environ["DO_NOT_TRACK"] = "1"
+RUNNER = importlib.import_module("dbt.cli.main").dbtRunner
 
 MATERIALIZED = "{{ config(materialized='materialized_view', indexes=[{'columns': ['country']}]) }}"
 MODELS = {
@@ -49,17 +53,14 @@ def project(server: Server) -> Path:
 
 class Dbt(Case):
     def dbt(self, *arguments: str) -> None:
-        environment = {
-            **os.environ,
-            "PYTHONPATH": str(PACKAGES.parent / "dbt"),
-            "DO_NOT_TRACK": "1",
-        }
         for home in self.homes:
-            run(sys.executable, "-m", "dbt.cli.main", *arguments, cwd=home, env=environment)
+            folders = [f"--project-dir={home}", f"--profiles-dir={home}"]
+            result = RUNNER().invoke([*arguments, "--quiet", *folders])
+            self.assertTrue(result.success, (arguments, result.exception))
 
     def compare(self) -> None:
         for name in MODELS:
-            self.same(Server.query, f"TABLE marts.{name} ORDER BY 1")
+            self.same(Server.query, f"SELECT * FROM marts.{name} t ORDER BY t")
         self.same(
             Server.query,
             "SELECT relname, relkind FROM pg_class"
