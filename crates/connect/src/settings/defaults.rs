@@ -26,7 +26,7 @@ struct Change {
 
 /// Not here: the escapes of TSV and the columns in paths. The file sources warn of these only if
 /// their files have some.
-const CHANGES: [Change; 4] = [
+const CHANGES: [Change; 3] = [
     Change {
         since: 1,
         applies_to: &[
@@ -56,13 +56,6 @@ const CHANGES: [Change; 4] = [
         key: "mainstem.value.type",
         old: "struct",
         new: "shared",
-    },
-    Change {
-        since: 2,
-        applies_to: &[("connector.class", &["Iceberg"])],
-        key: "iceberg.tables.tombstones",
-        old: "auto",
-        new: "check",
     },
 ];
 

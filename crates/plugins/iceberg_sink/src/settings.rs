@@ -101,11 +101,10 @@ fn table_keys() -> Vec<Key> {
         ),
         choice(
             tombstones::SETTING,
-            &["check", "auto", "apply", "drop"],
+            &["auto", "check", "apply", "drop"],
             "What a tombstone does with upserts. `apply` deletes the row whose id is its key. \
              `auto` does so unless most keys of the topic are not ids, and warns of any such key. \
-             With `check`, one such key makes all tombstones bad records. Connectors that \
-             have run with an earlier release keep `auto`.",
+             With `check`, one such key makes all tombstones bad records.",
         ),
         optional(
             "iceberg.tables.cdc-field",
@@ -316,10 +315,9 @@ fn policy() -> Policy {
             ["iceberg.hadoop.fs.s3a.connection.ssl.enabled"],
             "the scheme of the endpoint decides",
         )
-        .refuse_unless(
-            "iceberg.catalog.ref",
-            &["main"],
-            "name the branch of Nessie in iceberg.catalog.prefix",
+        .without_effect(
+            ["iceberg.catalog.ref"],
+            "`iceberg.catalog.prefix` names the branch of Nessie",
         )
         .refuse(
             ["iceberg.catalog.s3.acl"],

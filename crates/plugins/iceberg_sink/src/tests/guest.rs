@@ -37,10 +37,7 @@ async fn the_sink_is_a_good_guest() {
 
 #[tokio::test]
 async fn odd_keys_stop_no_task() {
-    let by_id: Pairs<'_> = &[
-        ("iceberg.tables.default-id-columns", "id"),
-        ("iceberg.tables.tombstones", "auto"),
-    ];
+    let by_id: Pairs<'_> = &[("iceberg.tables.default-id-columns", "id")];
     for (keys, left, dropped) in [([1, 2, 9], vec![2, 3], 0), ([9, 1, 1], vec![1, 2, 3], 1)] {
         let keyed = |(id, key)| Record {
             key: tombstone(key).key,
