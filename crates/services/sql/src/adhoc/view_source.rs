@@ -17,6 +17,7 @@ use crate::{
 use client::partition_for_key;
 use parking_lot::Mutex;
 use query::{Error, SqlState, Table, Value};
+use schema::data::Value as Datum;
 use sql_topology::view::{Decoded, Fault, RowDecoder, SourceRow};
 use std::sync::{
     Arc,
@@ -277,6 +278,12 @@ impl SourceDecoder {
             return Ok(false);
         };
 
+        // The plan relies on unique keys, and replacing a zero byte can make two of them equal.
+        let mut key = self.table.table.key.iter();
+        if key.any(|column| has_zero_byte(&values[self.table.fields[*column].index])) {
+            return Err(Fault::Skipped);
+        }
+
         for &column in &self.scanned {
             let field = &self.table.fields[column];
             self.row[column] =
@@ -307,5 +314,13 @@ impl SourceDecoder {
             row,
             is_stray: usize::try_from(partition) != Ok(usual),
         }))
+    }
+}
+
+fn has_zero_byte(value: &Datum) -> bool {
+    match value {
+        Datum::String(text) => text.as_utf8().contains(&0),
+        Datum::Array(items) => items.iter().any(has_zero_byte),
+        _ => false,
     }
 }
