@@ -67,7 +67,7 @@ impl Pool {
     pub(super) async fn turn(&mut self) {
         let now = Instant::now();
         while self.has_idle_worker()
-            && let Some(id) = self.schedule.take_next(now)
+            && let Some(id) = self.schedule.take_next(now, self.workers.calls)
         {
             self.start(id);
         }

@@ -1,7 +1,7 @@
 //! Pure: holds the unfinished records, and decides which one is handled next.
 //!
-//! Records that must keep their order share a queue, and only its first one can run. Retries come
-//! first, and then the oldest record, so that the committed offsets advance.
+//! Records that must keep their order share a queue, and only its first one can run. Retries take turns
+//! with the oldest new record, so that the committed offsets advance.
 use super::{
     Order,
     progress::{NO_EPOCH, Progress},
@@ -59,6 +59,8 @@ pub(super) struct Schedule {
     ready: BTreeSet<JobId>,
     /// The records that wait for their next attempt, by its time.
     delayed: BTreeSet<(Instant, JobId)>,
+    running_retries: BTreeSet<JobId>,
+    was_last_a_retry: bool,
     outages_in_a_row: u32,
     /// The earliest time of the next retry, while the service is down.
     next_probe: Option<Instant>,
@@ -116,9 +118,20 @@ impl Schedule {
     }
 
     /// Takes the record whose call begins next.
-    pub(super) fn take_next(&mut self, now: Instant) -> Option<JobId> {
+    pub(super) fn take_next(&mut self, now: Instant, workers: usize) -> Option<JobId> {
         loop {
-            let id = self.take_retry(now).or_else(|| self.ready.pop_first())?;
+            // Calls that fail slowly would otherwise come to occupy all workers.
+            let is_turn_of_retries =
+                !self.was_last_a_retry && self.running_retries.len() * 2 < workers;
+            let retry = if is_turn_of_retries || self.ready.is_empty() {
+                self.take_retry(now)
+            } else {
+                None
+            };
+            self.was_last_a_retry = retry.is_some();
+            self.running_retries.extend(retry);
+
+            let id = retry.or_else(|| self.ready.pop_first())?;
             if !self.partitions[&self.jobs[&id].record.at].is_draining {
                 return Some(id);
             }
@@ -142,6 +155,7 @@ impl Schedule {
     }
 
     pub(super) fn retry_at(&mut self, id: JobId, due: Instant) {
+        self.running_retries.remove(&id);
         self.delayed.insert((due, id));
     }
 
@@ -151,6 +165,7 @@ impl Schedule {
 
     /// Marks a record as finished, and lets the next one of its key run.
     pub(super) fn finish(&mut self, id: JobId) {
+        self.running_retries.remove(&id);
         self.outages_in_a_row = 0;
         self.next_probe = None;
 
@@ -178,6 +193,7 @@ impl Schedule {
         self.partitions.retain(|_, backlog| !backlog.is_draining);
         self.jobs
             .retain(|_, job| self.partitions.contains_key(&job.record.at));
+        self.running_retries.retain(|id| self.jobs.contains_key(id));
         self.ready.retain(|id| self.jobs.contains_key(id));
         self.delayed.retain(|(_, id)| self.jobs.contains_key(id));
     }
@@ -210,4 +226,38 @@ fn size(record: &ConsumedRecord) -> usize {
         .flat_map(|header| header.value.iter().chain([&header.key]));
     let parts = headers.chain(&record.key).chain(&record.value);
     parts.map(|part| size_of::<Bytes>() + part.len()).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::consumer::TimestampType;
+
+    #[test]
+    fn retries_leave_half_of_the_workers_to_new_records() {
+        let now = Instant::now();
+        let at = TopicPartition::new("t", 0);
+        let mut schedule = Schedule::new(Order::Key);
+        schedule
+            .partitions
+            .insert(at.clone(), Backlog::new(Progress::new(0, None)));
+        for offset in 0..8 {
+            schedule.add(ConsumedRecord {
+                at: at.clone(),
+                offset,
+                leader_epoch: None,
+                timestamp: 0,
+                timestamp_type: TimestampType::CreateTime,
+                key: None,
+                value: None,
+                headers: Vec::new(),
+            });
+        }
+        for failed in [(); 4].map(|()| schedule.take_next(now, 4).unwrap()) {
+            schedule.retry_at(failed, now);
+        }
+
+        let order = [(); 8].map(|()| schedule.take_next(now, 4).unwrap().0);
+        assert_eq!(order, [1, 5, 2, 6, 7, 8, 3, 4]);
+    }
 }
