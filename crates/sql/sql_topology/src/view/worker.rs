@@ -93,7 +93,8 @@ impl Worker for ViewWorker {
         // A single worker gets through a backlog faster with fewer commits.
         let is_catching_up =
             self.job.plan.partitions() == 1 && self.control.records >= BACKLOG_RECORDS;
-        step.is_awaited = step.has_worked && !is_catching_up;
+        step.is_awaited =
+            step.has_worked && !is_catching_up && self.control.phase != Phase::Reading;
         Ok(step)
     }
 
@@ -170,7 +171,7 @@ impl ViewWorker {
 
         match self.control.phase {
             Phase::Idle => return Ok(self.start_if_due(context)),
-            Phase::Reading => self.read(context)?,
+            Phase::Reading => return self.read(context),
             Phase::Draining => self.reach_barrier(context)?,
             Phase::Waiting if self.control.arrived == self.job.plan.partitions() => {
                 self.pass_barrier(context)?;
@@ -281,7 +282,7 @@ impl ViewWorker {
         for_changes.into_iter().chain(for_gate).min()
     }
 
-    fn read(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+    fn read(&mut self, context: &mut WorkerContext<'_>) -> Result<Turn> {
         if self.control.records < MAX_EPOCH_RECORDS && !self.is_frozen() {
             let is_completing = self.control.is_completing;
             let count = self.sources.read_chunk(
@@ -292,7 +293,12 @@ impl ViewWorker {
             )?;
             self.control.records += count;
             if count > 0 {
-                return Ok(());
+                return Ok(Turn::Worked);
+            }
+
+            // Nobody sees the epochs of a backfill, and full ones need the fewest barriers.
+            if self.control.report.completed == 0 && self.sources.is_partial(context) {
+                return Ok(Turn::Waits(None));
             }
         }
 
@@ -300,7 +306,7 @@ impl ViewWorker {
         control.has_partial_sources = self.sources.is_partial(context);
         control.barrier.is_partial = control.has_partial_sources;
         control.phase = Phase::Draining;
-        Ok(())
+        Ok(Turn::Worked)
     }
 
     fn reach_barrier(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
