@@ -286,6 +286,7 @@ class Security(Case):
         self.fails("42P01", "does not exist", eve, "TABLE pay.own")
 
         bob("GRANT SELECT ON pay.own TO eve")
+        self.audited("User:bob", "GRANT SELECT ON pay.own TO eve")
         until(lambda: not is_denied())
         self.assertEqual(eve("SELECT n FROM pay.own WHERE n::int > 0").fetchall(), [("1",)])
         for code, text in [
@@ -302,5 +303,12 @@ class Security(Case):
 
         eve(f"CREATE STREAM `pay-slips` (n INT) {topic('eve-notes')}")
         self.assertEqual(bob('SELECT count(*) FROM "pay-slips"').fetchall(), [(2,)])
+
+        # A reader can drop their own view.
+        rule = ["--allow-principal", "User:eve", "--operation", "Read", "--topic", "pay-open"]
+        run(*self.acls, "--add", *rule)
+        bob(f"CREATE STREAM pay.open (n INT) {topic('pay-open')}")
+        eve("CREATE VIEW peek AS SELECT n FROM pay.open; DROP VIEW peek")
+
         change("--remove", "bob", "pay-")
         until(is_denied)

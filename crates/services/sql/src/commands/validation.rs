@@ -128,6 +128,9 @@ impl Validator {
         access: &Access,
         session: Session,
     ) -> Result<DryRun, Failure> {
+        // The dry run needs the caller's principal, which is known once the login is checked.
+        access.has_all(&[]).await?;
+
         let topics = self.environment.cluster.topics().await?;
         let engine = Engine::clone(&self.engine.current());
         Ok(DryRun::new(

@@ -250,7 +250,8 @@ impl Caller {
         let Some(request) = &self.0 else { return };
         let mut changes = request.changes.lock();
         let resource = changed_resource(&std::mem::take(&mut changes.latest), is_change);
-        if let Some(resource) = resource {
+        // An owner needs no right for a change.
+        if let Some(resource) = resource.or_else(|| is_change.then(String::new)) {
             changes.are_audited = true;
             request.audit_change(&resource, &detail(), true);
         }
