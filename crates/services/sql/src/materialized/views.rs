@@ -172,7 +172,11 @@ impl MaterializedViews {
                 };
                 for (wanted, generation) in self.active(|it| it.definition.id == *id) {
                     if wanted.role == ViewRole::Publishing && seen.insert(id.clone()) {
-                        generation.check()?;
+                        // The reason can quote a source that the reader has no right to.
+                        let message = format!("it reads {}, which does not run", wanted.name);
+                        generation
+                            .check()
+                            .map_err(|_| Error::new(NOT_READY, message))?;
                         readers.push(wanted.definition);
                     }
                 }
