@@ -55,7 +55,7 @@ pub(crate) fn members(text: &str) -> Result<Vec<(String, &str)>> {
         let mut reader = Reader::new(text);
         let start = reader.read(|tokens| tokens.token())?;
         reader.container(&start, 0, &mut |key, _, text| {
-            members.push((key.to_owned(), text))
+            members.push((key.to_owned(), text));
         })?;
     }
     Ok(members)
