@@ -377,7 +377,9 @@ async fn check(file: (&str, &str), more: Pairs<'_>, records: &str, status: &str)
 
     let mut source = Source::start("FsSource", &settings, SourceOffsets::new()).await;
     source
-        .until(|it| it.task.progress().lag_bytes == Some(0))
+        .until(|it| {
+            it.task.progress().lag_bytes == Some(0) || it.status().contains("cannot be read")
+        })
         .await;
     assert_eq!(source.seen.concat().replace('"', "'"), records, "{file:?}");
 
