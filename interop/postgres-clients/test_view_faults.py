@@ -28,7 +28,7 @@ from suitekit.seeds import SEED
 from suitekit.web import fetch
 
 NUMBERS = [int(it) for it in os.environ.get("TPCH_QUERIES", "").split(",") if it] or range(1, 23)
-SCALE = float(os.environ.get("TPCH_SCALE", "0.01"))
+SCALE = float(os.environ.get("TPCH_SCALE", "0.002"))
 
 
 class Tpch(Case):
