@@ -92,7 +92,7 @@ fn the_sql_client_uses_https_and_shows_warnings() {
     let (output, request) = run(&["sql", "-e", "DROP STREAM a;"], json, true);
     assert_eq!(output.errors, "warning: careful\n");
     assert_eq!(output.text(), "Dropped\n");
-    assert_eq!(request.unwrap(), "POST /proxy/ksql HTTP/1.1");
+    assert_eq!(request.unwrap(), "POST /proxy/ksql?adhoc=true HTTP/1.1");
 }
 
 #[test]
