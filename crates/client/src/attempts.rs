@@ -136,7 +136,7 @@ impl Timeouts {
 
     /// Returns the error for a timeout after the `earlier` attempts of its record.
     pub fn error(&self, earlier: Attempts, message: String) -> BoxError {
-        let new_records = u32::from(earlier.count() == 0);
+        let new_records = u32::from(earlier.failures == 0);
         let before = self
             .records_in_a_row
             .fetch_add(new_records, Ordering::Relaxed);
