@@ -57,7 +57,7 @@ impl Context {
                 if self.is_visible(relation) {
                     name
                 } else {
-                    format!("{}.{name}", table.schema)
+                    format!("{}.{name}", quote_identifier(&table.schema))
                 }
             }),
             _ => self
