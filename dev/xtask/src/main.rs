@@ -59,8 +59,8 @@ cargo xtask COMMAND
           --rows N  --batches N  --warm-up BATCHES
   bench mongodb          the connectors for MongoDB beside the original jars
   bench adhoc            lookups beside PostgreSQL, an aggregate beside DuckDB, and the time of a LIMIT
-  bench views            materialized views: cost of a change, delay, large state, TPC-H beside Flink
           --records N  --seconds N
+  bench views            materialized views: cost of a change, delay, large state, TPC-H beside Flink
   bench sql-queries      SQL queries beside Apache Flink and DuckDB, and idle queries
           --runs N  --events N  --commit-ms N  --idle N  --idle-seconds N  --only TEXT,TEXT  --peers yes|no
           --format json|avro|protobuf
