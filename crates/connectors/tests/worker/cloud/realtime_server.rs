@@ -56,7 +56,11 @@ impl Database {
             let claims = support::verified_claims(&support::form(&call.body)["assertion"])
                 .unwrap_or_default();
             if claims["iss"] != "sink@demo.invalid"
-                || claims["aud"] != format!("http://{}/token", self.address)
+                || claims["aud"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .replace("localhost", "127.0.0.1")
+                    != format!("http://{}/token", self.address)
             {
                 return error(StatusCode::BAD_REQUEST, "invalid_grant");
             }

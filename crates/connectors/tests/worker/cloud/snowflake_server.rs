@@ -147,9 +147,12 @@ impl Snowflake {
 
     fn is_signed(&mut self, token: &str) -> bool {
         // The account is the first label of the host.
-        let issuer = format!("127.LOADER.SHA256:{}", KEYS.fingerprint);
-        let is_right =
-            |claims: Value| claims["iss"] == issuer.as_str() && claims["sub"] == "127.LOADER";
+        let is_right = |claims: Value| {
+            ["127.LOADER", "LOCALHOST.LOADER"].into_iter().any(|user| {
+                claims["iss"] == format!("{user}.SHA256:{}", KEYS.fingerprint)
+                    && claims["sub"] == user
+            })
+        };
         self.verified.contains(token)
             || support::verified_claims(token).is_some_and(is_right)
                 && self.verified.insert(token.to_owned())
