@@ -160,10 +160,11 @@ class Materialized(Case):
         sql(
             "CREATE MATERIALIZED VIEW alive AS SELECT n FROM beats WHERE rowtime > now() - interval '1 hour'"
         )
-        almost_expired = int(time.time() - 3598) * 1000
+        almost_expired = int(time.time() - 3594) * 1000
         sql(f"INSERT INTO beats (ROWTIME, n) VALUES ({almost_expired}, 9)")
-        self.assertEqual(flushed("alive")[:3], [(1,), (2,), (2,)])
-        until(lambda: sql("SELECT count(*) FROM alive") == [(3,)])
+        sql("FLUSH alive")
+        until(lambda: sql("TABLE alive ORDER BY 1") == [(1,), (2,), (2,)])
+        self.assertIn({"n": 9}, [value for _, value in records("alive")])
 
     def test_wrong_options_and_foreign_topics_are_refused(self) -> None:
         command("topic", "create", "taken")

@@ -154,7 +154,10 @@ pub(crate) fn open(
         Operation::Top(top) => Box::new(top::TopOperator::new(number, top, step.is_append_only)),
         Operation::Window(window) => Box::new(window::WindowOperator::open(number, window, state)?),
         Operation::Threshold(threshold) => Box::new(threshold::ThresholdOperator::open(
-            number, threshold, state,
+            number,
+            threshold,
+            plan.zone(),
+            state,
         )?),
     })
 }

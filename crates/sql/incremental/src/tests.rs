@@ -1,3 +1,4 @@
+mod clock;
 mod cluster;
 mod database;
 

@@ -10,6 +10,7 @@
 //!
 //! Not here: state, partitions and epochs.
 mod clock;
+mod clock_bound;
 mod decorrelation;
 mod expression;
 mod grouping;
@@ -32,6 +33,7 @@ pub use crate::{
     execute::RowEvaluator,
     functions::{Moments, Series, Totals},
 };
+pub use clock_bound::ClockBound;
 pub use expression::Expression;
 pub use operation::{
     Aggregate, Aggregation, Join, JoinKey, JoinType, Method, Operation, SortKey, Threshold, Top,

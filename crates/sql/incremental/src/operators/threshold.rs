@@ -1,35 +1,42 @@
 //! Compares each row with a bound that moves: the time, or the only row of a second input.
 //!
 //! Rows are stored in the order of their values, so the bound is a position among their keys. It
-//! moves at the end of an epoch, and a *sweep* then corrects the rows that it has passed. The time
-//! never goes back, so a row that it has passed is forgotten.
+//! moves at the end of an epoch, and a *sweep* then corrects the rows that it has passed.
+//!
+//! A bound that follows the time falls only at times, as when summer time ends. Its *floor* is the
+//! lowest position that it will ever have again, and the rows before that are forgotten.
 use super::{Context, Operator};
 use crate::{
-    change::{Change, bytes_of, decode_fields, encoded},
+    change::{Change, bytes_of, decode_row, encoded},
     host::{Error, Progress, Result, State},
     index::Index,
     table::{Scan, Table, after, after_prefix, count_of, row_of, with_row},
 };
 use query::{
-    Value,
-    algebra::{Expression, RowEvaluator, Threshold},
+    Value, Zone,
+    algebra::{ClockBound, RowEvaluator, Threshold},
 };
 
 const BOUND_PORT: usize = 1;
 /// A row that is due later than this, about 140 years from now, starts no epoch.
 const HORIZON_MICROS: i64 = 1 << 52;
+/// After these 100 days, no bound falls below its present value.
+const FLOOR_LOOKAHEAD_MICROS: i64 = 100 * 86_400_000_000;
 
 /// The comparison is true for the keys before this. It is `None` while the bound is NULL.
 type Boundary = Option<Vec<u8>>;
 
 pub(super) struct ThresholdOperator {
     threshold: Threshold,
+    clock: Option<ClockBound>,
     rows: Table,
     /// The rows of the second input.
     bounds: Index,
     /// The key under which the fields below are stored.
     status: Table,
     boundary: Boundary,
+    /// `None` without a clock.
+    floor: Boundary,
     sweep: Option<Sweep>,
     due_micros: Option<i64>,
 }
@@ -41,13 +48,24 @@ struct Sweep {
 }
 
 impl ThresholdOperator {
-    pub(super) fn open(number: usize, threshold: Threshold, state: &mut dyn State) -> Result<Self> {
+    pub(super) fn open(
+        number: usize,
+        threshold: Threshold,
+        zone: &Zone,
+        state: &mut dyn State,
+    ) -> Result<Self> {
         let [rows, bounds, status] = Table::of(number);
-        let stored = state
-            .get(status.prefix())?
-            .map(|bytes| decode_fields::<4>(&bytes));
-        let [boundary, previous, from, due] = stored.transpose()?.unwrap_or_default();
+        let stored = state.get(status.prefix())?.map(|bytes| decode_row(&bytes));
+        let mut fields = stored.transpose()?.unwrap_or_default().into_iter();
+        let [boundary, previous, from, due, floor] =
+            std::array::from_fn(|_| fields.next().unwrap_or_default());
+
+        let clock = threshold.clock.as_ref().map(|it| ClockBound::new(it, zone));
         Ok(Self {
+            floor: bytes_of(&floor)
+                .or_else(|| bytes_of(&boundary))
+                .filter(|_| clock.is_some()),
+            clock: clock.transpose().map_err(Error::Limit)?,
             threshold,
             rows,
             bounds: Index {
@@ -67,7 +85,7 @@ impl ThresholdOperator {
     fn encode_status(&self) -> Vec<u8> {
         let field =
             |key: Option<&Vec<u8>>| Value::from(key.map(|key| Value::Bytes(key.as_slice().into())));
-        encoded(&[
+        let mut fields = vec![
             field(self.boundary.as_ref()),
             field(
                 self.sweep
@@ -76,7 +94,16 @@ impl ThresholdOperator {
             ),
             field(self.sweep.as_ref().map(|sweep| &sweep.from)),
             self.due_micros.into(),
-        ])
+        ];
+        if self.may_fall() {
+            fields.push(field(self.floor.as_ref()));
+        }
+        encoded(&fields)
+    }
+
+    /// Whether the time will move the bound back behind its present position.
+    fn may_fall(&self) -> bool {
+        self.clock.is_some() && self.floor < self.boundary
     }
 
     fn boundary_of(&self, bound: Value) -> Boundary {
@@ -90,16 +117,23 @@ impl ThresholdOperator {
 
     /// Whether the result for a key can never change again.
     fn is_final(&self, key: &[u8]) -> bool {
-        self.threshold.clock.is_some() && is_before(key, &self.boundary) == Some(true)
+        is_before(key, &self.floor) == Some(true)
     }
 
     fn move_boundary(&mut self, time_micros: i64, context: &mut Context<'_>) -> Result<()> {
-        let boundary = if let Some(clock) = &self.threshold.clock {
-            let bound = context
-                .evaluator
-                .value_at(clock, time_micros)
-                .map_err(Error::Limit)?;
-            self.boundary_of(bound).max(self.boundary.clone())
+        let old_floor = self.floor.clone();
+        let boundary = if let Some(clock) = &self.clock {
+            let mut lowest_until = |end: i64| {
+                let range = clock.range(time_micros..=end, context.evaluator);
+                range.map(|it| self.boundary_of(it.start().clone()))
+            };
+            let boundary = lowest_until(time_micros).map_err(Error::Limit)?;
+
+            // The floor stays where it is if the bound is about to overflow.
+            let floor = lowest_until(time_micros.saturating_add(FLOOR_LOOKAHEAD_MICROS));
+            let floor = floor.unwrap_or_else(|_| Some(self.rows.prefix().to_vec()));
+            self.floor = floor.max(self.floor.take());
+            boundary.max(self.floor.clone())
         } else {
             let mut rows = self
                 .bounds
@@ -111,13 +145,15 @@ impl ThresholdOperator {
             row.and_then(|mut row| self.boundary_of(row.pop()?))
         };
 
-        if boundary != self.boundary {
+        let has_new_floor = self.floor != old_floor;
+        if has_new_floor || boundary != self.boundary {
             let previous = std::mem::replace(&mut self.boundary, boundary);
-            let from = previous
-                .as_deref()
-                .min(self.boundary.as_deref())
-                .unwrap_or(self.rows.prefix())
-                .to_vec();
+            let from = if has_new_floor {
+                old_floor
+            } else {
+                previous.clone().min(self.boundary.clone())
+            };
+            let from = from.unwrap_or_else(|| self.rows.prefix().to_vec());
             self.sweep = Some(Sweep { previous, from });
         }
         Ok(())
@@ -134,9 +170,13 @@ impl ThresholdOperator {
 
         let mut scan = Scan::range(from, end);
         while let Some((key, value)) = scan.next(context.state)? {
-            let (row, copies) = (row_of(&key)?, count_of(&value)?);
-            emit(&row, is_before(&key, &previous), -copies, context);
-            emit(&row, is_before(&key, &self.boundary), copies, context);
+            let [old, new] = [&previous, &self.boundary].map(|it| is_before(&key, it));
+            if old != new {
+                let row = row_of(&key)?;
+                let copies = count_of(&value)?;
+                emit(&row, old, -copies, context);
+                emit(&row, new, copies, context);
+            }
             if self.is_final(&key) {
                 context.state.delete(&key)?;
             }
@@ -152,18 +192,26 @@ impl ThresholdOperator {
         Ok(Progress::Done)
     }
 
-    /// Finds the first time at which the bound passes a key, by bisection.
+    /// Finds the first time at which the bound falls back or passes the next key, by bisection.
     fn due_time(
         &self,
-        clock: &Expression,
-        key: &[u8],
+        clock: &ClockBound,
+        next_key: Option<&[u8]>,
         now_micros: i64,
         evaluator: &mut RowEvaluator,
     ) -> Option<i64> {
-        // A bound that overflows, as seconds in an `int4` will, is beyond every value.
-        let mut has_passed = |time: i64| match evaluator.value_at(clock, time) {
-            Ok(bound) => is_before(key, &self.boundary_of(bound)) == Some(true),
-            Err(_) => true,
+        if next_key.is_none() && !self.may_fall() {
+            return None;
+        }
+
+        let mut has_passed = |time: i64| {
+            // A bound that overflows, as seconds in an `int4` will, is beyond every value.
+            let Ok(range) = clock.range(now_micros..=time, evaluator) else {
+                return true;
+            };
+            let highest = self.boundary_of(range.end().clone());
+            next_key.is_some_and(|key| is_before(key, &highest) == Some(true))
+                || (self.may_fall() && self.boundary_of(range.start().clone()) < self.boundary)
         };
 
         let (mut early, mut late) = (now_micros, now_micros.saturating_add(HORIZON_MICROS));
@@ -210,14 +258,14 @@ impl Operator for ThresholdOperator {
         let progress = self.continue_sweep(context)?;
 
         if let (Some(clock), Some(boundary), Progress::Done) =
-            (&self.threshold.clock, &self.boundary, progress)
+            (&self.clock, &self.boundary, progress)
         {
             let next = context
                 .state
                 .scan(boundary, &after_prefix(self.rows.prefix()), 1)?
                 .pop();
-            self.due_micros = next
-                .and_then(|(key, _)| self.due_time(clock, &key, time_micros, context.evaluator));
+            let next_key = next.as_ref().map(|(key, _)| key.as_slice());
+            self.due_micros = self.due_time(clock, next_key, time_micros, context.evaluator);
         }
 
         let status = self.encode_status();

@@ -31,14 +31,15 @@ impl Random {
 
 #[derive(Clone, Default)]
 pub(super) struct Database {
-    rows: BTreeMap<(&'static str, i64), Row>,
+    pub rows: BTreeMap<(&'static str, i64), Row>,
     pub now_micros: i64,
+    pub zone: Option<Zone>,
 }
 
 impl Database {
     pub(super) fn options(&self) -> Options {
         Options {
-            zone: Zone::utc(),
+            zone: self.zone.clone().unwrap_or_else(Zone::utc),
             now_micros: self.now_micros,
             seed: 0,
             max_memory_bytes: MAX_MEMORY_BYTES,

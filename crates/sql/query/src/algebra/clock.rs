@@ -194,6 +194,7 @@ fn comparison_with_clock(expr: &Expr) -> Option<Sides> {
 }
 
 /// Whether an expression, whose constants are folded, follows the time and never wraps around.
+/// [`ClockBound`](super::ClockBound) must know where each of these steps can fall for a while.
 fn grows_with_time(expr: &Expr) -> bool {
     if !matches!(
         expr.kind,

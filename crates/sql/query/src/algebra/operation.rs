@@ -158,6 +158,6 @@ pub struct Threshold {
     pub column: usize,
     /// Whether the comparison is `<=`.
     pub is_inclusive: bool,
-    /// A bound that grows with `now()`. Without it, the bound is the only value of a second input.
+    /// A bound that follows `now()`. Without it, the bound is the only value of a second input.
     pub clock: Option<Expression>,
 }

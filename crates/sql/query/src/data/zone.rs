@@ -129,6 +129,24 @@ impl Zone {
         shift(instant, self.offset(instant))
     }
 
+    /// Returns the microseconds from an instant to the next change of the offset.
+    pub(crate) fn until_transition(&self, instant: i64) -> Option<i64> {
+        let start = in_range(instant);
+        let next = self.0.following(start).next()?.timestamp();
+        Some((next.as_second() - start.as_second()) * SECOND - instant.rem_euclid(SECOND))
+    }
+
+    /// Returns the microseconds from a local time to the next one for which
+    /// [`to_instant`](Self::to_instant) uses another offset.
+    pub(crate) fn until_local_transition(&self, local: i64) -> Option<i64> {
+        // No offset is as large as this.
+        let mut instant = local.checked_sub(2 * DAY)?;
+        while self.to_local(instant) <= local {
+            instant = instant.checked_add(self.until_transition(instant)?)?;
+        }
+        self.to_local(instant).checked_sub(local)
+    }
+
     /// A local time that is skipped or repeated gets the later of its two instants.
     pub(crate) fn to_instant(&self, local: i64) -> i64 {
         let (AmbiguousOffset::Unambiguous { offset }

@@ -51,12 +51,6 @@ impl RowEvaluator {
         })
     }
 
-    /// Returns the value of an expression without columns, in which `now()` is `time_micros`.
-    pub fn value_at(&mut self, expression: &Expression, time_micros: i64) -> Result<Value> {
-        self.0.session.set_time(time_micros);
-        self.constant(&expression.0)
-    }
-
     /// Starts a function that returns rows.
     pub fn series(
         &mut self,

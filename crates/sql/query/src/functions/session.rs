@@ -33,11 +33,6 @@ impl Session {
         }
     }
 
-    /// Sets the result of `now()`.
-    pub(crate) fn set_time(&mut self, now_micros: i64) {
-        self.options.now_micros = now_micros;
-    }
-
     #[inline]
     pub(crate) fn step(&self) -> Result<()> {
         self.steps(1)
