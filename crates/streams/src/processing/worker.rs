@@ -11,12 +11,12 @@ use crate::{
     },
     state::{
         backend::{Entry, Order},
-        store::{Cause, StoreId},
+        store::{Cause, CompactKey, StoreId},
     },
 };
 use bytes::Bytes;
 use client::TopicPartition;
-use std::{collections::VecDeque, fmt, sync::Arc, time::Instant};
+use std::{cell::Cell, collections::VecDeque, fmt, sync::Arc, time::Instant};
 
 /// The name of the workers' store.
 pub(crate) const STORE: &str = "state";
@@ -104,6 +104,9 @@ pub struct WorkerContext<'a> {
     pub(super) engine: &'a mut Engine,
     pub(super) store: StoreId,
     pub(super) deadline: Option<Instant>,
+    /// The last key that was read since a write, and its value. Most writes follow a read of their
+    /// key, and the store would ask its backend for the old value again.
+    pub(super) last_read: Cell<Option<(CompactKey, Option<Bytes>)>>,
 }
 
 impl fmt::Debug for WorkerContext<'_> {
@@ -130,7 +133,9 @@ impl WorkerContext<'_> {
 
     /// Returns the value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.engine.stores.get(self.store, key)
+        let value = self.engine.stores.get(self.store, key)?;
+        self.last_read.set(Some((key.into(), value.clone())));
+        Ok(value)
     }
 
     /// Sets the value of a key, or deletes it. The changelog gets its last value of each commit.
@@ -140,7 +145,13 @@ impl WorkerContext<'_> {
             headers: Headers::default(),
             origin: None,
         };
-        self.engine.stores.put(self.store, key, value, cause)
+        let stores = &mut self.engine.stores;
+        match self.last_read.take() {
+            Some((read, old)) if *read == *key => {
+                stores.replace(self.store, key, [old, value], cause)
+            }
+            _ => stores.put(self.store, key, value, cause),
+        }
     }
 
     /// Returns the entries with `from <= key < to`, in ascending order.

@@ -8,7 +8,7 @@ use crate::{
     processing::worker::{MakeWorker, STORE, Worker, WorkerContext, WorkerInput, WorkerStep},
 };
 use client::TopicPartition;
-use std::{sync::Arc, time::Instant};
+use std::{cell::Cell, sync::Arc, time::Instant};
 
 pub(super) struct WorkerSlot {
     make: MakeWorker,
@@ -92,6 +92,7 @@ impl Task {
             store: self.engine.stores.find(STORE)?,
             engine: &mut self.engine,
             deadline,
+            last_read: Cell::default(),
         };
 
         let failed = |error: BoxError| Error::Group {

@@ -58,7 +58,7 @@ impl Stores {
         let key = Bytes::copy_from_slice(key);
         let value = value.map(detached);
         if self.stores[id.0].spec.cached {
-            self.remember(id, &key, cause)?;
+            self.remember(id, &key, cause, |stores| stores.get(id, &key))?;
         } else {
             self.stores[id.0].log(
                 key.clone(),
@@ -73,8 +73,32 @@ impl Stores {
         Ok(())
     }
 
+    /// Like [`Self::put`], for a caller that has just read the value `old` of the key.
+    pub(crate) fn replace(
+        &mut self,
+        id: StoreId,
+        key: &[u8],
+        [old, new]: [Option<Bytes>; 2],
+        cause: Cause,
+    ) -> Result<(), Error> {
+        if !self.is_cached(id) {
+            return self.put(id, key, new, cause);
+        }
+
+        let key = Bytes::copy_from_slice(key);
+        self.remember(id, &key, cause, |_| Ok(old))?;
+        self.stores[id.0].write(key, new.map(detached));
+        Ok(())
+    }
+
     /// Notes that a key of a cached store changes, with the value that it had at the last commit.
-    fn remember(&mut self, id: StoreId, key: &Bytes, cause: Cause) -> Result<(), Error> {
+    fn remember(
+        &mut self,
+        id: StoreId,
+        key: &Bytes,
+        cause: Cause,
+        read: impl FnOnce(&Self) -> Result<Option<Bytes>, Error>,
+    ) -> Result<(), Error> {
         let old = match self.stores[id.0].dirty.remove(key) {
             Some(before) => {
                 self.stores[id.0].revisions.remove(&before.revision);
@@ -82,7 +106,7 @@ impl Stores {
                 before.old
             }
             None => {
-                let old = self.get(id, key)?;
+                let old = read(self)?;
                 self.stores[id.0].pending_bytes +=
                     DIRTY_OVERHEAD + key.len() + old.as_ref().map_or(0, Bytes::len);
                 old
