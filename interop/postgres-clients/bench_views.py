@@ -10,8 +10,8 @@ import time
 from collections.abc import Sequence
 
 import tpch
-from servers import HERE, SqlServer, folder
-from view_fixtures import Row, Table, kafka, produce, statuses
+from servers import HERE, Server, SqlServer, folder
+from view_fixtures import Row, Table, command, kafka, produce, statuses
 
 from suitekit.measurements import CpuTimer, report
 from suitekit.ports import free_port
@@ -34,6 +34,15 @@ def shop(server: SqlServer, name: str, size: int, partitions: int = 1) -> Table:
     return orders
 
 
+def settle(server: SqlServer) -> None:
+    """Waits for the compactions of the state, so that they count for the work that caused them."""
+    while True:
+        timer = CpuTimer(server.process.pid)
+        time.sleep(0.5)
+        if timer.seconds() < 0.05:
+            return
+
+
 def change(server: SqlServer, scale: float) -> None:
     count, rng = int(100_000 * scale), random.Random(1)
     for size in [count, 10 * count]:
@@ -42,10 +51,13 @@ def change(server: SqlServer, scale: float) -> None:
             {"id": n, "customer": rng.randrange(size // 10), "amount": 1}
             for n in rng.sample(range(size), count)
         ]
+        settle(server)
         timer = CpuTimer(server.process.pid)
         orders.write(updates)
         server.query(f"FLUSH size_{size}")
+        settle(server)
         report(f"CPU of an update among {size:,} orders", "µs", timer.seconds() / count * 1e6)
+        assert server.query(f"SELECT sum(total) FROM size_{size}") == [(count,)]
 
 
 def delay(server: SqlServer, scale: float) -> None:
@@ -102,6 +114,11 @@ def idle(server: SqlServer, _scale: float) -> None:
 class SharedTable(Table):
     """Flink gets a topic of its own, because its keys in JSON are always objects."""
 
+    def declare(self, server: Server, partitions: int = 3) -> None:
+        super().declare(server, partitions)
+        for prefix in ["flink", "empty"]:
+            command("topic", "create", f"{prefix}_{self.name}", "--partitions", partitions)
+
     def write(self, upserts: list[Row], deletions: Sequence[Row] = ()) -> None:
         super().write(upserts, deletions)
         changes = [(row, "") for row in deletions] + [(row, json.dumps(row)) for row in upserts]
@@ -110,22 +127,22 @@ class SharedTable(Table):
         )
         produce(f"flink_{self.name}", lines)
 
-    def for_flink(self) -> str:
+    def for_flink(self, prefix: str) -> str:
         return (
             f"CREATE TABLE {self.name} ({self.standard_columns().replace('VARCHAR', 'STRING')} NOT ENFORCED) "
-            f"WITH ('connector' = 'upsert-kafka', 'topic' = 'flink_{self.name}', "
+            f"WITH ('connector' = 'upsert-kafka', 'topic' = '{prefix}_{self.name}', "
             f"'properties.bootstrap.servers' = '{kafka()}', 'key.format' = 'json', "
             "'value.format' = 'json', 'scan.bounded.mode' = 'latest-offset')"
         )
 
 
-def run_in_flink(port: int, tables: list[SharedTable], query: str) -> None:
+def run_in_flink(port: int, tables: list[str], query: str) -> None:
     """Flink keeps its state on the heap, and discards the results."""
     if "LIMIT" not in query:
         query = query.rpartition("ORDER BY")[0]
-    job = f"CREATE TABLE results WITH ('connector' = 'blackhole') AS {query}"
+    job = f"CREATE TABLE results WITH ('connector' = 'blackhole') AS SELECT * FROM ({query})"
     with socket.create_connection(("127.0.0.1", port)) as connection:
-        connection.sendall("\n".join([*(it.for_flink() for it in tables), job]).encode())
+        connection.sendall("\n".join([*tables, job]).encode())
         connection.shutdown(socket.SHUT_WR)
         response = connection.makefile().read()
     assert response == "done", response
@@ -138,6 +155,13 @@ def queries(server: SqlServer, scale: float) -> None:
         table.declare(server, partitions=1)
         table.write(rows)
     tpch.change(tables, 0.5, random.Random(1))
+
+    texts = {f"TPC-H {it} under updates": tpch.statements(it)[-1] for it in [1, 3, 5, 10, 18]}
+    for number, (name, query) in enumerate(texts.items()):
+        timer = CpuTimer(server.process.pid)
+        server.query(f"CREATE MATERIALIZED VIEW q{number} AS {query}")
+        settle(server)
+        report(name, "CPU-s", timer.seconds())
 
     port, classes = free_port(), os.environ["FLINK_CLASSES"]
     flink = start(
@@ -153,17 +177,18 @@ def queries(server: SqlServer, scale: float) -> None:
     )
     flink.stdout.readline()
 
-    for number in [1, 3, 5, 10, 18]:
-        name, query = f"TPC-H {number} under updates", tpch.statements(number)[-1]
-        timer = CpuTimer(server.process.pid)
-        server.query(f"CREATE MATERIALIZED VIEW q{number} AS {query}")
-        report(name, "CPU-s", timer.seconds())
-
-        # The first run warms the JVM up.
-        run_in_flink(port, list(tables), query)
+    full = [table.for_flink("flink") for table in tables]
+    empty = [table.for_flink("empty") for table in tables]
+    for name, query in texts.items():
+        # The first run warms the JVM up. Planning and starting a job do not count.
+        run_in_flink(port, full, query)
         timer = CpuTimer(flink.pid)
-        run_in_flink(port, list(tables), query)
-        report(name, "CPU-s", timer.seconds(), "peer", timer.jit_share())
+        run_in_flink(port, empty, query)
+        startup = timer.seconds()
+
+        timer = CpuTimer(flink.pid)
+        run_in_flink(port, full, query)
+        report(name, "CPU-s", timer.seconds() - startup, "peer", timer.jit_share())
     kill(flink)
 
 
