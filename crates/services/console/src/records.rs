@@ -146,6 +146,8 @@ pub(crate) async fn read(
         lines,
     };
     let (cursor, first_lines) = Box::pin(first_cursor(&access, &topic, &search, isolation)).await?;
+    access.caller.audit_read(&topic.name);
+
     let stopped = access.console.stopped();
     tokio::spawn(async move {
         let work = async {

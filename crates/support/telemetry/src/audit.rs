@@ -27,6 +27,10 @@ pub const TARGET: &str = "mainstem_audit";
 /// The topic to which servers can write their entries.
 pub const TOPIC: &str = "__mainstem-audit";
 
+/// The client id with which a server asks a broker for the rights of its caller. The server itself
+/// records what it then refuses, so a broker does not take these questions for denials.
+pub const RIGHTS_CLIENT_ID: &str = "mainstem-http-login";
+
 /// The most characters of one value.
 const MAX_VALUE_LENGTH: usize = 1000;
 
@@ -49,30 +53,40 @@ enum Event {
     Denial,
     Change,
     Logout,
+    Read,
 }
 
 impl Event {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 6] = [
         Self::Login,
         Self::FailedLogin,
         Self::Denial,
         Self::Change,
         Self::Logout,
+        Self::Read,
     ];
 
     fn name(self) -> &'static str {
-        ["login", "failed_login", "denial", "change", "logout"][self as usize]
+        [
+            "login",
+            "failed_login",
+            "denial",
+            "change",
+            "logout",
+            "read",
+        ][self as usize]
     }
 }
 
 /// One for each [`Event`], so that a flood of one kind hides no other. Only permitted clients can
 /// cause changes.
-static BUDGETS: [Mutex<Budget>; 5] = [
+static BUDGETS: [Mutex<Budget>; 6] = [
     Mutex::new(Budget::without_repeats(1_000, 10_000)),
     Mutex::new(Budget::without_repeats(100, 1_000)),
     Mutex::new(Budget::without_repeats(100, 1_000)),
     Mutex::new(Budget::with_repeats(20_000, 100_000)),
     Mutex::new(Budget::with_repeats(1_000, 10_000)),
+    Mutex::new(Budget::without_repeats(10_000, 100_000)),
 ];
 
 /// Records that a client has authenticated.
@@ -157,6 +171,36 @@ pub fn detailed_change(
             ("detail", detail),
             ("outcome", outcome),
         ],
+    );
+}
+
+/// Like [`detailed_change`], for what some clients do all the time. Of an actor's changes with the
+/// same `series`, only the first in each minute gets an entry.
+pub fn recurring_change(
+    actor: Actor<'_>,
+    [action, resource, detail]: [&str; 3],
+    is_certain: bool,
+    series: &str,
+) {
+    let key = hash((actor, action, resource, is_certain, series));
+    let (left_out, is_first) = {
+        let mut budget = BUDGETS[Event::Change as usize].lock();
+        (budget.advance(Instant::now()), budget.begin_series(key))
+    };
+
+    report_left_out(Event::Change, left_out);
+    if is_first {
+        detailed_change(actor, action, resource, detail, is_certain);
+    }
+}
+
+/// Records that a server reads a topic for a client. `action` is the route or the kind of call.
+pub fn read(actor: Actor<'_>, action: &str, topic: &str) {
+    let resource = format!("TOPIC:{topic}");
+    record(
+        Event::Read,
+        actor,
+        &[("action", action), ("resource", &resource)],
     );
 }
 

@@ -197,6 +197,7 @@ impl SecuritySettings {
 
         let mut login = authenticator.map(Login::new);
         if let Some(login) = &mut login {
+            login.audits_reads = self.audits_reads;
             login.open_paths.clone_from(&self.open_paths);
             login.certificates.clone_from(&self.certificates);
         }

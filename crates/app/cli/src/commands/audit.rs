@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "IP")]
     address: Option<IpAddr>,
     /// Only entries of this kind.
-    #[arg(long, value_parser = ["change", "denial", "login", "failed_login", "logout"])]
+    #[arg(long, value_parser = ["change", "denial", "login", "failed_login", "logout", "read"])]
     event: Option<String>,
     /// The start of the period: a date, a time, or a span such as `7d` for a week ago.
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = times::time)]

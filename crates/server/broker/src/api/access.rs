@@ -10,7 +10,7 @@ use super::{
 use crate::context::audit_topic::PROTECTED;
 use ::metadata::MetadataImage;
 use base::TopicId;
-use protocol::ErrorCode;
+use protocol::{ApiKey, ErrorCode};
 use security::acl::{Authorizer, CLUSTER_NAME, Member, Verdict};
 use std::{cell::Cell, fmt::Display, sync::Arc};
 use telemetry::audit;
@@ -259,6 +259,10 @@ impl<'a> Access<'a> {
         name: &str,
         reason: &dyn Display,
     ) -> ErrorCode {
+        if self.is_question_about_rights(permission) {
+            return permission.error_code();
+        }
+
         if self.denials.replace(self.denials.get().saturating_add(1)) < MAX_AUDITED_DENIALS {
             let context = self.context;
             let resource = format!("{}:{name}", permission.resource_type);
@@ -272,6 +276,15 @@ impl<'a> Access<'a> {
             );
         }
         permission.error_code()
+    }
+
+    /// Whether a server only asks what its caller may see. Any client can claim that, so it counts
+    /// only for lookups, whose refusal does not even tell whether the name exists.
+    fn is_question_about_rights(&self, permission: Permission) -> bool {
+        let api = ApiKey::try_from(self.context.header.request_api_key);
+        matches!(api, Ok(ApiKey::Metadata | ApiKey::FindCoordinator))
+            && permission.operation == Operation::Describe
+            && self.context.client_id() == audit::RIGHTS_CLIENT_ID
     }
 
     fn assert_is_declared(&self, permission: Permission) {

@@ -5,9 +5,10 @@
 //! failed is not written.
 mod access;
 mod cluster;
+mod commits;
 mod data;
 
-pub(super) use self::{access::*, cluster::*, data::*};
+pub(super) use self::{access::*, cluster::*, commits::OutsideCommit, data::*};
 use super::request::RequestContext;
 use base::CollectOrdered;
 use protocol::{ErrorCode, Request};
@@ -85,16 +86,8 @@ impl Drop for ChangeLog {
             result,
         } in &self.changes
         {
-            let is_certain = match *result {
-                Some(ErrorCode::NONE) => true,
-                // A controller that has lost its lead may have written the change before.
-                None
-                | Some(
-                    ErrorCode::REQUEST_TIMED_OUT
-                    | ErrorCode::NOT_CONTROLLER
-                    | ErrorCode::UNKNOWN_SERVER_ERROR,
-                ) => false,
-                Some(_) => continue,
+            let Some(is_certain) = certainty(*result) else {
+                continue;
             };
             telemetry::audit::detailed_change(
                 self.context.actor(),
@@ -104,6 +97,21 @@ impl Drop for ChangeLog {
                 is_certain,
             );
         }
+    }
+}
+
+/// Returns whether a change with this result has certainly happened. `None` if it has failed.
+fn certainty(result: Option<ErrorCode>) -> Option<bool> {
+    match result {
+        Some(ErrorCode::NONE) => Some(true),
+        // A controller that has lost its lead may have written the change before.
+        None
+        | Some(
+            ErrorCode::REQUEST_TIMED_OUT
+            | ErrorCode::NOT_CONTROLLER
+            | ErrorCode::UNKNOWN_SERVER_ERROR,
+        ) => Some(false),
+        Some(_) => None,
     }
 }
 

@@ -84,6 +84,27 @@ impl Lifecycle {
         })
     }
 
+    /// A restore brings back deleted users and ACLs, and no request stands for it.
+    fn audit_restore(&self) {
+        let image = self.node.image();
+        let Some(restore) = image.restore() else {
+            return;
+        };
+
+        let principal = format!("Node:{}", self.node.node_id);
+        let actor = telemetry::audit::Actor {
+            principal: &principal,
+            address: std::net::Ipv4Addr::LOCALHOST.into(),
+            listener: "",
+        };
+        let resource = format!("CLUSTER:{}", restore.name);
+        let detail = format!(
+            "topics, users and ACLs are those of a restore point: {}",
+            restore.plan
+        );
+        telemetry::audit::detailed_change(actor, "Restore", &resource, &detail, true);
+    }
+
     async fn register(
         &self,
         listeners: Vec<AdvertisedListener>,
@@ -133,6 +154,10 @@ impl Lifecycle {
                         tasks::blocking(&self.node.host.threads, move || storage.begin_run(epoch))
                             .await;
                     self.node.set_broker_epoch(epoch);
+                    if restored.is_some() {
+                        self.audit_restore();
+                    }
+
                     // A heartbeat before that would not unfence the broker.
                     self.node.wait_until_applied(Offset(epoch.0)).await;
                     return Ok(());

@@ -28,7 +28,14 @@ const PERIODS = [
 ];
 
 /** @type {Record<string, string>} */
-const EVENTS = { change: "Change", denial: "Denial", login: "Login", failed_login: "Failed login", logout: "Logout" };
+const EVENTS = {
+  change: "Change",
+  denial: "Denial",
+  read: "Read",
+  login: "Login",
+  failed_login: "Failed login",
+  logout: "Logout",
+};
 
 /** @param {Entry} entry */
 function details({ resource, operation, detail, reason, outcome }) {

@@ -22,7 +22,7 @@ use crate::{
         access::Access,
         user_limits::{Activity, QueryPermit},
     },
-    runtime::row_memory::Reservation,
+    runtime::row_memory::{Reservation, RowMemory},
     tables::inference::TopicName,
     text::{SourceKind, quoted},
     topology::random_seed,
@@ -66,6 +66,8 @@ pub(crate) struct Execution {
     views: ViewReads,
     admission: OnceLock<Admission>,
     read_bytes: AtomicU64,
+    /// The caller's share of the memory for rows.
+    row_memory: Arc<RowMemory>,
     memory: Mutex<Reservation>,
 }
 
@@ -87,9 +89,10 @@ impl Execution {
         let ready = async {
             // A user who was deleted loses open connections, too.
             access.require(Vec::new()).await?;
-            adhoc.commands.ready().await
+            adhoc.commands.ready().await?;
+            adhoc.services.row_memory.of_caller(&access).await
         };
-        control
+        let row_memory = control
             .wait(ready)?
             .map_err(|failure| error_of(&access, &failure))?;
 
@@ -105,6 +108,7 @@ impl Execution {
             views: ViewReads::default(),
             admission: OnceLock::default(),
             read_bytes: AtomicU64::default(),
+            row_memory,
             memory: Mutex::default(),
         })
     }
@@ -200,7 +204,7 @@ impl Execution {
 
     /// Takes memory from what all push and pull queries share.
     pub(super) fn reserve(&self, reservation: &mut Reservation, bytes: usize) -> Result<()> {
-        let memory = &self.adhoc.services.row_memory;
+        let memory = &self.row_memory;
         if reservation.resize(memory, bytes) {
             Ok(())
         } else {
@@ -535,10 +539,15 @@ impl Database for Execution {
         if let Some(view) = self.view_of(&request.table)
             && let Some(definition) = &view.definition
         {
+            self.access.caller.audit_read(&definition.topic);
             return Ok(self.snapshot(view.id, definition)?.scan(request));
         }
 
         let table = self.source_of(&request.table);
+        for topic in &table.topics {
+            self.access.caller.audit_read(topic);
+        }
+
         if table.origin == Origin::View {
             return Ok(Box::new(ViewScan::open(table, self)?));
         }

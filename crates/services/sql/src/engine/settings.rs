@@ -146,6 +146,7 @@ settings! {
     File "mainstem.postgres.listeners": Type::Text, "",
         "`HOST:PORT` for PostgreSQL's protocol; `:15432` listens on every interface. It has the TLS and the login of the REST API.";
     File "mainstem.postgres.max.connections": COUNT, "100", "Maximum number of sessions on that port. Each has a thread.";
+    File "mainstem.postgres.reserved.connections": Type::Integer(0, 1000), "3", "How many sessions administrators can open beyond that maximum.";
     File "mainstem.postgres.user.max.connections": COUNT, "", "Maximum number of such sessions of one user.";
     File "mainstem.sql.adhoc.max.read.bytes": Type::Integer(1, i64::MAX as u64), "17179869184",
         "Maximum size of the keys and values that one ad-hoc query reads.";
@@ -187,6 +188,8 @@ settings! {
         "Memory budget of the state of all queries together.";
     Session "mainstem.sql.state.retention.ms": Type::Limit, "",
         "For how much event time deduplication, OVER, and joins without a time range remember rows. -1 is for ever.";
+    File "mainstem.sql.user.max.memory.percent": Type::Integer(1, 90), "",
+        "How much of `mainstem.sql.select.memory.bytes` one user may take. If it is set, a tenth is reserved for administrators.";
     File "mainstem.sql.user.max.persistent.queries": COUNT, "",
         "Maximum number of persistent queries that one user owns.";
     File "mainstem.sql.user.max.pull.queries": COUNT, "",
@@ -195,6 +198,8 @@ settings! {
         "Maximum number of concurrent push queries of one user.";
     File "mainstem.sql.user.max.stream.threads": Type::Integer(1, i32::MAX as u64), "",
         "The `num.stream.threads` that a user's new query gets if its session asks for more. If empty, 16 or two for each processor, whichever is more.";
+    File "mainstem.teams.own.work": Type::Boolean, "false",
+        "Whether a new query, schema or view belongs to its creator's group, if that has Alter on its topic.";
     File "state.dir": Type::Text, "",
         "Directory of the state, also as `ksql.streams.state.dir`. If empty, `$STATE_DIRECTORY` or a temporary directory.";
 }

@@ -2,7 +2,7 @@
 use super::{
     observer::Observer,
     processing_log::ProcessingLog,
-    row_memory::{self, RowMemory},
+    row_memory::{self, MemoryShares},
     storage::{Location, Storage},
 };
 use crate::{
@@ -15,7 +15,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub(crate) struct Services {
     pub storage: Arc<Storage>,
-    pub row_memory: Arc<RowMemory>,
+    pub row_memory: MemoryShares,
     pub log: Arc<ProcessingLog>,
     /// Where the other servers reach this one.
     pub address: Option<streams::Host>,
@@ -42,9 +42,10 @@ impl Services {
         }
 
         Self {
-            row_memory: Arc::new(RowMemory::new(
+            row_memory: MemoryShares::new(
                 engine.number(&Session::default(), row_memory::SETTING),
-            )),
+                engine.number(&Session::default(), row_memory::USER_SETTING),
+            ),
             storage: Arc::new(Storage::new(location, service, cluster_id, memory)),
             log: Arc::new(ProcessingLog::start(
                 &environment.cluster,

@@ -90,6 +90,16 @@ impl Budget {
         Some(mem::take(&mut self.left_out)).filter(|left_out| *left_out != LeftOut::default())
     }
 
+    /// Returns whether this is the first event of a series in this minute. When too many series
+    /// are known, every event of a further one counts as the first.
+    pub(super) fn begin_series(&mut self, key: u64) -> bool {
+        if self.written.len() < self.max_lines as usize {
+            self.written.insert(key)
+        } else {
+            !self.written.contains(&key)
+        }
+    }
+
     /// Takes the hashes of who causes the event, and of all that its line would say.
     pub(super) fn admit(&mut self, source: u64, content: u64) -> Admission {
         self.events += 1;

@@ -62,7 +62,7 @@ impl Bootstrap {
 
     pub(super) async fn log_in(self: &Arc<Self>, sasl: Option<Sasl>) -> Result<Brokers, Error> {
         let config = transport::Config {
-            client_id: "mainstem-http-login".to_owned(),
+            client_id: telemetry::audit::RIGHTS_CLIENT_ID.to_owned(),
             connect_timeout: TIMEOUT,
             request_timeout: TIMEOUT,
             max_idle: Some(MAX_IDLE),

@@ -265,6 +265,25 @@ impl Caller {
         }
     }
 
+    /// Tells the audit log that the request changes nothing, although it has required a right that
+    /// allows changes.
+    pub fn audit_no_change(&self) {
+        if let Some(request) = &self.0 {
+            *request.changes.lock() = Changes {
+                are_audited: true,
+                ..Changes::default()
+            };
+        }
+    }
+
+    /// Tells the audit log that records of a topic are read for the caller, if the port audits
+    /// reads.
+    pub fn audit_read(&self, topic: &str) {
+        if let Some(request) = self.0.as_ref().filter(|it| it.login.audits_reads) {
+            audit::read(request.actor(&request.audit_name()), &request.call, topic);
+        }
+    }
+
     /// Tells the audit log that this request has ended a session of `principal`.
     pub fn audit_logout(&self, principal: &str) {
         if let Some(request) = &self.0 {

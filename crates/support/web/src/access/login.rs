@@ -45,6 +45,8 @@ pub struct Login {
     pub browser_sessions: Option<Arc<dyn Sessions>>,
     /// `None` if certificates are no users.
     pub(crate) certificates: Option<Arc<CertificateUsers>>,
+    /// Whether the audit log says who reads which topic.
+    pub(crate) audits_reads: bool,
     shared: Arc<Shared>,
 }
 
@@ -93,6 +95,7 @@ impl Login {
             open_paths: Vec::new(),
             browser_sessions: None,
             certificates: None,
+            audits_reads: false,
             shared: Arc::new(Shared {
                 authenticator,
                 key,

@@ -18,6 +18,7 @@ use transport::{
 pub(super) const AUTHENTICATION: &str = "mainstem.http.authentication";
 pub(super) const JAAS_FILE: &str = "mainstem.jaas.file";
 pub(super) const AUDIT_TOPIC: &str = "mainstem.audit.topic.enable";
+const AUDIT_READS: &str = "mainstem.audit.reads.enable";
 const TRUSTED_PROXIES: &str = "mainstem.http.trusted.proxies";
 const BEHIND_PROXY: &str = "mainstem.http.behind.proxy";
 const CERTIFICATE_KEYS: [&str; 3] = [
@@ -65,6 +66,7 @@ pub struct SecuritySettings {
     pub(super) allows_plain_text: bool,
     pub(super) trusted_proxies: TrustedProxies,
     pub(super) writes_audit_topic: bool,
+    pub(super) audits_reads: bool,
     notices: Vec<Notice>,
 }
 
@@ -96,7 +98,8 @@ impl Dialect {
         let server_keys = SERVER_KEYS.map(|key| format!("ssl.{key}"));
         let tls = tls::policy().clone().obey(server_keys);
         let own = Policy::new()
-            .obey([AUTHENTICATION, BEHIND_PROXY, TRUSTED_PROXIES, AUDIT_TOPIC])
+            .obey([AUTHENTICATION, BEHIND_PROXY, TRUSTED_PROXIES])
+            .obey([AUDIT_TOPIC, AUDIT_READS])
             .obey(CERTIFICATE_KEYS)
             .include("mainstem.http.", &tls);
 
@@ -203,12 +206,18 @@ impl SecuritySettings {
 
         let writes_audit_topic =
             choice(settings, AUDIT_TOPIC, &[("false", false), ("true", true)])?;
+        let audits_reads = choice(settings, AUDIT_READS, &[("false", false), ("true", true)])?;
         if users == Users::Everybody {
-            if writes_audit_topic {
+            if writes_audit_topic || audits_reads {
+                let key = if audits_reads {
+                    AUDIT_READS
+                } else {
+                    AUDIT_TOPIC
+                };
                 let reason = format!(
                     "a port without a login has no audit log; set `{AUTHENTICATION}=cluster`"
                 );
-                return Err(Refusal::new(AUDIT_TOPIC, "true", reason));
+                return Err(Refusal::new(key, "true", reason));
             }
             notices.extend(
                 value(settings, TRUSTED_PROXIES)
@@ -222,6 +231,7 @@ impl SecuritySettings {
             certificates,
             trusted_proxies,
             writes_audit_topic,
+            audits_reads,
             open_paths,
             allows_plain_text,
             notices,

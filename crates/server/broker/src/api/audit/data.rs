@@ -1,4 +1,4 @@
-//! Changes of topics and groups. Records and committed offsets are data, and are not audited.
+//! Changes of topics and groups. Records and the commits of members are data, and are not audited.
 use super::{
     Auditor, Change, change, cluster::setting, group, list, partition, set_by_resource, topic,
     unless,

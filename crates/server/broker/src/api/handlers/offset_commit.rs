@@ -10,6 +10,7 @@
 //! Two phases: the commit takes its place in the group's order at once, the answer waits until it
 //! is safe.
 use super::*;
+use crate::api::audit::OutsideCommit;
 use group::{
     Commit, CommitPartition, CommitTopic, CommitWithoutEpoch, Failure, Generation, GroupId,
     InstanceId, MemberId,
@@ -49,7 +50,10 @@ pub(crate) fn begin(
     if topics.is_empty() && !response.topics.is_empty() {
         return Phase::Done(Outcome::Answer(response));
     }
+
+    let mut audited = None;
     if request.generation_id_or_member_epoch < 0 {
+        audited = OutsideCommit::new(context, &request.group_id, &topics);
         let node = context.node();
         node.metrics
             .progress
@@ -74,32 +78,41 @@ pub(crate) fn begin(
         answer_later(
             version,
             response,
+            audited,
             groups.begin(&group_id, CommitWithoutEpoch(commit)),
         )
     } else {
-        answer_later(version, response, groups.begin(&group_id, commit))
+        answer_later(version, response, audited, groups.begin(&group_id, commit))
     }
 }
 
 fn answer_later(
     version: i16,
     mut response: OffsetCommitResponse,
+    audited: Option<Box<OutsideCommit>>,
     begun: Result<
         impl Future<Output = Result<Vec<group::TopicResult>, Failure>> + Send + 'static,
         Failure,
     >,
 ) -> Phase<Outcome<OffsetCommitResponse>> {
+    let finish = move |response: OffsetCommitResponse| {
+        if let Some(mut commit) = audited {
+            commit.set_result(&response);
+        }
+        Outcome::Answer(response)
+    };
+
     match begun {
         Err(error) => {
             fail_all(&mut response, error_code(version, &error));
-            Phase::Done(Outcome::Answer(response))
+            Phase::Done(finish(response))
         }
         Ok(answer) => Phase::Later(Box::pin(async move {
             match answer.await {
                 Ok(results) => fill_in(&mut response, &results),
                 Err(error) => fail_all(&mut response, error_code(version, &error)),
             }
-            Outcome::Answer(response)
+            finish(response)
         })),
     }
 }

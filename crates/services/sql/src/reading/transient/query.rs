@@ -69,6 +69,8 @@ struct PlannedQuery<'a> {
     selection: Selection,
     has_inferred_columns: bool,
     keeps_null_groups: bool,
+    /// The caller's share of the memory for rows.
+    memory: Arc<RowMemory>,
 }
 
 impl PlannedQuery<'_> {
@@ -180,6 +182,7 @@ impl TransientQueries {
             failure
         })?;
         access.require(required::of_selection(&selection)).await?;
+        let memory = self.services.row_memory.of_caller(access).await?;
 
         let dialect = Dialect::chosen(engine, session).or(options.dialect);
         let planned = PlannedQuery {
@@ -194,6 +197,7 @@ impl TransientQueries {
             limit,
             selection,
             has_inferred_columns: inferred.is_some(),
+            memory,
         };
         warn_of_limits(
             piece,
@@ -220,6 +224,9 @@ impl TransientQueries {
         };
         let permit = self.user_limits.admit(access, activity).await?;
         let timing = (!planned.is_push()).then(|| self.pull_metrics.time_pull_query());
+        for source in planned.sources() {
+            access.caller.audit_read(&source.topic);
+        }
 
         let id = self
             .selects
@@ -358,7 +365,7 @@ impl TransientQueries {
             planned.limit,
             planned.sorting.cloned(),
             self.row_if_empty(planned)?,
-            Arc::clone(&self.services.row_memory),
+            Arc::clone(&planned.memory),
             Arc::clone(observer),
         );
 
