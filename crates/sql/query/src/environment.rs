@@ -27,6 +27,11 @@ pub trait Catalog {
         Functions::built_in()
     }
 
+    /// Estimates the rows of a table without a key, to order joins.
+    fn estimated_rows(&self, _table: &Table) -> Result<Option<u64>> {
+        Ok(None)
+    }
+
     /// Fails if the query was canceled or has timed out. It is called from time to time while a
     /// long query is planned.
     fn check_planning(&self) -> Result<()> {
@@ -56,6 +61,29 @@ pub trait Environment: Send + Sync {
     /// Reports the bytes that the query holds in all, when they have changed by a MiB. An error
     /// ends the query.
     fn reserve_memory(&self, bytes: usize) -> Result<()>;
+
+    /// Returns the place for rows that do not fit into memory. Without one, such a query fails.
+    fn spill_space(&self) -> Option<Arc<dyn SpillSpace>> {
+        None
+    }
+}
+
+/// Provides the temporary files of a query.
+pub trait SpillSpace: Send + Sync {
+    /// Creates an empty file, which is deleted when it is dropped.
+    fn create_file(&self) -> Result<Box<dyn SpillFile>>;
+
+    /// A step that keeps more than this spills, even if the query has memory left.
+    fn threshold_bytes(&self) -> usize;
+}
+
+/// A temporary file.
+pub trait SpillFile: Send + Sync {
+    /// Adds bytes at the end, and returns their offset.
+    fn append(&mut self, bytes: &[u8]) -> Result<u64>;
+
+    /// Fills the buffer with the bytes at an offset.
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<()>;
 }
 
 /// The rows of a table.

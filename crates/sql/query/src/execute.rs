@@ -2,9 +2,12 @@
 //!
 //! A step that needs all of its input, such as a sort, reads it when it is opened. Every source of
 //! rows counts its work, so that an interrupt is noticed in any loop.
+mod accumulator;
 mod aggregate;
+mod analysis;
 mod buffers;
 mod compare;
+mod distinct;
 mod evaluate;
 mod frame;
 mod index;
@@ -16,6 +19,7 @@ mod row_evaluator;
 mod scan;
 mod sets;
 mod sort;
+mod spill;
 mod window;
 
 pub(crate) use memory::Memory;
@@ -51,6 +55,8 @@ pub(crate) struct Execution {
     /// The hash table of each [`Step::Index`], once it has been built.
     indexes: Vec<Option<Arc<index::Index>>>,
     memo: memo::Memo,
+    /// Set for `EXPLAIN ANALYZE`.
+    analysis: Option<analysis::Analysis>,
 }
 
 impl Execution {
@@ -69,6 +75,7 @@ impl Execution {
             operand_bytes: 0,
             indexes: vec![None; program.index_count],
             memo: memo::Memo::default(),
+            analysis: None,
             program,
             session,
         }
@@ -100,6 +107,14 @@ impl Execution {
 
     /// Starts a plan, of which the caller reads at most `limit` rows.
     fn open(&mut self, plan: &Arc<Plan>, limit: Option<usize>) -> Result<Rows> {
+        let rows = self.open_step(plan, limit)?;
+        Ok(match &mut self.analysis {
+            Some(analysis) => analysis.counted(plan, rows),
+            None => rows,
+        })
+    }
+
+    fn open_step(&mut self, plan: &Arc<Plan>, limit: Option<usize>) -> Result<Rows> {
         let shared = Arc::clone(plan);
         match &plan.step {
             Step::OneRow | Step::Values => Ok(pipeline::values(shared)),
@@ -113,9 +128,9 @@ impl Execution {
             }
             Step::Join(kind) => self.join(shared, *kind),
             Step::Index { .. } => self.lookup(shared),
-            Step::Aggregate { key_count, sets } => self.aggregate(plan, *key_count, sets),
-            Step::Window => self.window(plan),
-            Step::Sort(order) => self.sort(shared, order, limit),
+            Step::Aggregate { key_count, sets } => self.aggregate(shared, *key_count, sets),
+            Step::Window => self.window(shared),
+            Step::Sort(order) => self.sort(plan, order, limit),
             Step::Distinct => self.distinct(shared),
             Step::Limit => self.limit(shared),
             Step::Append => self.append(plan, limit),
@@ -123,6 +138,37 @@ impl Execution {
             Step::Recursive { keeps_duplicates } => self.recursive(shared, *keeps_duplicates),
             Step::WorkTable => self.work_table(shared),
         }
+    }
+
+    /// Moves to the next row. At the end, it frees the memory and the files of the input, which
+    /// may then be asked again.
+    fn next_or_close(&mut self, input: &mut Rows) -> Result<bool> {
+        let has_row = input(self)?;
+        if !has_row {
+            *input = no_rows();
+        }
+        Ok(has_row)
+    }
+
+    fn append_slots(&self, slots: &[Slot], row: &mut Vec<Value>) {
+        row.extend(slots.iter().map(|slot| self.slots[*slot].clone()));
+    }
+
+    fn should_spill(&self, own_bytes: usize) -> bool {
+        self.session.memory.should_spill(own_bytes)
+    }
+
+    /// Returns the sorter for the rows that a hash table of this size no longer takes. Once there
+    /// is one, the table must not grow, or a key could end up in both.
+    fn overflow<'a>(
+        &self,
+        sorter: &'a mut Option<Box<spill::Sorter>>,
+        table_bytes: usize,
+    ) -> Option<&'a mut spill::Sorter> {
+        if sorter.is_none() && self.should_spill(table_bytes) {
+            *sorter = Some(Box::new(spill::Sorter::new(&self.session.memory)));
+        }
+        sorter.as_deref_mut()
     }
 
     fn read(&self, slots: &[Slot]) -> Vec<Value> {

@@ -52,6 +52,7 @@ pub(crate) use registry::overloads;
 pub use registry::reference;
 pub(crate) use session::Session;
 pub(crate) use signature::Pattern;
+pub(crate) use statistics::SortedValues;
 pub use totals::{Moments, Totals};
 pub(crate) use window::WindowFunction;
 
@@ -139,6 +140,11 @@ impl Function {
             self.name.as_str(),
             "percentile_cont" | "percentile_disc" | "mode"
         )
+    }
+
+    /// Whether it is an aggregate whose result has all its arguments, as that of `array_agg` has.
+    pub(crate) fn collects_arguments(&self) -> bool {
+        self.name.ends_with("_agg")
     }
 
     /// Computes a scalar function. One that returns rows returns an array of them here.

@@ -12,7 +12,7 @@
 //!
 //! Invariants: what is not supported is an error with a position. The depth of a query is limited,
 //! so that [`STACK_BYTES`] are enough. Rows that a step keeps count against
-//! [`Options::max_memory_bytes`].
+//! [`Options::max_memory_bytes`], and move to a [`SpillSpace`] before they reach it.
 //!
 //! Not here: the protocol, binary formats, the relations of `pg_catalog`, topics and clocks.
 #![forbid(unsafe_code)]
@@ -31,8 +31,8 @@ mod syntax;
 
 pub use data::{Field, Interval, Json, Type, Value, Zone};
 pub use environment::{
-    Catalog, Column, Condition, Constraint, Environment, Options, Scan, ScanRequest, Table, View,
-    ViewInput,
+    Catalog, Column, Condition, Constraint, Environment, Options, Scan, ScanRequest, SpillFile,
+    SpillSpace, Table, View, ViewInput,
 };
 pub use error::{Error, Result, SqlState};
 pub use functions::reference;

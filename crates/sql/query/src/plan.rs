@@ -12,6 +12,7 @@ pub(crate) mod inference;
 mod joins;
 mod pruning;
 mod pushdown;
+mod sizes;
 
 pub(crate) use bounds::{Bound, bounds};
 pub(crate) use expr::{Comparison, Expr, Op};
@@ -21,7 +22,10 @@ use crate::{
     Table,
     syntax::tree::{Direction, JoinKind},
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// The index of a column among those of the whole statement.
 pub(crate) type Slot = usize;
@@ -39,6 +43,8 @@ pub(crate) struct Program {
     pub eager_constants: Vec<usize>,
     pub slot_count: usize,
     pub index_count: usize,
+    /// The estimated rows of the streams that are joined, by OID.
+    pub table_rows: BTreeMap<u32, u64>,
 }
 
 impl Program {

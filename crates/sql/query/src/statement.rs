@@ -29,6 +29,7 @@ pub fn prepare(
     let (mut program, description) = bind::bind(&query, parameter_types, catalog, options)?;
     drop(query);
 
+    program.estimate_tables(catalog)?;
     plan::optimize(&mut program);
     Ok(Statement {
         program: Arc::new(program),
@@ -66,7 +67,7 @@ impl Statement {
 
     /// Returns its plan, one step to a line.
     pub fn explain(&self) -> Vec<String> {
-        self.program.explain()
+        self.program.explain(&|_| String::new())
     }
 
     /// Returns a cursor before the first row. The values must have the types of
@@ -107,6 +108,17 @@ enum Phase {
 }
 
 impl Cursor {
+    /// Runs a query that has not started, and returns its plan with the rows of each step.
+    pub fn analyze(self) -> Result<Vec<String>> {
+        match self.0 {
+            Phase::NotStarted(mut execution) => execution.analyze(),
+            _ => fail!(
+                FEATURE_NOT_SUPPORTED,
+                "a query that has started cannot be analyzed"
+            ),
+        }
+    }
+
     /// Returns the next row. There are none after an error.
     pub fn next_row(&mut self) -> Result<Option<Vec<Value>>> {
         // Any early return leaves the cursor finished, and drops the execution.

@@ -1,252 +1,284 @@
 //! Groups rows in hash tables, one for each grouping set.
 //!
 //! Groups are numbered in the order of their first rows, and each aggregate keeps a state per
-//! number. The rows of an aggregate with `ORDER BY` are buffered, and added in order at the end.
+//! number. When memory runs short, the rows of all further groups are sorted by their keys. At the
+//! end they fill the same table again, a batch of whole groups at a time.
 use super::{
     Execution, Rows,
-    buffers::{KeyEntry, KeyTable, RowBuffer},
+    accumulator::Accumulator,
+    buffers::KeyTable,
     memory::Reservation,
+    spill::{Sorted, Sorter},
 };
 use crate::{
     Result, Value,
-    functions::State,
-    plan::{Expr, Op, Plan},
+    plan::{Expr, Op, Plan, Slot, Slots},
 };
-use std::sync::Arc;
+use std::{collections::VecDeque, iter::Enumerate, sync::Arc, vec};
+
+/// A batch of sorted groups is so small that its table stays in the processor's cache.
+const BATCH_GROUPS: usize = 512;
+
+/// What is the same for all grouping sets.
+struct Grouping {
+    plan: Arc<Plan>,
+    key_count: usize,
+    /// The slots of the input that the aggregates read.
+    argument_slots: Vec<Slot>,
+}
+
+impl Grouping {
+    fn new(plan: Arc<Plan>, key_count: usize) -> Self {
+        let mut read = Slots::new();
+        for aggregate in &plan.exprs[key_count..] {
+            aggregate.add_slots(&mut read);
+        }
+        let mut argument_slots = plan.inputs[0].live.clone();
+        argument_slots.retain(|slot| read.contains(slot));
+        Self {
+            plan,
+            key_count,
+            argument_slots,
+        }
+    }
+
+    fn keys(&self) -> &[Expr] {
+        &self.plan.exprs[..self.key_count]
+    }
+
+    fn aggregates(&self) -> &[Expr] {
+        &self.plan.exprs[self.key_count..]
+    }
+}
+
+/// The groups that are in memory.
+struct GroupTable {
+    keys: KeyTable,
+    accumulators: Vec<Accumulator>,
+    /// The groups that are yet to be returned. It is set when the table is complete.
+    remaining: Option<Enumerate<vec::IntoIter<Box<[Value]>>>>,
+    _memory: Reservation,
+}
+
+impl GroupTable {
+    fn new(run: &Execution, grouping: &Grouping) -> Result<Self> {
+        let aggregates = grouping.aggregates().iter();
+        let mut memory = run.reservation();
+        memory.grow(aggregates.len() * size_of::<Accumulator>())?;
+        Ok(Self {
+            keys: KeyTable::new(grouping.keys(), run.reservation()),
+            accumulators: aggregates
+                .map(|aggregate| Accumulator::new(aggregate, run))
+                .collect(),
+            remaining: None,
+            _memory: memory,
+        })
+    }
+
+    fn bytes(&self) -> usize {
+        self.keys.bytes()
+            + self
+                .accumulators
+                .iter()
+                .map(Accumulator::bytes)
+                .sum::<usize>()
+    }
+
+    /// Returns the number of a key's group, and creates the group if it is new.
+    fn insert(&mut self, key: &[Value]) -> Result<usize> {
+        let entry = self.keys.insert(key)?;
+        if entry.is_new {
+            self.accumulators
+                .iter_mut()
+                .try_for_each(Accumulator::add_group)?;
+        }
+        Ok(entry.number)
+    }
+
+    fn add_current_row(
+        &mut self,
+        run: &mut Execution,
+        grouping: &Grouping,
+        group: usize,
+    ) -> Result<()> {
+        for (aggregate, accumulator) in grouping.aggregates().iter().zip(&mut self.accumulators) {
+            accumulator.add(run, aggregate, group)?;
+        }
+        Ok(())
+    }
+
+    fn next_group(&mut self) -> Option<(usize, Box<[Value]>)> {
+        self.remaining
+            .get_or_insert_with(|| self.keys.take_keys().into_iter().enumerate())
+            .next()
+    }
+}
 
 /// The groups of one grouping set.
 struct Groups {
     /// For each key, whether the set has it. The others are NULL.
     has_key: Vec<bool>,
-    keys: KeyTable,
-    accumulators: Vec<Accumulator>,
-    memory: Reservation,
-}
-
-/// One aggregate for all groups.
-struct Accumulator {
-    states: Vec<State>,
-    /// For `DISTINCT`: the arguments and the number of the group.
-    seen: KeyTable,
-    /// For `ORDER BY`: the sort keys, the arguments and the number of the group.
-    deferred: RowBuffer,
+    table: GroupTable,
+    /// The rows of the groups that the table lacks: their keys, and then their argument slots.
+    overflow: Option<Box<Sorter>>,
+    /// The same, once the first table has been returned.
+    sorted: Option<Sorted>,
+    encoded_key: Vec<u8>,
 }
 
 impl Groups {
-    /// Returns the number of a key's group, and creates the group if it is new.
-    fn find_or_create(&mut self, key: &[Value]) -> Result<usize> {
-        let KeyEntry { number, is_new } = if self.has_key.contains(&false) {
-            let masked = key
-                .iter()
-                .zip(&self.has_key)
-                .map(|(value, is_kept)| is_kept.then(|| value.clone()).into());
-            self.keys.insert(&masked.collect::<Vec<Value>>())?
+    fn new(run: &Execution, grouping: &Grouping, set: &[usize]) -> Result<Self> {
+        let mut has_key = vec![false; grouping.key_count];
+        set.iter().for_each(|key| has_key[*key] = true);
+
+        // A set without keys has one group even if there are no rows.
+        let mut table = GroupTable::new(run, grouping)?;
+        if set.is_empty() {
+            table.insert(&vec![Value::Null; grouping.key_count])?;
+        }
+        Ok(Self {
+            has_key,
+            table,
+            overflow: None,
+            sorted: None,
+            encoded_key: Vec::new(),
+        })
+    }
+
+    /// Returns the number of the current row's group. If there is no room for that group, it sets
+    /// the row aside and returns `None`.
+    fn place_row(
+        &mut self,
+        run: &Execution,
+        grouping: &Grouping,
+        key: &[Value],
+    ) -> Result<Option<usize>> {
+        let masked: Vec<Value>;
+        let key = if self.has_key.contains(&false) {
+            let parts = key.iter().zip(&self.has_key);
+            masked = parts
+                .map(|(value, is_kept)| is_kept.then(|| value.clone()).into())
+                .collect();
+            masked.as_slice()
         } else {
-            self.keys.insert(key)?
+            key
         };
 
-        if is_new {
-            self.memory
-                .grow(self.accumulators.len() * size_of::<State>())?;
-            for accumulator in &mut self.accumulators {
-                accumulator.states.push(State::default());
+        if let Some(group) = self.table.keys.get(key) {
+            return Ok(Some(group));
+        }
+        let Some(sorter) = run.overflow(&mut self.overflow, self.table.bytes()) else {
+            return self.table.insert(key).map(Some);
+        };
+
+        self.encoded_key.clear();
+        self.table.keys.encode(key, &mut self.encoded_key);
+        let mut row = key.to_vec();
+        run.append_slots(&grouping.argument_slots, &mut row);
+        sorter.push(&self.encoded_key, &row).map(|()| None)
+    }
+
+    /// Makes the next group the current row: its key, and then the result of each aggregate.
+    fn write_next(&mut self, run: &mut Execution, grouping: &Grouping) -> Result<bool> {
+        let mut next = self.table.next_group();
+        if next.is_none() && (self.overflow.is_some() || self.sorted.is_some()) {
+            self.load_batch(run, grouping)?;
+            next = self.table.next_group();
+        }
+        let Some((group, key)) = next else {
+            return Ok(false);
+        };
+
+        let plan = &grouping.plan;
+        run.write(&plan.slots, &key)?;
+        for (index, accumulator) in (key.len()..).zip(&mut self.table.accumulators) {
+            let aggregate = &plan.exprs[index];
+            run.slots[plan.slots[index]] = if matches!(aggregate.op, Op::Grouping) {
+                Value::Int(grouping_mask(
+                    &self.has_key,
+                    &run.evaluate_all(&aggregate.operands)?,
+                ))
+            } else {
+                accumulator.result(run, aggregate, group)?
+            };
+        }
+        Ok(true)
+    }
+
+    /// Replaces the table with one of the next groups that were set aside.
+    fn load_batch(&mut self, run: &mut Execution, grouping: &Grouping) -> Result<()> {
+        self.table = GroupTable::new(run, grouping)?;
+        if let Some(sorter) = self.overflow.take() {
+            self.sorted = Some(sorter.finish(&run.session)?);
+        }
+        let Some(sorted) = &mut self.sorted else {
+            return Ok(());
+        };
+
+        for _ in 0..BATCH_GROUPS {
+            if run.should_spill(self.table.bytes()) || !sorted.copy_key(&mut self.encoded_key) {
+                break;
+            }
+            while let Some(row) = sorted.next_row_under(&self.encoded_key)? {
+                let (key, arguments) = row.split_at(grouping.key_count);
+                run.write(&grouping.argument_slots, arguments)?;
+                let group = self.table.insert(key)?;
+                self.table.add_current_row(run, grouping, group)?;
             }
         }
-        Ok(number)
+        Ok(())
     }
 }
 
 impl Execution {
     pub(super) fn aggregate(
         &mut self,
-        plan: &Arc<Plan>,
+        plan: Arc<Plan>,
         key_count: usize,
         sets: &[Vec<usize>],
     ) -> Result<Rows> {
-        let (keys, aggregates) = plan.exprs.split_at(key_count);
+        let grouping = Grouping::new(plan, key_count);
         let mut groups_by_set = Vec::new();
         for set in sets {
-            groups_by_set.push(self.new_groups(set, keys, aggregates)?);
+            groups_by_set.push(Groups::new(self, &grouping, set)?);
         }
-
-        let input = self.open(&plan.inputs[0], None)?;
-        self.accumulate_input(input, keys, aggregates, &mut groups_by_set)?;
-        for groups in &mut groups_by_set {
-            self.accumulate_deferred(aggregates, groups)?;
-        }
+        self.accumulate_input(&grouping, &mut groups_by_set)?;
 
         // The result has the groups of one set after the other.
-        let plan = Arc::clone(plan);
-        let mut set = 0;
-        let mut keys = groups_by_set[0].keys.take_keys().into_iter().enumerate();
+        let mut groups_by_set = VecDeque::from(groups_by_set);
         Ok(Box::new(move |run| {
-            loop {
-                if let Some((group, key)) = keys.next() {
-                    run.write_group(&plan, &mut groups_by_set[set], group, &key)?;
+            while let Some(groups) = groups_by_set.front_mut() {
+                if groups.write_next(run, &grouping)? {
                     return Ok(true);
                 }
-                set += 1;
-                let Some(groups) = groups_by_set.get_mut(set) else {
-                    return Ok(false);
-                };
-                keys = groups.keys.take_keys().into_iter().enumerate();
+                groups_by_set.pop_front();
             }
+            Ok(false)
         }))
     }
 
     /// Adds each input row to its group in each grouping set.
     fn accumulate_input(
         &mut self,
-        mut input: Rows,
-        keys: &[Expr],
-        aggregates: &[Expr],
+        grouping: &Grouping,
         groups_by_set: &mut [Groups],
     ) -> Result<()> {
-        // Both buffers are reused for all rows.
-        let mut key = Vec::new();
-        let mut arguments = Vec::new();
+        let mut input = self.open(&grouping.plan.inputs[0], None)?;
+        let keys = grouping.keys();
+        let mut computed_key = Vec::new();
 
         while input(self)? {
             // A key that is a single column is read from its slot, without a copy.
             if self.stored_list(keys).is_none() {
-                self.evaluate_into(keys, &mut key)?;
+                self.evaluate_into(keys, &mut computed_key)?;
             }
 
             for groups in &mut *groups_by_set {
-                let group = groups.find_or_create(self.stored_list(keys).unwrap_or(&key))?;
-                for (aggregate, accumulator) in aggregates.iter().zip(&mut groups.accumulators) {
-                    let added_bytes =
-                        self.accumulate(aggregate, accumulator, group, &mut arguments)?;
-                    groups.memory.grow(added_bytes)?;
+                let key = self.stored_list(keys).unwrap_or(&computed_key);
+                if let Some(group) = groups.place_row(self, grouping, key)? {
+                    groups.table.add_current_row(self, grouping, group)?;
                 }
             }
-        }
-        Ok(())
-    }
-
-    fn new_groups(&self, set: &[usize], keys: &[Expr], aggregates: &[Expr]) -> Result<Groups> {
-        let mut memory = self.reservation();
-        let mut has_key = vec![false; keys.len()];
-        memory.grow(aggregates.len() * size_of::<Accumulator>())?;
-        set.iter().for_each(|key| has_key[*key] = true);
-
-        let accumulator = |aggregate: &Expr| Accumulator {
-            states: Vec::new(),
-            seen: KeyTable::new(
-                aggregate
-                    .operands
-                    .first()
-                    .map_or(&[], |call| &call.operands),
-                self.reservation(),
-            ),
-            deferred: RowBuffer::new(self.reservation()),
-        };
-
-        let mut groups = Groups {
-            has_key,
-            keys: KeyTable::new(keys, self.reservation()),
-            accumulators: aggregates.iter().map(accumulator).collect(),
-            memory,
-        };
-
-        // A set without keys has one group even if there are no rows.
-        if set.is_empty() {
-            groups.find_or_create(&vec![Value::Null; keys.len()])?;
-        }
-        Ok(groups)
-    }
-
-    /// Adds the current row to a group. Returns by how many bytes its state has grown.
-    fn accumulate(
-        &mut self,
-        aggregate: &Expr,
-        accumulator: &mut Accumulator,
-        group: usize,
-        arguments: &mut Vec<Value>,
-    ) -> Result<usize> {
-        // `GROUPING()` is listed among the aggregates, but reads no rows.
-        let (Op::Aggregate { is_distinct, .. }, [call, filter, sort_keys @ ..]) =
-            (&aggregate.op, aggregate.operands.as_slice())
-        else {
-            return Ok(0);
-        };
-
-        if !matches!(filter.op, Op::Constant(Value::Bool(true)))
-            && !self.evaluate(filter)?.is_true()
-        {
-            return Ok(0);
-        }
-
-        // A fast path for calls such as `count(*)` and `sum(column)`.
-        if !*is_distinct
-            && sort_keys.is_empty()
-            && let Some(arguments) = self.stored_list(&call.operands)
-        {
-            return accumulator.states[group].add(&self.call(call, arguments));
-        }
-
-        self.evaluate_into(&call.operands, arguments)?;
-        if *is_distinct || !sort_keys.is_empty() {
-            // All groups share `seen` and `deferred`, so each entry ends with its group.
-            arguments.push(Value::Int(group as i64));
-            if *is_distinct && !accumulator.seen.insert(arguments)?.is_new {
-                return Ok(0);
-            }
-            if !sort_keys.is_empty() {
-                let mut row = self.evaluate_all(sort_keys)?;
-                row.append(arguments);
-                accumulator.deferred.push(&row)?;
-                return Ok(0);
-            }
-        }
-        accumulator.states[group].add(&self.call(call, &arguments[..call.operands.len()]))
-    }
-
-    /// Sorts the buffered rows of each aggregate with `ORDER BY`, and adds them to their groups.
-    fn accumulate_deferred(&self, aggregates: &[Expr], groups: &mut Groups) -> Result<()> {
-        for (aggregate, accumulator) in aggregates.iter().zip(&mut groups.accumulators) {
-            let Op::Aggregate { order, .. } = &aggregate.op else {
-                continue;
-            };
-            let rows = std::mem::replace(
-                &mut accumulator.deferred,
-                RowBuffer::new(self.reservation()),
-            );
-
-            for position in self.sorted_positions(&rows, order)? {
-                self.session.step()?;
-                let (group, arguments) = rows.row(position)[order.len()..]
-                    .split_last()
-                    .expect("a row ends with its group");
-
-                let state = &mut accumulator.states[group.as_int() as usize];
-                let added_bytes = state.add(&self.call(&aggregate.operands[0], arguments))?;
-                groups.memory.grow(added_bytes)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Makes a group the current row: its key, and then the result of each aggregate.
-    fn write_group(
-        &mut self,
-        plan: &Plan,
-        groups: &mut Groups,
-        group: usize,
-        key: &[Value],
-    ) -> Result<()> {
-        self.write(&plan.slots, key)?;
-        for (index, accumulator) in (key.len()..).zip(&mut groups.accumulators) {
-            let Expr { op, operands, .. } = &plan.exprs[index];
-            self.slots[plan.slots[index]] = if matches!(op, Op::Grouping) {
-                Value::Int(grouping_mask(
-                    &groups.has_key,
-                    &self.evaluate_all(operands)?,
-                ))
-            } else {
-                std::mem::take(&mut accumulator.states[group])
-                    .result(&self.call(&operands[0], &[]))?
-            };
         }
         Ok(())
     }

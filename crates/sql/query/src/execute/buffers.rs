@@ -1,6 +1,10 @@
 //! The containers in which steps keep rows and keys. Their content counts against the memory limit.
 use super::memory::Reservation;
-use crate::{Result, Type, Value, data::row_bytes, plan::Expr};
+use crate::{
+    Result, Type, Value,
+    data::{ordered_key::encode_key, row_bytes},
+    plan::Expr,
+};
 use std::collections::HashMap;
 
 /// The cost of an entry of a hash table that may be half empty, and of what the caller keeps for
@@ -26,7 +30,7 @@ impl RowBuffer {
     }
 
     pub(super) fn push(&mut self, row: &[Value]) -> Result<()> {
-        // The two words are for what callers keep per row, such as its position in a sort.
+        // The two words are for what callers keep per row, such as its link in a hash table.
         self.memory.grow(row_bytes(row) + 2 * size_of::<usize>())?;
 
         if self.values.capacity() - self.values.len() < row.len() {
@@ -42,6 +46,10 @@ impl RowBuffer {
 
     pub(super) fn count(&self) -> usize {
         self.count
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.memory.bytes()
     }
 
     pub(super) fn row(&self, index: usize) -> &[Value] {
@@ -95,6 +103,26 @@ impl KeyTable {
             return self.numbers.get(&self.trimmed(key)).copied();
         }
         self.numbers.get(key).copied()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.memory.bytes()
+    }
+
+    /// Appends bytes that are the same for all keys that this table takes for equal.
+    pub(super) fn encode(&self, key: &[Value], out: &mut Vec<u8>) {
+        if self.padded.is_empty() {
+            encode_key(key, out);
+        } else {
+            encode_key(&self.trimmed(key), out);
+        }
+    }
+
+    /// Removes all keys, and frees their memory.
+    pub(super) fn clear(&mut self) {
+        self.numbers = HashMap::default();
+        self.originals = Vec::new();
+        self.memory.release();
     }
 
     /// Returns a copy of a key without the padding of `char(n)`, which does not count in

@@ -2,13 +2,17 @@
 //!
 //! Peers are rows with equal sort keys. The frame is the range of rows that a window function reads
 //! for the current row. An `index` counts the sorted rows of the partition from 0.
-use super::{buffers::RowBuffer, sort::compare_keys};
+use super::{
+    Memory,
+    sort::compare_keys,
+    spill::{RowStore, partition_point},
+};
 use crate::{
     Error, Result, Value,
     error::error,
     syntax::tree::{Direction, Exclusion, Frame, FrameBound, FrameUnit},
 };
-use std::{cmp::Ordering, ops::Range, slice};
+use std::{borrow::Cow, cmp::Ordering, ops::Range, slice, sync::Arc};
 
 /// The rows of a frame: those before the excluded rows, the current row if only its peers are
 /// excluded, and those after. Without an exclusion, all are in the first range.
@@ -25,59 +29,75 @@ enum Edge {
 
 /// The sorted rows of one partition.
 pub(super) struct Partition<'a> {
-    rows: &'a RowBuffer,
-    /// Where `rows` has the partition's rows, in sorted order.
-    positions: &'a [usize],
+    /// Each row ends with the number of its group of peers.
+    rows: RowStore,
     /// Where the sort keys start in a row.
     first_key: usize,
     order: &'a [Direction],
-    /// The first row of each group of peers.
-    group_starts: Vec<usize>,
+    /// The first row of each group of peers but the first.
+    group_starts: RowStore,
 }
 
 impl<'a> Partition<'a> {
-    pub(super) fn new(
-        rows: &'a RowBuffer,
-        positions: &'a [usize],
+    /// Reads the rows of a partition, which must come in order.
+    pub(super) fn read(
+        memory: &Arc<Memory>,
         first_key: usize,
         order: &'a [Direction],
-    ) -> Self {
-        let keys = |index: usize| &rows.row(positions[index])[first_key..][..order.len()];
-        let group_starts = (0..positions.len())
-            .filter(|index| *index == 0 || keys(*index) != keys(index - 1))
-            .collect();
-        Self {
+        next_row: &mut dyn FnMut() -> Result<Option<Vec<Value>>>,
+    ) -> Result<Self> {
+        let mut rows = RowStore::new(memory);
+        let mut group_starts = RowStore::new(memory);
+        let mut previous: Option<Vec<Value>> = None;
+        let keys = first_key..first_key + order.len();
+
+        while let Some(mut row) = next_row()? {
+            if previous.is_some_and(|previous| previous[keys.clone()] != row[keys.clone()]) {
+                group_starts.push(&[Value::Int(rows.count() as i64)])?;
+            }
+            row.push(Value::Int(group_starts.count() as i64));
+            rows.push(&row)?;
+            previous = Some(row);
+        }
+
+        rows.finish()?;
+        group_starts.finish()?;
+        Ok(Self {
             rows,
-            positions,
             first_key,
             order,
             group_starts,
-        }
+        })
+    }
+
+    pub(super) fn into_rows(self) -> RowStore {
+        self.rows
     }
 
     pub(super) fn count(&self) -> usize {
-        self.positions.len()
+        self.rows.count()
     }
 
-    pub(super) fn row(&self, index: usize) -> &'a [Value] {
-        self.rows.row(self.positions[index])
+    pub(super) fn row(&self, index: usize) -> Result<Cow<'_, [Value]>> {
+        self.rows.row(index)
     }
 
     /// Returns the number of the group of peers that a row belongs to.
-    pub(super) fn group(&self, index: usize) -> usize {
-        self.group_starts.partition_point(|start| *start <= index) - 1
+    pub(super) fn group(&self, index: usize) -> Result<usize> {
+        Ok(self.row(index)?.last().map_or(0, Value::as_int) as usize)
     }
 
-    pub(super) fn peers(&self, index: usize) -> Range<usize> {
-        let group = self.group(index);
-        self.group_start(group)..self.group_start(group + 1)
+    pub(super) fn peers(&self, index: usize) -> Result<Range<usize>> {
+        let group = self.group(index)?;
+        Ok(self.group_start(group)?..self.group_start(group + 1)?)
     }
 
-    fn group_start(&self, group: usize) -> usize {
-        self.group_starts
-            .get(group)
-            .copied()
-            .unwrap_or(self.count())
+    fn group_start(&self, group: usize) -> Result<usize> {
+        Ok(match group {
+            0 => 0,
+            _ if group > self.group_starts.count() => self.count(),
+            _ => self.group_starts.row(group - 1)?[0].as_int() as usize,
+        })
     }
 
     /// Returns the frame of a row.
@@ -97,8 +117,8 @@ impl<'a> Partition<'a> {
         let (excluded, kept) = match frame.exclusion {
             Exclusion::NoOthers => (end..end, 0..0),
             Exclusion::CurrentRow => (index..index + 1, 0..0),
-            Exclusion::Group => (self.peers(index), 0..0),
-            Exclusion::Ties => (self.peers(index), index..index + 1),
+            Exclusion::Group => (self.peers(index)?, 0..0),
+            Exclusion::Ties => (self.peers(index)?, index..index + 1),
         };
 
         let within_frame = |range: Range<usize>| range.start.max(start)..range.end.min(end);
@@ -126,7 +146,7 @@ impl<'a> Partition<'a> {
 
         Ok(match frame.unit {
             FrameUnit::Rows => self.rows_edge(index, edge, distance),
-            FrameUnit::Groups | FrameUnit::Range => self.groups_edge(index, edge, distance),
+            FrameUnit::Groups | FrameUnit::Range => self.groups_edge(index, edge, distance)?,
         })
     }
 
@@ -140,10 +160,10 @@ impl<'a> Partition<'a> {
     }
 
     /// Returns the edge of the group of peers that is `distance` groups after the current one.
-    fn groups_edge(&self, index: usize, edge: Edge, distance: isize) -> usize {
+    fn groups_edge(&self, index: usize, edge: Edge, distance: isize) -> Result<usize> {
         let current = match edge {
-            Edge::Start => self.group(index),
-            Edge::End => self.group(index) + 1,
+            Edge::Start => self.group(index)?,
+            Edge::End => self.group(index)? + 1,
         };
         self.group_start(current.saturating_add_signed(distance))
     }
@@ -158,15 +178,15 @@ impl<'a> Partition<'a> {
         limit: &Value,
     ) -> Result<usize> {
         // NULL has no distance to any value, so the bound reaches only the other NULLs.
-        if self.row(index)[self.first_key].is_null() {
-            return Ok(self.groups_edge(index, edge, 0));
+        if self.row(index)?[self.first_key].is_null() {
+            return self.groups_edge(index, edge, 0);
         }
         if limit.is_null() {
             return Err(null_offset());
         }
 
         // A negative offset shows as a limit on the wrong side of the current row.
-        let current = self.compare_key(self.positions[index], limit);
+        let current = self.compare_key(index, limit)?;
         let is_negative = match bound {
             FrameBound::Preceding => current.is_lt(),
             _ => current.is_gt(),
@@ -180,15 +200,36 @@ impl<'a> Partition<'a> {
             Edge::Start => order.is_lt(),
             Edge::End => order.is_le(),
         };
-        Ok(self
-            .positions
-            .partition_point(|&position| is_before_edge(self.compare_key(position, limit))))
+        self.search_around(index, &|other| {
+            self.compare_key(other, limit).map(is_before_edge)
+        })
+    }
+
+    /// Returns the first row for which `is_before` is false. It looks near `index` first, because
+    /// distant rows may be in a file.
+    fn search_around(
+        &self,
+        index: usize,
+        is_before: &dyn Fn(usize) -> Result<bool>,
+    ) -> Result<usize> {
+        let mut range = index..index + 1;
+        while range.start > 0 && !is_before(range.start)? {
+            range = range.start.saturating_sub(2 * range.len())..range.start + 1;
+        }
+        while range.end < self.count() && is_before(range.end - 1)? {
+            range = range.end..self.count().min(range.end + 2 * range.len());
+        }
+        partition_point(range, is_before)
     }
 
     /// Compares the sort key of a row with a value, in the order of the window.
-    fn compare_key(&self, position: usize, value: &Value) -> Ordering {
-        let key = &self.rows.row(position)[self.first_key..];
-        compare_keys(key, slice::from_ref(value), self.order)
+    fn compare_key(&self, index: usize, value: &Value) -> Result<Ordering> {
+        let row = self.row(index)?;
+        Ok(compare_keys(
+            &row[self.first_key..],
+            slice::from_ref(value),
+            self.order,
+        ))
     }
 }
 

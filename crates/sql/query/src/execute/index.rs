@@ -1,24 +1,32 @@
-//! The hash tables that joins and correlated subqueries probe.
+//! The tables that joins and correlated subqueries probe: hashed in memory, or else sorted.
 use super::{
     Execution, Rows,
     buffers::{KeyTable, RowBuffer},
+    spill::{Access, BlockStore, Sorter},
 };
 use crate::{
     Result, Value,
     plan::{Plan, Step},
 };
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
-/// The buffered rows of a [`Step::Index`]. Rows with equal keys form a linked list, in input order.
+/// The numbered rows of a [`Step::Index`]. Rows with equal keys are found in input order.
 pub(super) struct Index {
     /// The values of the outer columns for which it was built.
     outer: Vec<Value>,
-    pub rows: RowBuffer,
+    /// It is empty if there are sorted rows.
+    hashed: HashedRows,
+    sorted: Option<BlockStore>,
+}
+
+/// Rows with equal keys form a linked list.
+struct HashedRows {
+    rows: RowBuffer,
     keys: KeyTable,
     /// The list of each key, by the key's number.
     chains: Vec<Chain>,
     /// For each row, the next with the same key.
-    pub next: Vec<Option<usize>>,
+    next: Vec<Option<usize>>,
 }
 
 struct Chain {
@@ -27,6 +35,68 @@ struct Chain {
 }
 
 impl Index {
+    pub(super) fn is_sorted(&self) -> bool {
+        self.sorted.is_some()
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.sorted
+            .as_ref()
+            .map_or(self.hashed.rows.count(), BlockStore::count)
+    }
+
+    #[inline]
+    pub(super) fn row(&self, row: usize) -> Result<Cow<'_, [Value]>> {
+        match &self.sorted {
+            Some(store) => store.with_entry(row, |entry| entry.values().map(Cow::Owned)),
+            None => Ok(Cow::Borrowed(self.hashed.rows.row(row))),
+        }
+    }
+
+    /// Returns the next row with the same key.
+    #[inline]
+    pub(super) fn next(&self, row: usize) -> Result<Option<usize>> {
+        let Some(store) = &self.sorted else {
+            return Ok(self.hashed.next[row]);
+        };
+        let has_next = store.with_entry(row, |entry| store.has_key(row + 1, entry.key))?;
+        Ok(has_next.then_some(row + 1))
+    }
+
+    fn first(&self, key: &[Value]) -> Result<Option<usize>> {
+        let HashedRows { keys, chains, .. } = &self.hashed;
+        let Some(store) = &self.sorted else {
+            return Ok(keys.get(key).map(|number| chains[number].first_row));
+        };
+        let mut encoded = Vec::new();
+        keys.encode(key, &mut encoded);
+        store.find(&encoded)
+    }
+}
+
+impl HashedRows {
+    fn new(plan: &Plan, run: &Execution) -> Self {
+        Self {
+            rows: RowBuffer::new(run.reservation()),
+            keys: KeyTable::new(plan.index_keys().0, run.reservation()),
+            chains: Vec::new(),
+            next: Vec::new(),
+        }
+    }
+
+    fn move_to(mut self, sorter: &mut Sorter, run: &Execution) -> Result<()> {
+        let mut encoded = Vec::new();
+        for (key, chain) in self.keys.take_keys().iter().zip(&self.chains) {
+            encoded.clear();
+            self.keys.encode(key, &mut encoded);
+            for row in std::iter::successors(Some(chain.first_row), |row| self.next[*row]) {
+                run.session.step()?;
+                sorter.push(&encoded, self.rows.row(row))?;
+            }
+        }
+        Ok(())
+    }
+
     fn insert(&mut self, key: &[Value], values: &[Value]) -> Result<()> {
         let row = self.rows.count();
         self.rows.push(values)?;
@@ -54,8 +124,8 @@ impl Execution {
         let mut next = self.first_match(&plan, &index)?;
         Ok(Box::new(move |run| {
             let Some(row) = next else { return Ok(false) };
-            next = index.next[row];
-            run.write(&plan.live, index.rows.row(row))?;
+            next = index.next(row)?;
+            run.write(&plan.live, &index.row(row)?)?;
             Ok(true)
         }))
     }
@@ -68,10 +138,7 @@ impl Execution {
         if key.iter().any(Value::is_null) {
             return Ok(None);
         }
-        Ok(index
-            .keys
-            .get(&key)
-            .map(|number| index.chains[number].first_row))
+        index.first(&key)
     }
 
     /// Returns the hash table of a step, and builds it if necessary.
@@ -96,22 +163,41 @@ impl Execution {
 
     fn build_index(&mut self, plan: &Plan, outer: Vec<Value>) -> Result<Index> {
         let (exprs, _) = plan.index_keys();
-        let rows = RowBuffer::new(self.reservation());
-        let keys = KeyTable::new(exprs, self.reservation());
-        let mut index = Index {
-            outer,
-            rows,
-            keys,
-            chains: Vec::new(),
-            next: Vec::new(),
-        };
-
         let mut input = self.open(&plan.inputs[0], None)?;
+        let mut hashed = HashedRows::new(plan, self);
         let mut key = Vec::new();
-        while input(self)? {
+
+        while !self.should_spill(hashed.rows.bytes() + hashed.keys.bytes()) {
+            if !input(self)? {
+                return Ok(Index {
+                    outer,
+                    hashed,
+                    sorted: None,
+                });
+            }
             self.evaluate_into(exprs, &mut key)?;
-            index.insert(&key, &self.read(&plan.live))?;
+            hashed.insert(&key, &self.read(&plan.live))?;
         }
-        Ok(index)
+
+        let mut sorter = Sorter::new(&self.session.memory);
+        hashed.move_to(&mut sorter, self)?;
+        let hashed = HashedRows::new(plan, self);
+        let mut encoded = Vec::new();
+        while self.next_or_close(&mut input)? {
+            self.evaluate_into(exprs, &mut key)?;
+            encoded.clear();
+            hashed.keys.encode(&key, &mut encoded);
+            sorter.push(&encoded, &self.read(&plan.live))?;
+        }
+
+        let mut store = BlockStore::new(&self.session.memory, Access::ByKey);
+        sorter
+            .finish(&self.session)?
+            .write_to(&mut store, &self.session)?;
+        Ok(Index {
+            outer,
+            hashed,
+            sorted: Some(store),
+        })
     }
 }

@@ -1,5 +1,5 @@
-//! The memory limit of a query.
-use crate::{Environment, Options, Result, error::error};
+//! The memory limit of a query, and the decision when a step spills.
+use crate::{Environment, Options, Result, SpillSpace, error::error};
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
@@ -17,6 +17,11 @@ pub(crate) struct Memory {
     reported: AtomicUsize,
     /// The sum of all reservations.
     used: AtomicUsize,
+    /// The largest that sum has been.
+    peak: AtomicUsize,
+    /// The bytes that were written to temporary files.
+    spilled: AtomicUsize,
+    spill_space: Option<Arc<dyn SpillSpace>>,
     limit: usize,
     /// The name of the setting for `limit`, for the error message.
     setting: &'static str,
@@ -25,12 +30,56 @@ pub(crate) struct Memory {
 impl Memory {
     pub(crate) fn new(environment: Arc<dyn Environment>, options: &Options) -> Self {
         Self {
+            spill_space: environment.spill_space(),
             environment,
+            peak: AtomicUsize::new(0),
+            spilled: AtomicUsize::new(0),
             reported: AtomicUsize::new(0),
             used: AtomicUsize::new(0),
             limit: options.max_memory_bytes,
             setting: options.memory_setting,
         }
+    }
+
+    pub(super) fn limit(&self) -> usize {
+        self.limit
+    }
+
+    pub(super) fn free_bytes(&self) -> usize {
+        self.limit.saturating_sub(self.used.load(Relaxed))
+    }
+
+    pub(super) fn peak_bytes(&self) -> usize {
+        self.peak.load(Relaxed)
+    }
+
+    pub(super) fn spilled_bytes(&self) -> usize {
+        self.spilled.load(Relaxed)
+    }
+
+    pub(super) fn count_spilled(&self, bytes: usize) {
+        self.spilled.fetch_add(bytes, Relaxed);
+    }
+
+    pub(super) fn spill_space(&self) -> Option<&dyn SpillSpace> {
+        self.spill_space.as_deref()
+    }
+
+    /// Whether a step that keeps so many bytes should keep no more.
+    ///
+    /// A step cannot take memory away from another. So each stops at half of what the others have
+    /// left, which leaves room for the next. A quarter of the limit is set aside for what cannot
+    /// spill, such as single values and the buffers of files.
+    pub(super) fn should_spill(&self, own_bytes: usize) -> bool {
+        let Some(space) = &self.spill_space else {
+            return false;
+        };
+        let spare_bytes = self.free_bytes().saturating_sub(self.limit / 4);
+        let negligible_bytes = self.limit / 1024;
+        own_bytes
+            > spare_bytes
+                .max(negligible_bytes)
+                .min(space.threshold_bytes())
     }
 
     /// Fails unless there is room for this many more bytes. It does not reserve them.
@@ -77,10 +126,26 @@ impl Reservation {
     pub(super) fn grow(&mut self, bytes: usize) -> Result<()> {
         if bytes > 0 {
             self.memory.check(bytes)?;
-            self.memory.used.fetch_add(bytes, Relaxed);
+            let used = self.memory.used.fetch_add(bytes, Relaxed) + bytes;
+            self.memory
+                .peak
+                .store(used.max(self.memory.peak_bytes()), Relaxed);
             self.bytes += bytes;
         }
         Ok(())
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Gives all bytes back.
+    pub(super) fn release(&mut self) {
+        if self.bytes > 0 {
+            self.memory
+                .used
+                .fetch_sub(std::mem::take(&mut self.bytes), Relaxed);
+        }
     }
 
     /// Raises the reservation to at least this size. It never shrinks.
@@ -91,6 +156,6 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.memory.used.fetch_sub(self.bytes, Relaxed);
+        self.release();
     }
 }

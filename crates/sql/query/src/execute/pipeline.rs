@@ -19,19 +19,10 @@ pub(super) fn values(plan: Arc<Plan>) -> Rows {
 
 impl Execution {
     pub(super) fn filter(&mut self, plan: Arc<Plan>) -> Result<Rows> {
-        self.keep_rows(&Arc::clone(&plan), move |run| run.satisfies(&plan.exprs))
-    }
-
-    /// Returns the rows of the first input that pass a test.
-    pub(super) fn keep_rows(
-        &mut self,
-        plan: &Plan,
-        mut test: impl FnMut(&mut Self) -> Result<bool> + Send + 'static,
-    ) -> Result<Rows> {
         let mut input = self.open(&plan.inputs[0], None)?;
         Ok(Box::new(move |run| {
             while input(run)? {
-                if test(run)? {
+                if run.satisfies(&plan.exprs)? {
                     return Ok(true);
                 }
             }

@@ -1,22 +1,22 @@
 //! Computes window functions over sorted partitions.
 //!
-//! All input rows are buffered and sorted. A buffered row has the partition keys, the sort keys,
-//! the inputs of each function, and the live columns.
+//! All input rows are sorted, and then one partition is computed at a time. A row has the live
+//! columns, the partition keys, the sort keys, and the inputs of each function.
 use super::{
     Execution, Rows,
-    buffers::RowBuffer,
     frame::{FrameRows, Partition},
     memory::Reservation,
+    spill::{RowStore, Sorted, Sorter, encode_sort_key},
 };
 use crate::{
     Result, Value,
-    data::row_bytes,
+    data::{ordered_key::encode_key, row_bytes},
     error::fail,
     functions::{Body, State, WindowFunction},
     plan::{Expr, Op, Plan, Slot},
-    syntax::tree::{Direction, Exclusion, Frame},
+    syntax::tree::{Exclusion, Frame},
 };
-use std::ops::Range;
+use std::{ops::Range, sync::Arc};
 
 // The positions of one function's inputs in a buffered row, relative to the first.
 const FILTER: usize = 0;
@@ -37,41 +37,70 @@ struct Evaluator<'a> {
     memory: Reservation,
 }
 
+/// The rows of a partition, and for each the value of each function.
+struct ComputedPartition {
+    rows: RowStore,
+    results: RowStore,
+    next_index: usize,
+}
+
 impl Execution {
-    pub(super) fn window(&mut self, plan: &Plan) -> Result<Rows> {
-        // All functions of one step have the same partitions and order.
-        let (keys, order) = plan.exprs[0].window_keys();
-        let live: Vec<_> = plan
-            .live
-            .iter()
-            .copied()
-            .filter(|slot| !plan.slots.contains(slot))
-            .collect();
-        let rows = self.buffer_window_input(plan, keys, &live)?;
+    pub(super) fn window(&mut self, plan: Arc<Plan>) -> Result<Rows> {
+        let mut live = plan.live.clone();
+        live.retain(|slot| !plan.slots.contains(slot));
+        let mut sorted = self.sort_window_input(&plan, &live)?;
+        let mut current: Option<ComputedPartition> = None;
 
-        // Any order of the partition keys brings the rows of a partition together.
-        let first_key = keys.len() - order.len();
-        let mut directions = vec![Direction::default(); first_key];
-        directions.extend_from_slice(order);
-        let positions = self.sorted_positions(&rows, &directions)?;
-
-        let partition_key = |position: &usize| &rows.row(*position)[..first_key];
-        let mut results = RowBuffer::new(self.reservation());
-        for members in positions.chunk_by(|a, b| partition_key(a) == partition_key(b)) {
-            let partition = Partition::new(&rows, members, first_key, order);
-            self.compute_partition(&plan.exprs, &partition, &mut |row| results.push(row?))?;
-        }
-
-        let slots = plan.slots.clone();
-        let mut positions = positions.into_iter().enumerate();
         Ok(Box::new(move |run| {
-            let Some((index, position)) = positions.next() else {
+            // The next partition needs the memory of the last.
+            current.take_if(|partition| partition.next_index == partition.rows.count());
+            if current.is_none() {
+                current = run.next_partition(&plan.exprs, live.len(), &mut sorted)?;
+            }
+            let Some(partition) = &mut current else {
                 return Ok(false);
             };
-            let row = rows.row(position);
-            run.write(&live, &row[row.len() - live.len()..])?;
-            run.write(&slots, results.row(index))?;
+
+            run.write(&live, &partition.rows.row(partition.next_index)?)?;
+            run.write(&plan.slots, &partition.results.row(partition.next_index)?)?;
+            partition.next_index += 1;
             Ok(true)
+        }))
+    }
+
+    fn next_partition(
+        &self,
+        functions: &[Expr],
+        live_count: usize,
+        sorted: &mut Sorted,
+    ) -> Result<Option<ComputedPartition>> {
+        let Some(first_row) = sorted.next_row()? else {
+            return Ok(None);
+        };
+        let (keys, order) = functions[0].window_keys();
+        let first_input = live_count + keys.len();
+        let first_key = first_input - order.len();
+        let mut partition_key = Vec::new();
+        encode_key(&first_row[live_count..first_key], &mut partition_key);
+
+        let mut first_row = Some(first_row);
+        let partition = Partition::read(&self.session.memory, first_key, order, &mut || {
+            self.session.step()?;
+            match first_row.take() {
+                Some(row) => Ok(Some(row)),
+                None => sorted.next_row_under(&partition_key),
+            }
+        })?;
+
+        let mut results = RowStore::new(&self.session.memory);
+        self.compute_partition(functions, first_input, &partition, &mut |row| {
+            results.push(row?)
+        })?;
+        results.finish()?;
+        Ok(Some(ComputedPartition {
+            rows: partition.into_rows(),
+            results,
+            next_index: 0,
         }))
     }
 
@@ -82,21 +111,19 @@ impl Execution {
         sorted: &[&[Value]],
     ) -> Result<Vec<Result<Vec<Value>>>> {
         let (keys, order) = functions[0].window_keys();
-        let mut rows = RowBuffer::new(self.reservation());
-        for slots in sorted {
+        let mut sorted = sorted.iter();
+        let memory = Arc::clone(&self.session.memory);
+        let partition = Partition::read(&memory, keys.len() - order.len(), order, &mut || {
+            let Some(slots) = sorted.next() else {
+                return Ok(None);
+            };
             (*slots).clone_into(&mut self.slots);
-            let mut row = self.evaluate_all(keys)?;
-            for function in functions {
-                self.append_window_inputs(function, &mut row)?;
-            }
-            rows.push(&row)?;
-        }
+            self.window_row(functions, &[]).map(Some)
+        })?;
 
-        let positions: Vec<_> = (0..rows.count()).collect();
-        let partition = Partition::new(&rows, &positions, keys.len() - order.len(), order);
         let mut results = Vec::new();
         let mut memory = self.reservation();
-        self.compute_partition(functions, &partition, &mut |row| {
+        self.compute_partition(functions, keys.len(), &partition, &mut |row| {
             memory.grow(row.as_deref().map_or(0, row_bytes))?;
             results.push(row.map(<[Value]>::to_vec));
             Ok(())
@@ -104,24 +131,31 @@ impl Execution {
         Ok(results)
     }
 
-    fn buffer_window_input(
-        &mut self,
-        plan: &Plan,
-        keys: &[Expr],
-        live: &[Slot],
-    ) -> Result<RowBuffer> {
+    fn sort_window_input(&mut self, plan: &Plan, live: &[Slot]) -> Result<Sorted> {
+        // All functions of one step have the same partitions and order.
+        let (keys, order) = plan.exprs[0].window_keys();
         let mut input = self.open(&plan.inputs[0], None)?;
-        let mut rows = RowBuffer::new(self.reservation());
+        let mut sorter = Sorter::new(&self.session.memory);
+        let mut key = Vec::new();
 
-        while input(self)? {
-            let mut row = self.evaluate_all(keys)?;
-            for function in &plan.exprs {
-                self.append_window_inputs(function, &mut row)?;
-            }
-            row.append(&mut self.read(live));
-            rows.push(&row)?;
+        while self.next_or_close(&mut input)? {
+            let row = self.window_row(&plan.exprs, live)?;
+            let (partition_key, sort_key) = row[live.len()..].split_at(keys.len() - order.len());
+            key.clear();
+            encode_key(partition_key, &mut key);
+            encode_sort_key(sort_key, order, &mut key);
+            sorter.push(&key, &row)?;
         }
-        Ok(rows)
+        sorter.finish(&self.session)
+    }
+
+    fn window_row(&mut self, functions: &[Expr], live: &[Slot]) -> Result<Vec<Value>> {
+        let mut row = self.read(live);
+        row.append(&mut self.evaluate_all(functions[0].window_keys().0)?);
+        for function in functions {
+            self.append_window_inputs(function, &mut row)?;
+        }
+        Ok(row)
     }
 
     fn append_window_inputs(&mut self, function: &Expr, row: &mut Vec<Value>) -> Result<()> {
@@ -145,11 +179,11 @@ impl Execution {
     fn compute_partition(
         &self,
         functions: &[Expr],
+        mut first_input: usize,
         partition: &Partition<'_>,
         emit: &mut dyn FnMut(Result<&[Value]>) -> Result<()>,
     ) -> Result<()> {
         let mut evaluators = Vec::new();
-        let mut first_input = functions[0].window_keys().0.len();
         for expr in functions {
             let Op::Window { frame, .. } = &expr.op else {
                 continue;
@@ -185,17 +219,18 @@ impl Execution {
     }
 }
 
-impl<'a> Evaluator<'a> {
-    fn inputs(&self, index: usize) -> &'a [Value] {
-        &self.partition.row(index)[self.first_input..]
+impl Evaluator<'_> {
+    fn arguments<'row>(&self, row: &'row [Value]) -> &'row [Value] {
+        &row[self.first_input + FIRST_ARGUMENT..][..self.call.operands.len()]
     }
 
-    fn arguments(&self, index: usize) -> &'a [Value] {
-        &self.inputs(index)[FIRST_ARGUMENT..][..self.call.operands.len()]
+    fn first_argument(&self, index: usize) -> Result<Value> {
+        Ok(self.arguments(&self.partition.row(index)?)[0].clone())
     }
 
     fn frame(&self, index: usize) -> Result<FrameRows> {
-        let inputs = self.inputs(index);
+        let row = self.partition.row(index)?;
+        let inputs = &row[self.first_input..];
         let offsets = [&inputs[START_OFFSET], &inputs[END_OFFSET]];
         self.partition.frame(index, self.frame, offsets)
     }
@@ -219,10 +254,12 @@ impl<'a> Evaluator<'a> {
 
         for index in ranges.into_iter().flatten() {
             run.session.step()?;
-            if self.inputs(index)[FILTER].is_true() {
+            let row = self.partition.row(index)?;
+            if row[self.first_input + FILTER].is_true() {
+                let arguments = self.arguments(&row);
                 let bytes = self
                     .state
-                    .add(&run.call(self.call, self.arguments(index)))
+                    .add(&run.call(self.call, arguments))
                     // No later frame may continue a state that lacks rows.
                     .inspect_err(|_| self.added.end = usize::MAX)?;
                 self.memory.grow(bytes)?;
@@ -235,10 +272,12 @@ impl<'a> Evaluator<'a> {
     fn value(&self, function: WindowFunction, index: usize) -> Result<Value> {
         let partition = self.partition;
         let count = self.partition.count();
-        let arguments = self.arguments(index);
+        let row = partition.row(index)?;
+        let arguments = self.arguments(&row);
 
         let ordinal = |index: usize| Value::Int(index as i64 + 1);
-        let value_at = |index: Option<usize>| index.map(|index| self.arguments(index)[0].clone());
+        let value_at =
+            |index: Option<usize>| index.map(|index| self.first_argument(index)).transpose();
         let frame = || self.frame(index).map(|ranges| ranges.into_iter().flatten());
 
         // The distance of `lag` and `lead`, or the n of `nth_value`. `first_value` uses the
@@ -249,21 +288,21 @@ impl<'a> Evaluator<'a> {
                 .checked_add_signed(distance)
                 .filter(|other| *other < count);
             let default = arguments.get(2);
-            Value::from(value_at(other).or_else(|| default.cloned()))
+            value_at(other).map(|value| Value::from(value.or_else(|| default.cloned())))
         };
 
         Ok(match function {
             _ if arguments.get(1).is_some_and(Value::is_null) => Value::Null,
             WindowFunction::RowNumber => ordinal(index),
-            WindowFunction::Rank => ordinal(partition.peers(index).start),
-            WindowFunction::DenseRank => ordinal(partition.group(index)),
+            WindowFunction::Rank => ordinal(partition.peers(index)?.start),
+            WindowFunction::DenseRank => ordinal(partition.group(index)?),
             WindowFunction::PercentRank => {
-                Value::Float(partition.peers(index).start as f64 / (count - 1).max(1) as f64)
+                Value::Float(partition.peers(index)?.start as f64 / (count - 1).max(1) as f64)
             }
             WindowFunction::CumeDist => {
-                Value::Float(partition.peers(index).end as f64 / count as f64)
+                Value::Float(partition.peers(index)?.end as f64 / count as f64)
             }
-            WindowFunction::Ntile => match self.arguments(0)[0] {
+            WindowFunction::Ntile => match self.first_argument(0)? {
                 Value::Int(..=0) => {
                     fail!(
                         INVALID_ARGUMENT_FOR_NTILE,
@@ -273,16 +312,16 @@ impl<'a> Evaluator<'a> {
                 Value::Int(buckets) => ordinal(bucket_of(index, count, buckets as usize)),
                 _ => Value::Null,
             },
-            WindowFunction::Lag => shifted(-number),
-            WindowFunction::Lead => shifted(number),
+            WindowFunction::Lag => shifted(-number)?,
+            WindowFunction::Lead => shifted(number)?,
             WindowFunction::NthValue if number <= 0 => {
                 fail!(
                     INVALID_ARGUMENT_FOR_NTH_VALUE,
                     "argument of nth_value must be greater than zero"
                 )
             }
-            WindowFunction::NthValue => value_at(frame()?.nth(number as usize - 1)).into(),
-            WindowFunction::LastValue => value_at(frame()?.next_back()).into(),
+            WindowFunction::NthValue => value_at(frame()?.nth(number as usize - 1))?.into(),
+            WindowFunction::LastValue => value_at(frame()?.next_back())?.into(),
         })
     }
 }

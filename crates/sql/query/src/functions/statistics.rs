@@ -32,14 +32,17 @@ pub(super) const FUNCTIONS: Entries = &[
     ),
     (
         "percentile_cont(float8, T) T; percentile_cont(float8[], T) T[] for float8 interval",
-        strict(add_sorted, percentile_cont),
+        strict(add_sorted, ordered_set_result),
     ),
     (
         "percentile_disc(float8, anyelement) anyelement; percentile_disc(float8[], anyelement) \
          anyarray",
-        strict(add_sorted, percentile_disc),
+        strict(add_sorted, ordered_set_result),
     ),
-    ("mode(anyelement) anyelement", strict(collect, mode)),
+    (
+        "mode(anyelement) anyelement",
+        strict(collect, ordered_set_result),
+    ),
 ];
 
 /// The number of rows for a population, and one less for a sample.
@@ -195,67 +198,84 @@ fn add_sorted(state: &mut State, call: &Call<'_>) -> Result<()> {
     Ok(())
 }
 
-fn percentile_cont(state: &State, _: &Call<'_>) -> Result<Value> {
-    percentile(state, &state.value, continuous)
+fn ordered_set_result(state: &State, call: &Call<'_>) -> Result<Value> {
+    let values = SortedValues {
+        count: state.items.len(),
+        get: &|index| Ok(state.items[index].clone()),
+    };
+    values.result(&call.expr.function().name, &state.value)
 }
 
-fn percentile_disc(state: &State, _: &Call<'_>) -> Result<Value> {
-    percentile(state, &state.value, discrete)
+/// The input of an ordered-set aggregate, which need not be in memory. It has no NULL.
+pub(crate) struct SortedValues<'a> {
+    pub count: usize,
+    pub get: &'a dyn Fn(usize) -> Result<Value>,
 }
 
-/// Picks the percentile for one fraction, or for each of an array of fractions.
-fn percentile(
-    state: &State,
-    fraction: &Value,
-    pick: fn(&[Value], f64) -> Result<Value>,
-) -> Result<Value> {
-    match fraction {
-        Value::Null => Ok(Value::Null),
-        Value::Array(fractions) => fractions
-            .iter()
-            .map(|fraction| percentile(state, fraction, pick))
-            .collect::<Result<_>>()
-            .map(Value::array),
-        Value::Float(fraction) if (0.0..=1.0).contains(fraction) => pick(&state.items, *fraction),
-        _ => fail!(
-            NUMERIC_VALUE_OUT_OF_RANGE,
-            "percentile value {} is not between 0 and 1",
-            fraction.as_float()
-        ),
+impl SortedValues<'_> {
+    /// Computes the aggregate of this name. A percentile has one fraction, or an array of them.
+    pub(crate) fn result(&self, name: &str, fraction: &Value) -> Result<Value> {
+        match (name, fraction) {
+            ("mode", _) => self.mode(),
+            _ if self.count == 0 || fraction.is_null() => Ok(Value::Null),
+            (_, Value::Array(fractions)) => fractions
+                .iter()
+                .map(|fraction| self.result(name, fraction))
+                .collect::<Result<_>>()
+                .map(Value::array),
+            _ if !(0.0..=1.0).contains(&fraction.as_float()) => fail!(
+                NUMERIC_VALUE_OUT_OF_RANGE,
+                "percentile value {} is not between 0 and 1",
+                fraction.as_float()
+            ),
+            ("percentile_disc", _) => self.discrete(fraction.as_float()),
+            _ => self.continuous(fraction.as_float()),
+        }
     }
-}
 
-/// Returns the first value up to which there is at least this fraction of all values.
-fn discrete(values: &[Value], fraction: f64) -> Result<Value> {
-    let count = (fraction * values.len() as f64).ceil() as usize;
-    Ok(values[count.saturating_sub(1)].clone())
-}
-
-/// Interpolates between the two values around the fraction.
-fn continuous(values: &[Value], fraction: f64) -> Result<Value> {
-    let position = fraction * (values.len() - 1) as f64;
-    let share = position.fract();
-    match (
-        &values[position as usize],
-        &values[position.ceil() as usize],
-    ) {
-        (low, _) if share == 0.0 => Ok(low.clone()),
-        (Value::Interval(low), Value::Interval(high)) => high
-            .plus(low.negated()?)?
-            .scaled(&|part| part * share)?
-            .plus(*low)
-            .map(Value::Interval),
-        (low, high) => Ok((low.as_float() + share * (high.as_float() - low.as_float())).into()),
+    /// Returns the first value up to which there is at least this fraction of all values.
+    fn discrete(&self, fraction: f64) -> Result<Value> {
+        let count = (fraction * self.count as f64).ceil() as usize;
+        (self.get)(count.saturating_sub(1))
     }
-}
 
-/// Returns the most frequent of the sorted values, and the first of them in a tie.
-fn mode(state: &State, _: &Call<'_>) -> Result<Value> {
-    Ok(state
-        .items
-        .chunk_by(Value::eq)
-        .rev()
-        .max_by_key(|run| run.len())
-        .map(|run| run[0].clone())
-        .into())
+    /// Interpolates between the two values around the fraction.
+    fn continuous(&self, fraction: f64) -> Result<Value> {
+        let position = fraction * (self.count - 1) as f64;
+        let share = position.fract();
+        match (
+            (self.get)(position as usize)?,
+            (self.get)(position.ceil() as usize)?,
+        ) {
+            (low, _) if share == 0.0 => Ok(low),
+            (Value::Interval(low), Value::Interval(high)) => high
+                .plus(low.negated()?)?
+                .scaled(&|part| part * share)?
+                .plus(low)
+                .map(Value::Interval),
+            (low, high) => Ok((low.as_float() + share * (high.as_float() - low.as_float())).into()),
+        }
+    }
+
+    /// Returns the most frequent value, and the first of them in a tie.
+    fn mode(&self) -> Result<Value> {
+        let mut best = Value::Null;
+        let mut best_count = 0;
+        let mut current = Value::Null;
+        let mut current_count = 0_usize;
+
+        for index in 0..self.count {
+            let value = (self.get)(index)?;
+            if value != current {
+                current = value;
+                current_count = 0;
+            }
+            current_count += 1;
+            if current_count > best_count {
+                best = current.clone();
+                best_count = current_count;
+            }
+        }
+        Ok(best)
+    }
 }

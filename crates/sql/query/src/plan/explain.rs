@@ -3,23 +3,24 @@ use super::{Plan, Program, Step, Usage, bounds};
 use crate::{Table, syntax::tree::JoinKind};
 
 impl Program {
-    pub(crate) fn explain(&self) -> Vec<String> {
+    /// Returns a line for each step, which ends with the result of `note`.
+    pub(crate) fn explain(&self, note: &dyn Fn(&Plan) -> String) -> Vec<String> {
         let mut lines = Vec::new();
 
         // The statement is the last query, so it comes first here.
         for (index, query) in self.queries.iter().enumerate().rev() {
             if lines.is_empty() {
-                describe(&query.plan, 0, &mut lines);
+                describe(&query.plan, 0, note, &mut lines);
             } else if matches!(query.usage, Usage::Direct | Usage::Materialized) {
                 lines.push(format!("Subquery {index}"));
-                describe(&query.plan, 1, &mut lines);
+                describe(&query.plan, 1, note, &mut lines);
             }
         }
         lines
     }
 }
 
-fn describe(plan: &Plan, depth: usize, lines: &mut Vec<String>) {
+fn describe(plan: &Plan, depth: usize, note: &dyn Fn(&Plan) -> String, lines: &mut Vec<String>) {
     let label = match &plan.step {
         Step::Scan(table) => &describe_scan(plan, table),
         Step::CommonTable(index) => &format!("Rows of subquery {index}"),
@@ -45,10 +46,10 @@ fn describe(plan: &Plan, depth: usize, lines: &mut Vec<String>) {
         Step::WorkTable => "Work table",
     };
 
-    lines.push("  ".repeat(depth) + label);
+    lines.push("  ".repeat(depth) + label + &note(plan));
     plan.inputs
         .iter()
-        .for_each(|input| describe(input, depth + 1, lines));
+        .for_each(|input| describe(input, depth + 1, note, lines));
 }
 
 fn describe_scan(scan: &Plan, table: &Table) -> String {

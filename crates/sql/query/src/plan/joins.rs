@@ -1,16 +1,18 @@
 //! Orders joins, and gives each condition to the first input that can check it.
 //!
-//! There are no statistics. The first input is streamed and the others are kept in memory, so a
-//! stream goes before a table. After that the order is the written one, except that an input with a
-//! condition goes before a cross join.
+//! The first input is streamed and the others are kept, so the longest stream goes first. After
+//! that, an input with a condition goes before a cross join. Among long streams, one with a filter
+//! goes early, because it drops rows. Then the longer goes first: that follows foreign keys from
+//! facts to dimensions, which multiplies no rows. All else stays in the written order.
 use super::{
-    Expr, Plan, Program, Slot, Slots, Step, Usage,
+    Expr, Plan, Program, Slot, Slots, Step,
     conditions::{conjuncts, extract, extract_keys, factored},
     inference::{carry_constants, rejects_nulls},
     pushdown::Frequency,
+    sizes::filtered_rows,
 };
 use crate::syntax::tree::JoinKind;
-use std::{mem::take, sync::Arc};
+use std::{cmp::Reverse, mem::take, sync::Arc};
 
 /// With more inputs than this left, the written order stays.
 const MAX_REORDERED_INPUTS: usize = 20;
@@ -76,11 +78,9 @@ impl Program {
         });
         on.append(&mut carry_constants(&on, &left_conditions));
 
-        // For `table LEFT JOIN stream`, a right join keeps the table in memory instead of the
-        // stream.
+        // For `small LEFT JOIN large`, a right join keeps the small input instead of the large.
         if frequency == Frequency::Once
-            && self.is_stream(&right)
-            && !self.is_stream(&left)
+            && self.stream_rows(&right) > self.stream_rows(&left)
             && right.outer_slots().is_empty()
         {
             let right_conditions = extract(&mut on, &|condition| {
@@ -163,15 +163,21 @@ impl Program {
             return index;
         }
 
-        let is_preferred = |input: &Input| {
-            if available.is_empty() {
-                return self.is_stream(&input.plan);
-            }
+        let is_connected = |input: &Input| {
             conditions.iter().any(|condition| {
                 condition.reads_any_of(available)
                     && !condition
                         .reads(&|slot| pending.contains(&slot) && !input.own.contains(&slot))
             })
+        };
+        let priority = |input: &Input| {
+            let rows = self.stream_rows(&input.plan);
+            let mut filters = conditions.iter().filter(|it| it.reads_only(&input.own));
+            if available.is_empty() {
+                return Some((false, filters.fold(rows?, filtered_rows)));
+            }
+            let rows = rows.unwrap_or(0);
+            is_connected(input).then(|| (rows > 0 && filters.next().is_some(), rows))
         };
 
         if inputs.len() > MAX_REORDERED_INPUTS {
@@ -180,24 +186,10 @@ impl Program {
 
         // A lateral input must wait for the inputs that it reads.
         let is_ready = |input: &Input| !input.outer.iter().any(|slot| pending.contains(slot));
-        inputs
-            .iter()
-            .position(|input| is_ready(input) && is_preferred(input))
+        (0..inputs.len())
+            .filter(|index| is_ready(&inputs[*index]))
+            .min_by_key(|index| Reverse(priority(&inputs[*index])))
             .unwrap_or(0)
-    }
-
-    /// Whether a plan has about a row for each record of a stream.
-    fn is_stream(&self, plan: &Plan) -> bool {
-        match &plan.step {
-            Step::Scan(table) => table.key.is_empty(),
-            Step::CommonTable(index) if self.queries[*index].usage == Usage::Inlined => {
-                self.is_stream(&self.queries[*index].plan)
-            }
-            Step::Filter | Step::Project | Step::Expand | Step::Append | Step::Join(_) => {
-                plan.inputs.iter().any(|input| self.is_stream(input))
-            }
-            _ => false,
-        }
     }
 }
 
