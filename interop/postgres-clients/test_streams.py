@@ -410,7 +410,9 @@ class Streams(Case):
 
     def test_limits_name_their_settings(self) -> None:
         small = Dev(
-            "mainstem.sql.adhoc.memory.bytes=2000000", "mainstem.sql.adhoc.max.read.bytes=1000"
+            "mainstem.sql.adhoc.memory.bytes=2000000",
+            "mainstem.sql.adhoc.max.read.bytes=1000",
+            "mainstem.sql.adhoc.spill.max.bytes=0",
         )
         small.produce("wide", ['{"n":1}'] * 200)
         connection = self.enterContext(small.connect())

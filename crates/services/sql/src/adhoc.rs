@@ -15,6 +15,7 @@ mod pushdown;
 pub(crate) mod queries;
 pub(crate) mod rights_watch;
 pub(crate) mod sessions;
+mod spill;
 pub(crate) mod tables;
 mod topic_columns;
 mod topic_ends;

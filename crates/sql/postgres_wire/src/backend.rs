@@ -1,7 +1,8 @@
 //! What a connection needs of its server. All methods may block.
 use crate::SessionState;
 use query::{
-    Column, Error, Options, Result, Scan, ScanRequest, Table, Value, View, definition::Kind,
+    Column, Error, Options, Result, Scan, ScanRequest, SpillSpace, Table, Value, View,
+    definition::Kind,
 };
 use sql_plan::functions::Functions;
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
@@ -155,6 +156,16 @@ pub trait Database: Send + Sync {
 
     /// Fails unless the server has room for the query to hold so many bytes.
     fn reserve_memory(&self, bytes: usize) -> Result<()>;
+
+    /// Returns the place for the rows that do not fit into the query's memory.
+    fn spill_space(&self) -> Option<Arc<dyn SpillSpace>> {
+        None
+    }
+
+    /// Estimates the rows of a stream, to order joins.
+    fn estimated_rows(&self, _table: &Table) -> Result<Option<u64>> {
+        Ok(None)
+    }
 
     /// Waits, unless the query must end.
     fn sleep(&self, time: Duration) -> Result<()>;

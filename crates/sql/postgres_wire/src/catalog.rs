@@ -15,8 +15,8 @@ pub use sessions::SessionState;
 use crate::{Database, Relation};
 use parking_lot::Mutex;
 use query::{
-    Catalog, Cursor, Environment, Options, Result, Scan, ScanRequest, Statement, Table, Type,
-    Value, View, definition::TEMPORARY,
+    Catalog, Cursor, Environment, Options, Result, Scan, ScanRequest, SpillSpace, Statement, Table,
+    Type, Value, View, definition::TEMPORARY,
 };
 use relations::system_relations;
 use rows::{CatalogScan, RowBuilder, SharedRows};
@@ -286,6 +286,13 @@ impl Catalog for Context {
         self.database.functions().0
     }
 
+    fn estimated_rows(&self, table: &Table) -> Result<Option<u64>> {
+        if is_system_schema(&table.schema) {
+            return Ok(None);
+        }
+        self.database.estimated_rows(table)
+    }
+
     fn check_planning(&self) -> Result<()> {
         self.database.check_interrupt()
     }
@@ -318,6 +325,10 @@ impl Environment for Context {
 
     fn check_interrupt(&self) -> Result<()> {
         self.database.check_interrupt()
+    }
+
+    fn spill_space(&self) -> Option<Arc<dyn SpillSpace>> {
+        self.database.spill_space()
     }
 
     fn reserve_memory(&self, bytes: usize) -> Result<()> {

@@ -34,6 +34,7 @@ pub mod codes {
     pub const DUPLICATE_SCHEMA: SqlState = SqlState("42P06");
     pub const DUPLICATE_TABLE: SqlState = SqlState("42P07");
     pub const INVALID_TABLE_DEFINITION: SqlState = SqlState("42P16");
+    pub const DISK_FULL: SqlState = SqlState("53100");
     pub const TOO_MANY_CONNECTIONS: SqlState = SqlState("53300");
     pub const CONFIGURATION_LIMIT_EXCEEDED: SqlState = SqlState("53400");
     pub const NOT_IN_PREREQUISITE_STATE: SqlState = SqlState("55000");

@@ -12,7 +12,7 @@ use super::{
     rights_watch::RightsWatch,
     sessions::SessionEntry,
     tables::{Origin, SourceTable, SourceTables},
-    topic_ends::TopicEnds,
+    topic_ends::{TopicEnds, offset_count},
 };
 use crate::{
     engine::{Engine, Session, objects::ksql_name},
@@ -30,7 +30,8 @@ use crate::{
 use parking_lot::Mutex;
 use postgres_wire::{Database, PUBLIC, Relation, SessionState, Signal, TOPICS, ViewDetails, codes};
 use query::{
-    Error, Options, Result, Scan, ScanRequest, SqlState, Table, Zone, definition::TEMPORARY,
+    Error, Options, Result, Scan, ScanRequest, SpillSpace, SqlState, Table, Zone,
+    definition::TEMPORARY,
 };
 use scan::RecordScan;
 use std::{
@@ -565,6 +566,23 @@ impl Database for Execution {
 
     fn reserve_memory(&self, bytes: usize) -> Result<()> {
         self.reserve(&mut self.memory.lock(), bytes)
+    }
+
+    fn spill_space(&self) -> Option<Arc<dyn SpillSpace>> {
+        self.adhoc.limits.spill.for_query()
+    }
+
+    fn estimated_rows(&self, table: &Table) -> Result<Option<u64>> {
+        if self.view_of(table).is_some() {
+            return Ok(None);
+        }
+        let found = self.source_of(table);
+        if found.origin == Origin::View {
+            return Ok(None);
+        }
+        let count = offset_count(&*self.adhoc.environment.cluster, &found.source.topic);
+        self.control
+            .wait_checking(Box::pin(count), &|| self.check())
     }
 
     fn sleep(&self, time: Duration) -> Result<()> {

@@ -1,6 +1,7 @@
-//! How much memory, input, time and CPU ad-hoc queries may use.
+//! How much memory, disk, input, time and CPU ad-hoc queries may use.
+use super::spill::SpillFolder;
 use crate::engine::{Engine, Session};
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
 
 pub(crate) const MEMORY: &str = "mainstem.sql.adhoc.memory.bytes";
@@ -17,6 +18,7 @@ pub(crate) struct AdHocLimits {
     pub max_memory_bytes: usize,
     /// Maximum size of the records that one query reads.
     pub max_read_bytes: u64,
+    pub(super) spill: Arc<SpillFolder>,
     pub timeout: Duration,
     /// A long query computes only while it has one of these permits.
     pub turns: Arc<Semaphore>,
@@ -26,7 +28,7 @@ pub(crate) struct AdHocLimits {
 
 impl AdHocLimits {
     /// Reads the settings of the server. A session cannot change them.
-    pub(crate) fn new(engine: &Engine) -> Self {
+    pub(crate) fn new(engine: &Engine, settings: &BTreeMap<String, String>) -> Self {
         let session = Session::default();
         let half_of_cores =
             || std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
@@ -40,6 +42,7 @@ impl AdHocLimits {
             timeout: engine
                 .number(&session, TIMEOUT)
                 .map_or(Duration::MAX, Duration::from_millis),
+            spill: Arc::new(SpillFolder::new(engine, settings)),
             turns: Arc::new(Semaphore::new(threads)),
             http_threads: Arc::new(Semaphore::new(MAX_THREADS)),
         }

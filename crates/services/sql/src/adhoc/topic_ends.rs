@@ -25,3 +25,20 @@ impl TopicEnds {
         })
     }
 }
+
+/// Returns the number of offsets that a topic has, if the cluster tells it.
+pub(super) async fn offset_count(cluster: &dyn Cluster, topic: &str) -> Option<u64> {
+    let client = cluster.client()?;
+    let (_, partitions) = partitions_of(client, topic).await.ok()?;
+    let starts = offsets(client, &partitions, OffsetSpec::Earliest)
+        .await
+        .ok()?;
+    let ends = offsets(client, &partitions, OffsetSpec::Latest)
+        .await
+        .ok()?;
+    let lengths = starts
+        .values()
+        .zip(ends.values())
+        .map(|(start, end)| end.abs_diff(*start));
+    Some(lengths.fold(0, u64::saturating_add))
+}

@@ -152,6 +152,12 @@ settings! {
         "Maximum size of the keys and values that one ad-hoc query reads.";
     File "mainstem.sql.adhoc.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
         "Memory budget of one ad-hoc query.";
+    File "mainstem.sql.adhoc.spill.dir": Type::Text, "",
+        "Directory for the rows of ad-hoc queries that do not fit into memory. If empty, that of the state.";
+    File "mainstem.sql.adhoc.spill.max.bytes": Type::Integer(0, i64::MAX as u64), "68719476736",
+        "Maximum size of the temporary files of all ad-hoc queries. With 0, nothing spills to disk.";
+    File "mainstem.sql.adhoc.spill.threshold.bytes": Type::Integer(1, i64::MAX as u64), "",
+        "A sort, group or join that keeps more than this spills. If empty, the memory that its query has left decides.";
     File "mainstem.sql.adhoc.threads": Type::Integer(1, 4096), "",
         "Number of long ad-hoc queries that compute at a time. If empty, half of the processors.";
     File "mainstem.sql.adhoc.timeout.ms": Type::Integer(1, i64::MAX as u64), "300000",

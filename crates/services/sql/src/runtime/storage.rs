@@ -240,7 +240,7 @@ impl Drop for Temporary {
 
 /// Returns the directory that systemd provides, or else one among the temporary files that only
 /// this user can read.
-fn default_directory() -> Result<PathBuf, String> {
+pub(crate) fn default_directory() -> Result<PathBuf, String> {
     if let Some(directory) =
         env::var_os("STATE_DIRECTORY").and_then(|all| env::split_paths(&all).next())
     {

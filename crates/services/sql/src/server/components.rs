@@ -113,7 +113,7 @@ impl Components {
         });
 
         // Materialized views.
-        let limits = AdHocLimits::new(&engine.current());
+        let limits = AdHocLimits::new(&engine.current(), &environment.settings);
         let materialized = Arc::new(MaterializedViews::new(ViewContext {
             environment: Arc::clone(&environment),
             engine: Arc::clone(&engine),
