@@ -1,9 +1,11 @@
 //! Decides which dialect a statement has, and parses those that are about the session.
 mod cursors;
+mod explain;
 mod session;
 mod tokens;
 
 pub(crate) use cursors::{Declare, Fetch};
+pub(crate) use explain::Explain;
 pub(crate) use session::{Assignment, Transaction};
 pub(crate) use tokens::Tokens;
 
@@ -20,7 +22,7 @@ const OTHER_OBJECTS: &str = "database domain extension procedure recursive role 
 /// What to do for a statement. The first four have a [`Body`].
 pub(crate) enum Command {
     Run,
-    Explain,
+    Explain(Explain),
     Copy(Box<CopyFormat>),
     Declare(Declare),
     Fetch(Fetch),
@@ -119,10 +121,18 @@ pub(crate) fn parse(mut whole: Tokens<'_>) -> Result<(Command, Option<Body>)> {
     let command = match first.as_str() {
         "" => Command::Empty,
         "show" if tokens.is_any("schemas materialized") => Command::Run,
-        "explain" if tokens.is_any("analyze verbose (") => return refuse("explain with options"),
-        "explain" if is_query(&tokens.text[tokens.offset..]) => {
+        "explain"
+            if tokens.is_any("analyze analyse verbose (")
+                || is_query(&tokens.text[tokens.offset..]) =>
+        {
+            let explain = Explain::parse(tokens)?;
+            if !is_query(&tokens.text[tokens.offset..]) {
+                return Err(
+                    unsupported("EXPLAIN with options for this statement").at(tokens.offset)
+                );
+            }
             body = Some(Body::rest(tokens));
-            Command::Explain
+            Command::Explain(explain)
         }
         "copy" => {
             body = Some(crate::copy::parse_source(tokens)?);

@@ -67,7 +67,7 @@ impl Session {
         let (count, has_ended) = self.send_rows(portal, &request, link)?;
         Ok(has_ended.then(|| match portal.statement.command {
             Command::Show(_) => "SHOW".to_owned(),
-            Command::Explain => "EXPLAIN".to_owned(),
+            Command::Explain(_) => "EXPLAIN".to_owned(),
             _ => format!("SELECT {count}"),
         }))
     }
@@ -192,7 +192,7 @@ impl Session {
             Command::Transaction(command) => self.run_transaction(command, link)?,
             Command::NoEffect(tag) => tag,
             Command::Run
-            | Command::Explain
+            | Command::Explain(_)
             | Command::Show(_)
             | Command::Fetch(_)
             | Command::Empty => {

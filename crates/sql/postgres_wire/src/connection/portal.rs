@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     Context, Event, Rows, Subscription,
-    command::Command,
+    command::{Command, Explain},
     copy::CopyFormat,
     error::{codes, missing},
     message::{Formats, RowEncoder},
@@ -181,7 +181,16 @@ impl Session {
         self.revalidate(statement, link)?;
 
         let rows = match (&statement.plan, &statement.command) {
-            (Plan::Query { query, .. }, Command::Explain) => query
+            (Plan::Query { query, .. }, Command::Explain(Explain::Analyze)) => {
+                let context = self.context(link)?;
+                self.context = None;
+                let start_micros = link.backend.now_micros();
+                let mut lines = context.execute(&query.borrow(), parameters)?.analyze()?;
+                let millis = (link.backend.now_micros() - start_micros) / 1000;
+                lines.push(format!("Execution Time: {millis} ms"));
+                lines.into_iter().map(|line| vec![line.into()]).collect()
+            }
+            (Plan::Query { query, .. }, Command::Explain(Explain::Plan)) => query
                 .borrow()
                 .explain()
                 .into_iter()

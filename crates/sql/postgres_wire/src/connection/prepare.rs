@@ -88,7 +88,7 @@ impl Session {
 
         statement.size_bytes += size_of_val(&statement.parameters[..]);
         let names = match &statement.command {
-            Command::Explain => vec!["QUERY PLAN"],
+            Command::Explain(_) => vec!["QUERY PLAN"],
             Command::Show(Some(name)) => vec![Settings::spelling(name)?],
             Command::Show(None) => vec!["name", "setting", "description"],
             Command::Copy(_) | Command::Declare(_) if statement.columns.is_none() => {
@@ -106,7 +106,7 @@ impl Session {
     }
 
     fn plan(&mut self, statement: &mut PreparedStatement, link: &mut Link<'_>) -> Result<()> {
-        let is_explained = matches!(statement.command, Command::Explain);
+        let is_explained = matches!(statement.command, Command::Explain(_));
         let (
             context,
             PreparedStatement {
@@ -167,7 +167,7 @@ impl Session {
             || !context.is_current(&query.borrow())?
         {
             let fresh = context.prepare(&statement.text, &statement.parameters)?;
-            if !matches!(statement.command, Command::Explain) {
+            if !matches!(statement.command, Command::Explain(_)) {
                 statement.check_columns(fresh.columns())?;
             }
             query.replace(fresh);
