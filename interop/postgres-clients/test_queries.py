@@ -1,7 +1,7 @@
 """Runs the same queries on Mainstem and PostgreSQL, and compares values, names, types and error codes.
 
 QUERIES is the number of random queries, and MAINSTEM_TEST_SEED the seed of the first.
-A failure prints its query.
+With SPILL_THRESHOLD, every step that keeps more bytes goes to disk. A failure prints its query.
 """
 
 import json
@@ -38,7 +38,9 @@ class Outcome:
 
 @cache
 def connections() -> list[psycopg.Connection]:
-    dev, postgres = Dev(), start_postgres()
+    threshold = os.environ.get("SPILL_THRESHOLD")
+    dev = Dev(f"mainstem.sql.adhoc.spill.threshold.bytes={threshold}") if threshold else Dev()
+    postgres = start_postgres()
     postgres.query("CREATE DATABASE judge TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'")
     ours, theirs = dev.connect(), postgres.connect(dbname="judge", options="-c jit=off")
     for name, (kind, count) in relational.TABLES.items():

@@ -123,6 +123,11 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         "warnings, dialects and the schema of topics",
         "test_results",
     );
+    check(
+        session,
+        "queries larger than their memory spill",
+        "test_spill",
+    );
     check(session, "connectors infer the same types", "test_inference");
     check(
         session,
@@ -156,6 +161,16 @@ pub(super) fn run_queries(session: &mut Session<'_>, count: u32) -> Result<()> {
         "values, names, types and error codes are those of PostgreSQL",
         || process::capture(&mut python, b"", TIMEOUT)?.ok().map(drop),
     );
+
+    // With the second threshold, a step has some rows in memory and the others on disk.
+    python.args(["-k", "test_random_queries", "-k", "test_syntax"]);
+    for threshold in ["1", "700"] {
+        python.env("SPILL_THRESHOLD", threshold);
+        session.check(
+            &format!("they stay so with a spill threshold of {threshold}"),
+            || process::capture(&mut python, b"", TIMEOUT)?.ok().map(drop),
+        );
+    }
     Ok(())
 }
 
