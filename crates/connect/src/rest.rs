@@ -15,6 +15,7 @@
 //! With a login, the rights on a connector are those on the group `connect-NAME`; see `rights`. A
 //! connector then has an owner; see `owners`.
 mod api;
+mod changes;
 mod connectors;
 mod group;
 mod iceberg;

@@ -4,7 +4,7 @@ use super::{
     api::{Api, ApiResult, Call, ErrorResponse, bad_request, endpoint, settings, text},
     java::relayed,
     owners::hand_over,
-    rights::{DELETE, DESCRIBE, HAND_OVER, OPERATE, READ_CONFIG, on_connector},
+    rights::{DELETE, DESCRIBE, OPERATE, READ_CONFIG, on_connector},
 };
 use crate::{
     config_def::Settings,
@@ -33,7 +33,7 @@ pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
         .get("/connectors/{name}/config", READ_CONFIG, relayed(config))
         .put("/connectors/{name}/config", OPERATE, endpoint(put_config))
         .patch("/connectors/{name}/config", OPERATE, endpoint(patch_config))
-        .put("/connectors/{name}/owner", HAND_OVER, endpoint(hand_over))
+        .put("/connectors/{name}/owner", OPERATE, endpoint(hand_over))
         .get("/connectors/{name}/status", DESCRIBE, relayed(status))
         .post("/connectors/{name}/restart", OPERATE, relayed(restart))
         .post(

@@ -1,14 +1,15 @@
 //! Gives each configuration its owner, and hands connectors over.
 //!
-//! Whoever configures a connector becomes its owner, so nobody works with another's rights. Only an
-//! administrator who changes a team's connector leaves it with the team, because the settings that
-//! the team has written would otherwise lose their limits.
+//! Nobody works with another's rights. So an edit keeps the owner if that is a group of the editor,
+//! or if nothing changes. An administrator, too, leaves a team's connector with the team, because
+//! the settings that the team has written would otherwise lose their limits. In all other cases the
+//! connector goes to the editor, or to the editor's team.
 
 use super::api::{ApiResult, Call, ErrorResponse, bad_request};
 use crate::{
     config_def::Settings,
     runtime::{
-        admission::{admit, admit_to_java},
+        admission::{admit, admit_to_java, on_connector},
         context::isolated,
         guard::{DENIAL, owner_of},
         messages::Problem,
@@ -33,8 +34,21 @@ fn set_owner(settings: &mut Settings, owner: Option<&Owner>, is_team: bool) {
     settings.extend(is_team.then(|| (TEAM_MARK.to_owned(), "true".to_owned())));
 }
 
+fn named(name: &str, settings: &Settings) -> Settings {
+    let mut named = settings.clone();
+    named
+        .entry("name".to_owned())
+        .or_insert_with(|| name.to_owned());
+    named
+}
+
 fn belongs_to(settings: &Settings, principal: &str) -> bool {
     owner_of(settings).is_some_and(|owner| owner.principal() == principal)
+}
+
+/// Whether two configurations differ in more than what the worker adds.
+fn differs(known: &Settings, new: &Settings) -> bool {
+    !super::changes::changed_keys(known, new).is_empty()
 }
 
 impl Call {
@@ -64,46 +78,83 @@ impl Call {
 
         let caller = self.caller.owner().await?;
         let is_team = !self.is_administrator().await?;
-        if !is_team && known.contains_key(TEAM_MARK) {
-            settings.extend(
-                known
-                    .clone()
-                    .into_iter()
-                    .filter(|(key, _)| OWNER_KEYS.contains(&key.as_str())),
-            );
-        } else {
-            set_owner(&mut settings, caller.as_ref(), is_team);
+        if is_team || known.contains_key(TEAM_MARK) {
+            secrets::restore(&mut settings, &known);
         }
 
         if is_team {
-            let nameless = || {
+            let caller = caller.ok_or_else(|| {
                 forbidden(format!(
                     "{} needs the right Alter on the cluster",
                     self.caller
                 ))
-            };
-            self.check_new_owner(&caller.ok_or_else(nameless)?, known.clone())
-                .await?;
+            })?;
+            self.check_editor(&caller, known.clone()).await?;
+            let owner = Box::pin(self.choose_owner(name, caller, &known, &settings)).await?;
+            self.check_room(&owner, &known).await?;
+            set_owner(&mut settings, Some(&owner), true);
+        } else if known.contains_key(TEAM_MARK) {
+            let kept = known.clone().into_iter();
+            settings.extend(kept.filter(|(key, _)| OWNER_KEYS.contains(&key.as_str())));
+        } else {
+            set_owner(&mut settings, caller.as_ref(), false);
         }
 
-        if settings.contains_key(TEAM_MARK) {
-            secrets::restore(&mut settings, &known);
-        }
-        let mut named = settings.clone();
-        named
-            .entry("name".to_owned())
-            .or_insert_with(|| name.to_owned());
-        self.admit(named).await?;
+        self.admit(named(name, &settings)).await?;
+        self.caller
+            .describe_change(super::changes::describe(&known, &settings));
         Ok(settings)
     }
 
-    /// Checks that a member of a team may have one more connector, and may take over the `known`
-    /// one with its passwords and offsets.
-    async fn check_new_owner(&self, caller: &Owner, mut known: Settings) -> ApiResult<()> {
+    /// Returns the first who may run a member's configuration: the present owner, the member's
+    /// team, or else the member.
+    async fn choose_owner(
+        &self,
+        name: &str,
+        member: Owner,
+        known: &Settings,
+        settings: &Settings,
+    ) -> ApiResult<Owner> {
+        let connect = &self.api.connect;
+        let rules = connect.shared.authorizer.owners.fresh_rules().await;
+        let rules = rules.map_err(web::Denial::from)?;
+
+        // The member's new login can have other groups than the stored one.
+        if belongs_to(known, member.principal()) {
+            return Ok(member);
+        }
+
+        let present = owner_of(known).filter(|owner| {
+            !differs(known, settings) || rules.may_act_for(&member, owner.principal())
+        });
+        let team = rules
+            .team_of(&member, &[on_connector(Operation::AlterConfigs, name)])
+            .filter(|_| connect.config().boolean("mainstem.teams.own.work"));
+
+        for candidate in [present, team] {
+            let Some(candidate) = candidate else { continue };
+            let mut tried = named(name, settings);
+            set_owner(&mut tried, Some(&candidate), true);
+            match self.admit(tried).await {
+                Err(ErrorResponse(status, _)) if status == StatusCode::FORBIDDEN => {}
+                admitted => return admitted.map(|_| candidate),
+            }
+        }
+        Ok(member)
+    }
+
+    /// Checks that a member of a team may use the passwords and offsets of the `known` connector.
+    async fn check_editor(&self, caller: &Owner, mut known: Settings) -> ApiResult<()> {
         if belongs_to(&known, caller.principal()) {
             return Ok(());
         }
         if known.contains_key(TEAM_MARK) {
+            if let Some(owner) = owner_of(&known)
+                && self.may_act_for(caller, owner.principal()).await?
+            {
+                return Ok(());
+            }
+
             set_owner(&mut known, Some(caller), true);
             if !self.admit(known).await? {
                 return Err(forbidden(
@@ -119,9 +170,23 @@ impl Call {
                 self.caller
             )));
         }
+        Ok(())
+    }
+
+    async fn may_act_for(&self, member: &Owner, group: &str) -> ApiResult<bool> {
+        let owners = &self.api.connect.shared.authorizer.owners;
+        let rules = Box::pin(owners.fresh_rules()).await;
+        Ok(rules.map_err(web::Denial::from)?.may_act_for(member, group))
+    }
+
+    /// Checks that an owner may have one more connector, unless it has the `known` one already.
+    async fn check_room(&self, owner: &Owner, known: &Settings) -> ApiResult<()> {
+        if belongs_to(known, owner.principal()) {
+            return Ok(());
+        }
 
         let connect = &self.api.connect;
-        let principal = caller.principal().to_owned();
+        let principal = owner.principal().to_owned();
         let count = connect.look(move |herder| {
             herder
                 .connectors()
@@ -132,11 +197,11 @@ impl Call {
         let in_java = self
             .java_connectors
             .values()
-            .filter(|it| belongs_to(&it.config, caller.principal()))
+            .filter(|it| belongs_to(&it.config, owner.principal()))
             .count();
         if count.await? + in_java >= limit {
             return Err(forbidden(format!(
-                "{caller} may own {limit} connectors, which is the worker's \
+                "{owner} may own {limit} connectors, which is the worker's \
                  `mainstem.teams.max.connectors`"
             )));
         }
@@ -179,7 +244,7 @@ struct HandOver {
 }
 
 /// Gives a connector to a user or a group. Its tasks start again, and keep their offsets. Kafka
-/// Connect does not have this.
+/// Connect does not have this. Whoever may edit a connector can give it to a group of their own.
 pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
     let name = call.name.clone();
     call.locate(&name).await?;
@@ -192,6 +257,15 @@ pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
         ));
     };
 
+    let is_member = !call.is_administrator().await? && call.may_act_for(&caller, &owner).await?;
+    if !is_member {
+        let rights = [
+            Operation::Alter.on_cluster(),
+            on_connector(Operation::AlterConfigs, &name),
+        ];
+        call.caller.require(&rights).await?;
+    }
+
     let authorizer = &connect.shared.authorizer;
     let owner = authorizer
         .owners
@@ -201,6 +275,11 @@ pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
             LoginError::Forbidden(reason) => bad_request(reason),
             other => web::Denial::from(other).into(),
         })?;
+
+    if is_member {
+        call.check_editor(&caller, settings.clone()).await?;
+        call.check_room(&owner, &settings).await?;
+    }
 
     // Only a login shows that somebody is a super user of Apache Kafka.
     let is_caller = owner.principal() == caller.principal();
@@ -214,7 +293,7 @@ pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
     set_owner(
         &mut settings,
         Some(&owner),
-        !is_caller && !matches!(judgement, Judgement::Allowed),
+        is_member || (!is_caller && !matches!(judgement, Judgement::Allowed)),
     );
     call.admit(settings.clone()).await?;
     if call.is_forwarded {

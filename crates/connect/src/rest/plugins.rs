@@ -147,7 +147,10 @@ async fn requested(call: &mut Call) -> ApiResult<Settings> {
     if needs_java {
         chosen?;
     }
-    call.with_owner(&connector, settings).await
+
+    let settings = call.with_owner(&connector, settings).await;
+    call.caller.audit_no_change();
+    settings
 }
 
 /// The maximum number of records in a preview.
@@ -168,6 +171,12 @@ async fn preview(mut call: Call) -> ApiResult<Json<Value>> {
         .next()
         .map_or(Ok(10), str::parse::<usize>);
     let count = count.map_err(|_| bad_request("`count` must be a number"))?;
+    for key in ["topics", "topics.regex"] {
+        for topic in crate::plugins::lookup::list(&settings, key) {
+            call.caller.audit_read(&topic);
+        }
+    }
+
     Ok(Json(json!(
         call.api
             .connect

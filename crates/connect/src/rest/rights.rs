@@ -15,9 +15,3 @@ pub(super) const READ_CONFIG: Need =
 pub(super) const OPERATE: Need =
     Need::ByName(|name| vec![on_connector(Operation::AlterConfigs, name)]);
 pub(super) const DELETE: Need = Need::ByName(|name| vec![on_connector(Operation::Delete, name)]);
-pub(super) const HAND_OVER: Need = Need::ByName(|name| {
-    vec![
-        Operation::Alter.on_cluster(),
-        on_connector(Operation::AlterConfigs, name),
-    ]
-});

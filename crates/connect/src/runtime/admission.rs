@@ -16,7 +16,11 @@ use crate::{
     connector::Step,
     plugins::lookup::{self, CONVERTERS},
     settings::{
-        clients::ClientType, connector::REGISTRY_URL, java, secrets::Secrets, teams::TEAM_MARK,
+        clients::ClientType,
+        connector::{REGISTRY_URL, inherits_registry, is_same_registry},
+        java,
+        secrets::Secrets,
+        teams::TEAM_MARK,
     },
 };
 use connect_api::resources::{self, Resource};
@@ -244,10 +248,11 @@ fn require_registry(shared: &WorkerContext, converter: &Settings) -> Result<()> 
         .try_for_each(|url| resources::require_url(url))?;
 
     match converter.get(REGISTRY_URL) {
-        Some(urls) if urls.trim() != of_worker => {
+        Some(urls) if !is_same_registry(urls, of_worker) => {
             urls.split(',').try_for_each(resources::require_url)
         }
         _ if of_worker.contains('@')
+            && inherits_registry(converter, of_worker)
             && (!other_urls.is_empty() || converter.keys().any(chooses_subject)) =>
         {
             resources::require_feature("registry.login")

@@ -268,7 +268,8 @@ impl Chain {
             if let Some(issuers) = worker.optional_string(connector::REGISTRY_ISSUERS)
                 && own
                     .get(connector::REGISTRY_URL)
-                    .is_some_and(|url| Some(url.as_str()) == registry)
+                    .zip(registry)
+                    .is_some_and(|(own, of_worker)| connector::is_same_registry(own, of_worker))
             {
                 own.entry(connector::REGISTRY_ISSUERS.to_owned())
                     .or_insert_with(|| issuers.to_owned());

@@ -28,13 +28,40 @@ pub(crate) const CONFLUENT_LICENSE: [&str; 2] = ["confluent.license*", "confluen
 pub(crate) const REGISTRY_URL: &str = "schema.registry.url";
 pub(crate) const REGISTRY_ISSUERS: &str = "schema.registry.ssl.truststore.location";
 
-/// Gives the worker's schema registry to a converter that needs one and names none.
+/// Gives the worker's schema registry, with its login, to a converter that needs one.
 pub(crate) fn inherit_registry(converter: &ConfigDef, settings: &mut Settings, url: Option<&str>) {
-    if let Some(url) = url.filter(|_| converter.get(REGISTRY_URL).is_some()) {
-        settings
-            .entry(REGISTRY_URL.to_owned())
-            .or_insert_with(|| url.to_owned());
+    if let Some(url) = url.filter(|_| converter.get(REGISTRY_URL).is_some())
+        && inherits_registry(settings, url)
+    {
+        settings.insert(REGISTRY_URL.to_owned(), url.to_owned());
     }
+}
+
+/// Whether a converter names no registry, or that of the worker without a login of its own.
+pub(crate) fn inherits_registry(converter: &Settings, of_worker: &str) -> bool {
+    let Some(own) = converter.get(REGISTRY_URL) else {
+        return true;
+    };
+
+    let is_login = |key: &String| key.contains(".auth.") || key.contains("ssl.keystore.");
+    let has_login = own.contains('@') || converter.keys().any(is_login);
+    own.trim() == of_worker || (!has_login && is_same_registry(own, of_worker))
+}
+
+/// Whether two lists of URLs differ at most in their logins.
+pub(crate) fn is_same_registry(left: &str, right: &str) -> bool {
+    fn without_login(url: &str) -> (&str, &str) {
+        let url = url.trim().trim_end_matches('/');
+        let (scheme, rest) = url.split_once("://").unwrap_or(("", url));
+        match rest.split_once('@') {
+            Some((login, address)) if !login.contains(['/', '?', '#', '\\']) => (scheme, address),
+            _ => (scheme, rest),
+        }
+    }
+
+    left.split(',')
+        .map(without_login)
+        .eq(right.split(',').map(without_login))
 }
 
 /// What the worker decides for connectors that do not say otherwise.

@@ -154,6 +154,11 @@ fn standalone() -> ConfigDef {
              name for its Kafka clients. `*` allows all.",
         ),
         keys::flag(
+            "mainstem.teams.own.work",
+            false,
+            "Whether a new connector belongs to its creator's group, if that may run it.",
+        ),
+        keys::flag(
             "mainstem.connector.check.administrators",
             false,
             "Whether an owner with Alter on the cluster also needs the rights on the topics and \

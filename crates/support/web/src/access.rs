@@ -24,6 +24,7 @@ mod principal_mapping;
 mod renewals;
 mod rights;
 mod sessions;
+mod teams;
 mod user_file;
 
 pub use access_rules::{AccessRules, Judgement};

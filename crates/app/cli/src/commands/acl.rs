@@ -385,13 +385,14 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Allow(arguments) => create(arguments, AclPermission::Allow).await,
         Command::Deny(arguments) => create(arguments, AclPermission::Deny).await,
-        Command::Grant(arguments) => add(&arguments.cluster, &arguments.acls()).await,
+        Command::Grant(arguments) => {
+            let acls = [arguments.acls(), arguments.shared_acls()].concat();
+            add(&arguments.cluster, &acls).await
+        }
         Command::Revoke(arguments) => {
-            remove(
-                &arguments.cluster.connect_to_change().await?,
-                &arguments.acls(),
-            )
-            .await
+            let admin = arguments.cluster.connect_to_change().await?;
+            let existing = admin.describe_acls(&AclFilter::any()).await?;
+            remove(&admin, &arguments.revoked_acls(&existing)).await
         }
         Command::Join(arguments) => add(&arguments.cluster, &arguments.acls()).await,
         Command::Leave(arguments) => {

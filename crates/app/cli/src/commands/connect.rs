@@ -54,7 +54,9 @@ pub(crate) enum Command {
   mainstem connect accept-loss orders")]
     AcceptLoss(Names),
     Snapshot(snapshot::Arguments),
-    /// Give connectors to another owner. It needs Alter on the cluster.
+    /// Give connectors to another owner.
+    ///
+    /// It needs Alter on the cluster, unless the new owner is a group of yours.
     #[command(before_help = "Examples:
   mainstem connect hand-over shop-orders --to Group:shop")]
     HandOver(HandOver),

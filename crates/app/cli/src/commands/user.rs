@@ -1,4 +1,5 @@
 //! `mainstem user`: the users that log in with SCRAM.
+use super::platform::PlatformArguments;
 use crate::{
     cluster::{ClusterArguments, ListArguments},
     failure::{Exit, Failure},
@@ -10,6 +11,7 @@ use client::{
     Admin, ErrorCode,
     admin::{AclFilter, SaltedPassword, ScramChange, ScramCredential, ScramMechanism},
 };
+use inspect::health::Part;
 use serde::Serialize;
 use std::{
     fs,
@@ -52,7 +54,11 @@ pub(crate) enum Command {
     ///
     /// Connections that are open stay until they must log in again. `mainstem acl delete USER`
     /// takes their rights at once.
+    ///
+    /// It lists the user's connectors, queries and materialized views, which stop until they have
+    /// another owner.
     #[command(before_help = "Examples:
+  mainstem user delete shop --dry-run
   mainstem user delete shop")]
     Delete(Delete),
 }
@@ -79,8 +85,13 @@ pub(crate) struct SetPassword {
 pub(crate) struct Delete {
     /// Name of the user.
     name: String,
+    /// Only list the work that would stop.
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     cluster: ClusterArguments,
+    #[command(flatten)]
+    platform: PlatformArguments,
 }
 
 fn user_name(text: &str) -> Result<String, String> {
@@ -269,6 +280,36 @@ async fn list(arguments: ListArguments) -> Result<(), Failure> {
     )
 }
 
+/// Returns a line for each piece of work that the user owns, with the way to hand it over.
+async fn owned_work(arguments: &Delete) -> Result<Vec<String>, Failure> {
+    let cluster = arguments.cluster.connect().await?;
+    let parts = [Part::Connectors, Part::Queries];
+    let platform = arguments
+        .platform
+        .find(&cluster, &arguments.cluster, &parts)
+        .await?;
+    let work = platform.work_of(&format!("User:{}", arguments.name)).await;
+    if !work.unchecked.is_empty() {
+        let reasons = work.unchecked.join("; ");
+        note!(
+            "note: the user may own work that is not listed: {reasons}; --connect and --sql name the servers"
+        );
+    }
+
+    let connectors = work.connectors.iter().map(|name| {
+        let argument = word(name);
+        format!("connector `{name}`; run `mainstem connect hand-over {argument} --to Group:NAME`")
+    });
+    let queries = work
+        .queries
+        .iter()
+        .map(|id| format!("query `{id}`; run `ALTER QUERY {id} OWNER TO 'Group:NAME';`"));
+    let views = work.views.iter().map(|name| {
+        format!("view `{name}`; run `ALTER MATERIALIZED VIEW {name} OWNER TO \"Group:NAME\";`")
+    });
+    Ok(connectors.chain(queries).chain(views).collect())
+}
+
 async fn delete(arguments: Delete) -> Result<(), Failure> {
     let admin = arguments.cluster.connect_to_change().await?;
     let name = &arguments.name;
@@ -276,11 +317,33 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
     if mechanisms.is_empty() {
         return Err(unknown(name));
     }
+
+    // Users who delete themselves could not ask afterwards.
+    let work = Box::pin(owned_work(&arguments)).await;
+    if arguments.dry_run {
+        for line in work? {
+            output::say(&format!("would stop: {line}"))?;
+        }
+        return output::say(&format!("would delete user `{name}`"));
+    }
+
     for mechanism in mechanisms {
         change(&admin, name, mechanism, None).await?;
     }
 
     output::say(&format!("deleted user `{name}`"))?;
+    match work {
+        Ok(lines) => {
+            for line in lines {
+                note!("warning: this stops the {line}");
+            }
+        }
+        Err(failure) => {
+            let reason = failure.line();
+            note!("warning: the user's work is not known: {reason}");
+        }
+    }
+
     // A cluster without ACLs or tokens refuses these requests.
     let principal = client::admin::Principal {
         kind: "User".to_owned(),

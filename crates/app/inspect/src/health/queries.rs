@@ -93,7 +93,7 @@ fn record_errors(query: &Value, now_ms: i64) -> Option<Diagnosis> {
     Some(Diagnosis::new(
         severity_of_skips(query["lastRecordErrorMs"].as_i64(), now_ms),
         format!("could not process some records: {}", counts.join(", ")),
-        "see the reasons in the processing log",
+        "EXPLAIN of the query shows the latest reason, and the processing log has all failures",
     ))
 }
 

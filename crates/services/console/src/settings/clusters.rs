@@ -9,7 +9,12 @@ use config::{
 };
 
 pub(super) const PREFIX: &str = "mainstem.console.cluster.";
-const INHERITED: [&str; 3] = ["mainstem.http.", READ_ONLY, mask::PREFIX];
+const INHERITED: [&str; 4] = [
+    "mainstem.http.",
+    "mainstem.audit.reads.",
+    READ_ONLY,
+    mask::PREFIX,
+];
 /// All clusters share the port and its audit trail, and the prefix has the name.
 const ONLY_AT_TOP: [&str; 5] = [
     "mainstem.audit.",

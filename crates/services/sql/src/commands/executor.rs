@@ -68,13 +68,25 @@ impl Executor {
                         .is_some_and(|it| matches!(it.response, Response::Command { .. }));
                     access
                         .caller
-                        .audit_step(is_command, || text::without_literals(piece));
+                        .audit_step(is_command, || self.audit_detail(piece, session));
                     responses.extend(response);
                 }
                 Err(error) => return Err(ExecutionError { responses, ..error }),
             }
         }
         Ok(responses)
+    }
+
+    /// Returns a statement without the literals that can be secret. The name of an owner is not.
+    fn audit_detail(&self, piece: &str, session: &Session) -> String {
+        let parsed = parse_statement(&self.engine.current(), piece, session).ok();
+        match parsed
+            .as_ref()
+            .and_then(|it| it.statement.as_owner_change())
+        {
+            Some((id, owner)) => format!("ALTER QUERY {id} OWNER TO '{owner}';"),
+            None => text::without_literals(piece),
+        }
     }
 
     /// Plans and runs one statement. `known` caches the cluster's topics between the statements

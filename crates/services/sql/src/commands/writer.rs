@@ -17,7 +17,7 @@ use crate::{
     registry::message_notices,
     request::{failure::Failure, reply::StatementResponse},
     rights::{access::Access, user_limits::UserLimits},
-    text::Statement,
+    text::{Emit, Statement},
 };
 use config::policy::Notice;
 use std::sync::Arc;
@@ -82,6 +82,7 @@ impl CommandWriter {
         risks.extend(self.engine.current().dialect_warning(statement));
         risks.extend(envelope_risk(&write));
         risks.extend(retention_risk(&write));
+        risks.extend(grace_risk(statement));
 
         let mut warnings = with_clause_notices(statement, &write);
         if write.query().is_some() {
@@ -93,7 +94,7 @@ impl CommandWriter {
 
         // These choices are stored, so that every server runs the query alike, also after a
         // restart.
-        Box::pin(self.owners.set_owner(access, statement, &mut write)).await?;
+        Box::pin(self.set_owner(access, statement, &mut write)).await?;
         self.guarantees
             .choose_guarantee(&mut write, session)
             .await?;
@@ -123,6 +124,26 @@ impl CommandWriter {
         }))
     }
 
+    /// Stores the owner in a command, unless that would have too many queries.
+    async fn set_owner(
+        &self,
+        access: &Access,
+        statement: &Statement,
+        write: &mut Write,
+    ) -> Result<(), Failure> {
+        let owner = self.owners.set_owner(access, statement, write).await?;
+        let handed_over = statement.as_owner_change().map(|(id, _)| id);
+        let query_id = write.query().map(|query| query.query_id.as_str());
+
+        if let (Some(owner), Some(id)) = (owner, query_id.or(handed_over))
+            && !access.is_administrator().await?
+        {
+            self.user_limits
+                .check_room(&self.engine.current(), &owner, Some(id))?;
+        }
+        Ok(())
+    }
+
     /// Returns the notices about the registered schemas of a declared stream or table.
     async fn schema_notices(
         &self,
@@ -141,4 +162,18 @@ impl CommandWriter {
 
         Ok(Vec::new())
     }
+}
+
+/// Warns of EMIT FINAL without a grace period, which loses every row that comes a little late.
+fn grace_risk(statement: &Statement) -> Option<String> {
+    let Statement::CreateAs(create) = statement else {
+        return None;
+    };
+
+    let window = create.query.window.as_ref()?;
+    (create.query.emit == Some(Emit::Final) && window.grace.is_none()).then(|| {
+        "EMIT FINAL without GRACE PERIOD closes each window at its end, and does not count rows \
+         that come later. Name a GRACE PERIOD in the window to wait for them."
+            .to_owned()
+    })
 }

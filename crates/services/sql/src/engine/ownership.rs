@@ -76,11 +76,16 @@ impl Command {
 impl Engine {
     /// Returns the principal of a query's owner.
     pub(crate) fn owner_of(&self, query_id: &str) -> Option<String> {
-        Some(
-            Owner::parse(self.overrides.get(query_id)?.get(OWNER)?)?
-                .principal()
-                .to_owned(),
-        )
+        Some(self.query_owner(query_id)?.principal().to_owned())
+    }
+
+    pub(crate) fn query_owner(&self, query_id: &str) -> Option<Owner> {
+        Owner::parse(self.overrides.get(query_id)?.get(OWNER)?)
+    }
+
+    /// Whether new work belongs to the group of its creator.
+    pub(crate) fn gives_work_to_teams(&self) -> bool {
+        self.is_enabled(&super::Session::default(), "mainstem.teams.own.work")
     }
 }
 

@@ -171,6 +171,9 @@ impl MaterializedViews {
             entry["topic"] = json!(view.topic);
             entry["sources"] = json!(view.source_topics());
             entry["group"] = json!(self.context.application_id(view));
+            if let Some(owner) = wanted.owner.as_deref().and_then(web::Owner::parse) {
+                entry["owner"] = owner.principal().into();
+            }
             entry["isReplacement"] = json!(wanted.role == ViewRole::Building);
             views.push(entry);
         }

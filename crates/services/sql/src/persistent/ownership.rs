@@ -1,14 +1,17 @@
 //! Gives a persistent query or a function its owner.
+//!
+//! A replacement keeps the owner if its author is an administrator or may act for that group.
+//! Otherwise it is new work, so that nobody runs a query with the rights of another.
 use super::applications::Queries;
 use crate::{
     context::catalog::SharedEngine,
-    engine::Write,
+    engine::{DEAD_LETTER_TOPIC, Ownership, SinkOrigin, Write, find_setting, to_text},
     request::failure::Failure,
     rights::{access::Access, required},
     text::{QuerySelection, Statement},
 };
 use std::sync::Arc;
-use web::{Denial, Judgement, Owner};
+use web::{Denial, Judgement, Operation, Owner};
 
 /// Decides with whose rights a query runs.
 pub(crate) struct QueryOwners {
@@ -17,24 +20,72 @@ pub(crate) struct QueryOwners {
 }
 
 impl QueryOwners {
-    /// Stores the owner in a command: the caller for a new query or function, and the named one for
-    /// ALTER QUERY.
+    /// Stores the owner in a command that has one, and returns it.
     pub(crate) async fn set_owner(
         &self,
         access: &Access,
         statement: &Statement,
         write: &mut Write,
-    ) -> Result<(), Failure> {
-        if let Some((id, principal)) = statement.as_owner_change() {
-            write
-                .command
-                .set_owner(&self.new_owner(access, id, principal).await?);
-        } else if (write.query().is_some() || statement.as_function_text().is_some())
-            && let Some(owner) = access.caller.owner().await?
-        {
-            write.command.set_owner(&owner);
+    ) -> Result<Option<Owner>, Failure> {
+        let owner = if let Some((id, principal)) = statement.as_owner_change() {
+            Some(self.new_owner(access, id, principal).await?)
+        } else if write.query().is_some() {
+            self.query_owner(access, write).await?
+        } else if statement.as_function_text().is_some() {
+            access.caller.owner().await?
+        } else {
+            None
+        };
+
+        if let Some(owner) = &owner {
+            write.command.set_owner(owner);
         }
-        Ok(())
+        Ok(owner)
+    }
+
+    /// Returns the first who may run a query: the owner of the one that it replaces, the caller's
+    /// team, or else the caller.
+    async fn query_owner(&self, access: &Access, write: &Write) -> Result<Option<Owner>, Failure> {
+        let caller = access.caller.owner().await?;
+        let (Some(user), Some(query), Some(applications)) =
+            (&caller, write.query(), self.queries.applications())
+        else {
+            return Ok(caller);
+        };
+
+        let engine = self.engine.current();
+        let rebuilt = write.command.rebuild_request().map(|it| it.replaces);
+        let present = engine.query_owner(rebuilt.as_ref().unwrap_or(&query.query_id));
+        if present.as_ref().map(Owner::principal) == Some(user.principal()) {
+            // The new login can have other groups than the stored one.
+            return Ok(caller);
+        }
+
+        let settings = to_text(&write.command.streams_properties);
+        let ownership = Ownership {
+            owner: None,
+            sink: SinkOrigin::Unknown,
+            dead_letter_topic: find_setting(&settings, DEAD_LETTER_TOPIC),
+        };
+        let mut needed = required::of_running(&query.physical_plan, &ownership);
+        let is_administrator = access.is_administrator().await?;
+        let rules = applications.owners().fresh_rules().await;
+        let rules = rules.map_err(Denial::from)?;
+
+        if let Some(owner) = present
+            && (is_administrator || rules.may_act_for(user, owner.principal()))
+            && rules.check(&owner, &needed) == Judgement::Allowed
+        {
+            return Ok(Some(owner));
+        }
+
+        match required::sink_topic(&query.physical_plan) {
+            Some(sink) if engine.gives_work_to_teams() && !is_administrator => {
+                needed.push(Operation::Alter.on_topic(sink));
+                Ok(rules.team_of(user, &needed).or(caller))
+            }
+            _ => Ok(caller),
+        }
     }
 
     async fn new_owner(
@@ -55,12 +106,25 @@ impl QueryOwners {
             .await
             .map_err(Denial::from)?;
 
+        let caller = access.caller.owner().await?;
+        let rules = applications.owners().rules().await.map_err(Denial::from)?;
+        let is_own_group = caller
+            .as_ref()
+            .is_some_and(|it| rules.may_act_for(it, principal));
+        let rights = if is_own_group && !access.is_administrator().await? {
+            required::of_hand_over(
+                &self.engine.current(),
+                id,
+                access.caller.principal().as_deref(),
+            )
+        } else {
+            vec![Operation::Alter.on_cluster()]
+        };
+        access.require(rights).await?;
+
         // Only a login shows the groups of a token, and that somebody is a super user of Apache
         // Kafka.
-        let owner = access
-            .caller
-            .owner()
-            .await?
+        let owner = caller
             .filter(|caller| caller.principal() == owner.principal())
             .unwrap_or(owner);
         let needed =

@@ -100,7 +100,7 @@ impl Statistics {
             .applications()
             .and_then(|all| all.phase(&query.id))
         {
-            query.notices.clone_from(&instance.notices);
+            query.notices.extend_from_slice(&instance.notices);
         }
     }
 

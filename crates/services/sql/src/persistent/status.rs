@@ -27,6 +27,8 @@ pub(crate) const PLAN_VERSION: u64 = 4;
 
 /// `GET` returns this server's entry of `/clusterStatus`.
 pub(crate) const STATUS_PATH: &str = "/_sql/v1/status";
+/// `GET` returns the part of that entry about the queries that the caller may see.
+pub(crate) const QUERIES_PATH: &str = "/_sql/v1/queries";
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -63,14 +65,24 @@ impl ServiceStatus {
         access: &Access,
         credentials: &PeerCredentials,
     ) -> Value {
+        let mut all = self.ask_others(credentials, STATUS_PATH).await;
+        all.insert(self.own_name(), self.own_status(access));
+        json!({ "clusterStatus": all })
+    }
+
+    /// Returns the status of each other server by its name.
+    async fn ask_others(&self, credentials: &PeerCredentials, path: &str) -> Map<String, Value> {
         let others = self.other_servers();
         let peers = Peers::new(&self.environment, credentials);
         let statuses = others.iter().map(async |(host, seen_ms)| {
-            let response = peers
-                .request(host, STATUS_PATH, None, STATUS_TIMEOUT)
-                .await
-                .ok();
+            let mut response = peers.request(host, path, None, STATUS_TIMEOUT).await;
+            // An earlier release has only the whole status.
+            if matches!(response, Ok((404, _))) && path != STATUS_PATH {
+                response = peers.request(host, STATUS_PATH, None, STATUS_TIMEOUT).await;
+            }
+
             let status = response
+                .ok()
                 .filter(|(status, _)| *status == 200)
                 .and_then(|(_, body)| serde_json::from_slice(&body).ok());
             if status.is_some() {
@@ -84,9 +96,7 @@ impl ServiceStatus {
             )
         });
 
-        let mut all: Map<String, Value> = join_all(statuses).await.into_iter().collect();
-        all.insert(self.own_name(), self.own_status(access));
-        json!({ "clusterStatus": all })
+        join_all(statuses).await.into_iter().collect()
     }
 
     /// Returns the servers that share a query with this one, or did so earlier, each with the time

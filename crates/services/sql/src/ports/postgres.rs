@@ -52,6 +52,7 @@ impl Server {
             let clients = Arc::new(Clients::new(self.clone()));
             tokio::select! {
                 () = accept_connections(&self, listener, &clients) => {}
+                () = clients.watch_users() => {}
                 () = stop => {}
             }
             // The first round lets each thread tell its client why.

@@ -14,7 +14,10 @@ mod socket;
 
 use crate::{
     engine::{Session, check_name, to_text},
-    persistent::{peers::PAGES_ROUTE, status::STATUS_PATH},
+    persistent::{
+        peers::PAGES_ROUTE,
+        status::{QUERIES_PATH, STATUS_PATH},
+    },
     reading::transient::SelectOptions,
     request::{
         dialect::Dialect,
@@ -157,6 +160,7 @@ fn routes() -> Routes<Server> {
         .get("/chc/live", Need::Nothing, || async { StatusCode::OK })
         .get("/chc/ready", Need::Nothing, ready)
         .get(STATUS_PATH, MONITORING, own_status)
+        .get(QUERIES_PATH, Need::Login, own_queries)
         .post(PAGES_ROUTE, Need::Login, store_page);
     page::add_routes(modules::add_routes(routes))
 }
@@ -522,6 +526,18 @@ async fn cluster_status(server: Server, headers: HeaderMap) -> Json<Value> {
 
 async fn own_status(server: Server) -> Json<Value> {
     Json(server.components.status.own_status(&server.access))
+}
+
+/// The port replaces an error by the reason why the rights could not be checked.
+async fn own_queries(server: Server) -> Result<Json<Value>, StatusCode> {
+    let queries = server
+        .components
+        .status
+        .visible_queries(&server.access)
+        .await;
+    queries
+        .map(Json)
+        .map_err(|_| StatusCode::SERVICE_UNAVAILABLE)
 }
 
 /// Responds to another server's request for a page of a state store.

@@ -149,6 +149,8 @@ impl TransientQueries {
         }
 
         let permit = self.user_limits.admit(access, Activity::PushQuery).await?;
+        access.caller.audit_read(&print.topic);
+
         let from = if print.from_beginning {
             StartAt::Beginning
         } else {

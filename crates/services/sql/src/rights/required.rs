@@ -132,6 +132,19 @@ pub(crate) fn of_selected(engine: &Engine, selection: &QuerySelection) -> Vec<Ri
     rights
 }
 
+/// Returns what a member needs to give a query to their group: the rights of the query, and for
+/// that of another owner also Alter on its sink.
+pub(crate) fn of_hand_over(engine: &Engine, id: &str, principal: Option<&str>) -> Vec<Right> {
+    let selection = QuerySelection::Id(id.to_owned());
+    let mut rights = on_sinks(engine, &selection);
+    if engine.owner_of(engine.present_id(id)).as_deref() != principal {
+        rights.iter_mut().for_each(|right| right.operation = Alter);
+    }
+
+    rights.extend(of_selected(engine, &selection));
+    rights
+}
+
 /// Returns what only others than the owner need: Write on the topics of a view, and with
 /// `mainstem.sql.protect.queries`, Alter on those of a view or a query.
 pub(crate) fn of_protection(
@@ -400,6 +413,13 @@ fn of_query<'a>(engine: &Engine, names: impl Iterator<Item = &'a String>) -> Vec
 fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Right> {
     let Some(plan) = &write.command.plan else {
         return match statement {
+            // The rights depend on the members of the group, so `QueryOwners` checks them.
+            _ if statement
+                .as_owner_change()
+                .is_some_and(|(_, owner)| owner.starts_with("Group:")) =>
+            {
+                Vec::new()
+            }
             _ if statement.as_view().is_some() || statement.as_function_text().is_some() => {
                 before_preparing(engine, statement)
             }

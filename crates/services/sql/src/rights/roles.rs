@@ -68,6 +68,27 @@ impl Roles {
         }
     }
 
+    /// Gives a new object to the caller's team, if that owns `topic` and may read the `inputs`.
+    pub(crate) fn give_to_team(
+        &self,
+        engine: &Engine,
+        object: &mut Privileges,
+        topic: &str,
+        inputs: &Reads,
+    ) {
+        if self.is_administrator || !engine.gives_work_to_teams() {
+            return;
+        }
+
+        let mut rights = inputs.rights(Operation::Read);
+        rights.extend([Operation::Alter, Operation::Write].map(|it| it.on_topic(topic)));
+        if let (Some(caller), Some(rules)) = (&self.caller, &self.rules)
+            && let Some(team) = rules.team_of(caller, &rights)
+        {
+            object.owner = Some(team.to_text());
+        }
+    }
+
     /// Whether the caller is this role, a member of it, or an administrator.
     pub(crate) fn may_act_as(&self, principal: &str) -> bool {
         self.is_administrator

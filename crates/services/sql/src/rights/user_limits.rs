@@ -174,9 +174,6 @@ impl UserLimits {
             return Ok(None);
         }
         let engine = self.engine.current();
-        let replaced = write.query().map(|query| query.query_id.as_str());
-        self.check_room(&engine, access, replaced)?;
-
         let properties = &mut write.command.streams_properties;
         let setting = "mainstem.sql.user.max.stream.threads";
         let wanted =
@@ -199,14 +196,14 @@ impl UserLimits {
         )))
     }
 
-    /// Fails unless the caller may own one more persistent query or materialized view.
+    /// Fails unless a user or group may own one more persistent query or materialized view.
     pub(crate) fn check_room(
         &self,
         engine: &Engine,
-        access: &Access,
+        owner: &web::Owner,
         replaced: Option<&str>,
     ) -> Result<(), Failure> {
-        let principal = access.caller.principal();
+        let principal = Some(owner.principal().to_owned());
         let setting = "mainstem.sql.user.max.persistent.queries";
         let queries = engine
             .queries()
@@ -220,8 +217,8 @@ impl UserLimits {
             return Ok(());
         }
         Err(Failure::bad_request(format!(
-            "You own {count} persistent queries, and {setting} allows no more. TERMINATE one of \
-             them."
+            "{owner} owns {count} persistent queries, and {setting} allows no more. TERMINATE one \
+             of them."
         )))
     }
 

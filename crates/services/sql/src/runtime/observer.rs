@@ -22,6 +22,8 @@ use streams::{Decision, ErrorKind, ErrorPolicy, FailedRecord};
 
 const HIDDEN: &str =
     "[hidden, because it can quote a record; see ksql.logging.processing.rows.include]";
+/// The latest failure is cut to this length.
+const MAX_FAILURE_BYTES: usize = 1000;
 
 /// What one query has done on this server.
 #[derive(Debug)]
@@ -35,6 +37,8 @@ pub(crate) struct Observer {
     is_over_budget: AtomicBool,
     /// The latest error that came from the check of the owner's rights.
     owner_refusal: Mutex<Option<String>>,
+    /// Why the latest record or expression has failed. It can quote the record.
+    latest_failure: Mutex<Option<String>>,
     pub rows: Arc<RowCounts>,
     /// Records that were skipped because they cannot be read.
     pub unreadable: TopicTallies,
@@ -69,6 +73,7 @@ impl Observer {
             has_failed_record: AtomicBool::new(false),
             is_over_budget: AtomicBool::new(false),
             owner_refusal: Mutex::default(),
+            latest_failure: Mutex::default(),
             rows: Arc::default(),
             unreadable: TopicTallies::default(),
             failed: Arc::default(),
@@ -84,6 +89,7 @@ impl Observer {
         let clock = Arc::clone(&self.host);
         let observer = Arc::clone(self);
         let log = move |entry: LogEntry| {
+            observer.note_failure(&entry.message);
             let is_over_budget = entry.is_over_budget();
             let LogEntry { message, cause } = if observer.hides_values {
                 without_values(&entry)
@@ -254,6 +260,10 @@ impl Observer {
             _ => record.value.clone(),
         });
 
+        if !matches!(problem, Problem::Late) {
+            self.note_failure(&format!("{what}{place}: {}", failed.error));
+        }
+
         let cause = if self.hides_values {
             HIDDEN.to_owned()
         } else {
@@ -265,6 +275,16 @@ impl Observer {
             cause,
             record,
         });
+    }
+
+    fn note_failure(&self, reason: &str) {
+        let end = reason.floor_char_boundary(MAX_FAILURE_BYTES);
+        *self.latest_failure.lock() = Some(reason[..end].to_owned());
+    }
+
+    /// Returns why the latest record has failed. Only readers of the query's sources may see it.
+    pub(crate) fn latest_failure(&self) -> Option<String> {
+        self.latest_failure.lock().clone()
     }
 
     /// Notes that this error comes from the check of the owner's rights. Call it before the error

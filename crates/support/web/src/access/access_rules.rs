@@ -41,6 +41,8 @@ pub(super) enum Knowledge {
 pub(super) struct Snapshot {
     /// Without those of groups if the brokers have no groups.
     pub(super) acls: Acls,
+    /// The principals to which some ACL denies something.
+    pub(super) restricted: HashSet<String>,
     pub(super) settings: BrokerSettings,
     /// `None` if the brokers do not list them.
     pub(super) scram_users: Option<HashSet<String>>,
@@ -301,6 +303,7 @@ mod tests {
     fn an_inferred_super_user_counts_only_while_the_setting_is_hidden() {
         let snapshot = |settings| Snapshot {
             acls: Acls::default(),
+            restricted: HashSet::new(),
             settings,
             scram_users: None,
             address: [127, 0, 0, 1].into(),

@@ -219,10 +219,15 @@ impl Shared {
         let counts = |acl: &Acl| {
             has_groups || !(acl.principal.starts_with(GROUP_PREFIX) || acl.is_membership())
         };
+        let restricted = acls(&response)
+            .filter(|acl| acl.permission == Permission::Deny)
+            .map(|acl| acl.principal)
+            .collect();
         let acls = acls(&response).filter(counts).collect();
         let scram_users = scram_users(&broker).await?;
         Ok(Knowledge::Acls(Box::new(Snapshot {
             acls,
+            restricted,
             settings,
             scram_users,
             address,

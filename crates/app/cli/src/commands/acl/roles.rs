@@ -1,9 +1,9 @@
-//! The ACLs of a reader, a writer and an owner of a prefix.
+//! The ACLs of a viewer, a reader, a writer and an owner of a prefix.
 use crate::cluster::ClusterArguments;
 use clap::{Args, ValueEnum};
 use client::admin::{
     AclBinding,
-    AclOperation::{All, DescribeConfigs, Read, Write},
+    AclOperation::{All, Create, DescribeConfigs, Read, Write},
     AclResourceType::{Group, Topic, TransactionalId},
     PatternType, ResourcePattern,
 };
@@ -11,8 +11,13 @@ use client::admin::{
 /// What the names of the platform's own topics, groups and transactional ids begin with.
 const RESERVED: [&str; 3] = ["_", "connect-", "schema-registry"];
 
+/// The default topic for the heartbeats of MongoDB's source.
+const MONGODB_HEARTBEATS: &str = "__mongodb_heartbeats";
+
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Role {
+    /// Reads the topics, and cannot join or reset the consumer groups.
+    Viewer,
     /// Reads the topics, in consumer groups with the prefix.
     Reader,
     /// Also writes the topics, with or without transactions.
@@ -58,12 +63,10 @@ fn prefix(text: &str) -> Result<String, String> {
 
 impl Arguments {
     pub(super) fn acls(&self) -> Vec<AclBinding> {
-        let reader = vec![
-            (Read, Topic, ""),
-            (DescribeConfigs, Topic, ""),
-            (Read, Group, ""),
-        ];
+        let viewer = vec![(Read, Topic, ""), (DescribeConfigs, Topic, "")];
+        let reader = [viewer.clone(), vec![(Read, Group, "")]].concat();
         let rights = match self.role {
+            Role::Viewer => viewer,
             Role::Reader => reader,
             Role::Writer => [
                 reader,
@@ -76,6 +79,9 @@ impl Arguments {
                     (All, Group, ""),
                     (All, Group, "connect-"),
                     (All, TransactionalId, ""),
+                    // These default names have the team's name at their end.
+                    (All, Group, "connect-iceberg-"),
+                    (All, Topic, "__debezium-heartbeat."),
                 ]
             }
         };
@@ -93,5 +99,41 @@ impl Arguments {
             )
         });
         acls.collect()
+    }
+
+    /// Returns the ACLs on default names that all teams share. They show no records, and the
+    /// offsets of a dead letter queue also need a right on that topic.
+    pub(super) fn shared_acls(&self) -> Vec<AclBinding> {
+        if !matches!(self.role, Role::Owner) {
+            return Vec::new();
+        }
+
+        let rights = [
+            (Read, Group, inspect::dead_letters::GROUP),
+            (Create, Topic, MONGODB_HEARTBEATS),
+            (Write, Topic, MONGODB_HEARTBEATS),
+        ];
+        Vec::from(rights.map(|(operation, resource_type, name)| {
+            let pattern = ResourcePattern {
+                resource_type,
+                name: name.to_owned(),
+                pattern_type: PatternType::Literal,
+            };
+            super::allowing(&self.principal, operation, pattern)
+        }))
+    }
+
+    /// Returns the ACLs to revoke. The shared ones stay while the principal owns another prefix.
+    pub(super) fn revoked_acls(&self, existing: &[AclBinding]) -> Vec<AclBinding> {
+        let mut revoked = self.acls();
+        let owns_more = existing.iter().any(|acl| {
+            acl.principal == self.principal
+                && acl.pattern.name.starts_with("connect-iceberg-")
+                && !revoked.contains(acl)
+        });
+        if !owns_more {
+            revoked.extend(self.shared_acls());
+        }
+        revoked
     }
 }

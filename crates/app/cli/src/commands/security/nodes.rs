@@ -236,6 +236,7 @@ impl<'a> Plan<'a> {
             ("ssl.truststore.type", "PEM"),
             ("ssl.truststore.location", &path(CA_CERTIFICATE)),
             ("mainstem.certificate.check.key.usage", "true"),
+            ("mainstem.certificate.strict", "true"),
             ("listener.name.brokers.ssl.client.auth", "required"),
             ("listener.name.controller.ssl.client.auth", "required"),
         ]);
@@ -252,6 +253,7 @@ impl<'a> Plan<'a> {
                 scram,
             ),
             ("delegation.token.secret.key", &self.token_secret),
+            ("connections.max.reauth.ms", "600000"),
         ]);
 
         let rights = section(&[
@@ -265,6 +267,8 @@ impl<'a> Plan<'a> {
                 &format!("User:{};User:CN={NODE_NAME}", self.admin),
             ),
         ]);
+
+        let limits = section(&[("mainstem.topic.rules", "*:partitions=..1000")]);
 
         let servers = Server::ALL.map(|server| server.user()).join(";User:");
         let audit = section(&[
@@ -286,6 +290,10 @@ impl<'a> Plan<'a> {
                 login,
             ),
             ("Everybody else may do only what an ACL allows.", rights),
+            (
+                "Limits for topics. `mainstem config set broker` replaces them at run time.",
+                limits,
+            ),
             (
                 "The audit trail is a topic that only the servers write.",
                 audit,

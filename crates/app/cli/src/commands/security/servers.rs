@@ -176,6 +176,7 @@ impl Server {
                 );
                 set("schema.registry.ssl.truststore.location", &trusted);
                 set("mainstem.connector.check.administrators", "true");
+                set("mainstem.teams.own.work", "true");
             }
             Self::Sql => {
                 set("ksql.advertised.listener", &sql);
@@ -199,6 +200,9 @@ impl Server {
                 set("mainstem.sql.user.max.push.queries", "20");
                 set("mainstem.sql.user.max.pull.queries", "20");
                 set("mainstem.sql.user.max.persistent.queries", "50");
+                set("mainstem.sql.user.max.memory.percent", "50");
+                set("mainstem.postgres.user.max.connections", "30");
+                set("mainstem.teams.own.work", "true");
             }
             Self::Console => {
                 set("schema.registry.url", &registry);

@@ -112,7 +112,7 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
         }
         (Some(old), _) => old.to_owned(),
         (None, chosen) => {
-            check_limit(scope)?;
+            check_limit(scope, &view)?;
             chosen
                 .clone()
                 .unwrap_or_else(|| default_topic(scope.objects(), &view))
@@ -238,14 +238,16 @@ fn claim_topic<'a>(scope: &'a Scope<'_>, topic: &str) -> Result<Option<&'a View>
 }
 
 /// A materialized view counts as a persistent query.
-fn check_limit(scope: &Scope<'_>) -> Result<()> {
+fn check_limit(scope: &Scope<'_>, view: &View) -> Result<()> {
     let engine = scope.engine();
-    if !scope.execution.roles()?.is_administrator() {
+    if !scope.execution.roles()?.is_administrator()
+        && let Some(owner) = view.privileges.owner()
+    {
         let room = scope
             .client
             .adhoc
             .user_limits
-            .check_room(engine, &scope.client.access, None);
+            .check_room(engine, &owner, None);
         room.map_err(|failure| {
             Error::new(codes::CONFIGURATION_LIMIT_EXCEEDED, failure.message)
                 .with_hint("Materialized views count too.")

@@ -1,13 +1,14 @@
 //! Merges what all servers know about a persistent query, for SHOW QUERIES and EXPLAIN. An error on
 //! one server is the query's.
-use super::ServiceStatus;
+use super::{PLAN_VERSION, PLAN_VERSION_FIELD, QUERIES_PATH, ServiceStatus};
 use crate::{
     engine::{QueryState, QueryStatus, RebuildStatus, Response},
     persistent::applications::Phase,
-    rights::{access::Access, credentials::PeerCredentials},
+    request::failure::Failure,
+    rights::{access::Access, credentials::PeerCredentials, required},
 };
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl ServiceStatus {
     /// Returns the field `queries` of this server's entry in `/clusterStatus`.
@@ -46,6 +47,38 @@ impl ServiceStatus {
         queries.into()
     }
 
+    /// Returns this server's status of the queries whose sources the caller may describe. It says
+    /// why one fails if the caller may also read them.
+    pub(crate) async fn visible_queries(&self, access: &Access) -> Result<Value, Failure> {
+        let engine = self.engine.current();
+        let mut all = self.own_queries(access);
+        let mut visible = Map::new();
+
+        let mut rights = Vec::new();
+        for (id, _) in engine.queries() {
+            for read in required::of_stores(&engine, id) {
+                rights.extend([describing(&read), read]);
+            }
+        }
+        let missing = BTreeSet::from_iter(access.missing_rights(rights).await?);
+
+        for (id, query) in engine.queries() {
+            let reads = required::of_stores(&engine, id);
+            if reads.iter().any(|read| missing.contains(&describing(read))) {
+                continue;
+            }
+
+            let mut entry = all[id].take();
+            if !reads.iter().any(|read| missing.contains(read)) {
+                let observer = self.queries.observer(id);
+                entry["error"] = json!(query.error);
+                entry["latestFailure"] = json!(observer.and_then(|it| it.latest_failure()));
+            }
+            visible.insert(id.to_owned(), entry);
+        }
+        Ok(json!({ "hostAlive": true, "queries": visible, PLAN_VERSION_FIELD: PLAN_VERSION }))
+    }
+
     pub(crate) async fn add_query_status(&self, access: &Access, response: &mut Response) {
         let described = match response {
             Response::QueryDescription(query) if query.state.is_some() => {
@@ -70,14 +103,43 @@ impl ServiceStatus {
                 let rebuild = visible(access, query.status.rebuild.take()).await;
                 query.status = merge(&hosts, &query.id, state, &mut query.error);
                 query.status.rebuild = rebuild;
+                query.notices.extend(latest_failure(&hosts, &query.id));
             }
         }
     }
 
     pub(crate) async fn host_statuses(&self, access: &Access) -> Value {
         let credentials = PeerCredentials::of(&access.caller);
-        Box::pin(self.cluster_status(access, &credentials)).await["clusterStatus"].take()
+        let mut all = Box::pin(self.ask_others(&credentials, QUERIES_PATH)).await;
+
+        // The whole status quotes no record, so it serves while rights cannot be checked.
+        let own = Box::pin(self.visible_queries(access)).await;
+        all.insert(
+            self.own_name(),
+            own.unwrap_or_else(|_| self.own_status(access)),
+        );
+        all.into()
     }
+}
+
+fn describing(right: &web::Right) -> web::Right {
+    let mut right = right.clone();
+    right.operation = web::Operation::Describe;
+    right
+}
+
+/// Returns the notice about the latest record of a query that has failed on any server.
+fn latest_failure(hosts: &Value, id: &str) -> Option<String> {
+    let failures = hosts.as_object()?.values().filter_map(|host| {
+        let query = &host["queries"][id];
+        Some((
+            query["lastRecordErrorMs"].as_i64(),
+            query["latestFailure"].as_str()?,
+        ))
+    });
+    failures
+        .max()
+        .map(|(_, reason)| format!("Latest failure: {reason}"))
 }
 
 /// The error of the new query can quote a record, so only those see it who may read its sources.

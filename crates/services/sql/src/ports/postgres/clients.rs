@@ -11,10 +11,11 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::{sync::Notify, time::timeout};
-use web::BlockingSocket;
+use web::{BlockingSocket, Judgement, Owner, Owners};
 
 const MAX_CONNECTIONS: &str = "mainstem.postgres.max.connections";
 const MAX_OF_USER: &str = "mainstem.postgres.user.max.connections";
+const RESERVED: &str = "mainstem.postgres.reserved.connections";
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of connections that have not logged in. Cancel requests are among them, so they
 /// work on a full port.
@@ -36,16 +37,35 @@ struct Client {
     phase: Phase,
 }
 
-#[derive(PartialEq)]
+/// Who has logged in. On a port without a login, it has its default.
+#[derive(Default)]
+pub(super) struct User {
+    pub principal: Option<String>,
+    /// Tells whether the user still exists. `None` for the users of a file.
+    pub owner: Option<Owner>,
+    pub is_administrator: bool,
+}
+
 enum Phase {
     Starting { since: Instant },
-    Session { principal: Option<String> },
+    Session(User),
 }
 
 impl Client {
     fn stop(&self, how: Shutdown) {
         self.control.stop("the server is stopping");
         self.socket.shut_down(how);
+    }
+
+    fn user(&self) -> Option<&User> {
+        match &self.phase {
+            Phase::Starting { .. } => None,
+            Phase::Session(user) => Some(user),
+        }
+    }
+
+    fn owner(&self) -> Option<&Owner> {
+        self.user()?.owner.as_ref()
     }
 
     fn is_starting(&self) -> bool {
@@ -119,6 +139,44 @@ impl Clients {
         is_crowded
     }
 
+    /// Ends the sessions of deleted users, which would keep their places while they are idle. It
+    /// never returns.
+    pub(super) async fn watch_users(&self) {
+        loop {
+            tokio::time::sleep(Owners::INTERVAL).await;
+
+            // Rules from before a login may lack its user, so later sessions wait for the next turn.
+            let watched: Vec<CancelKey> = {
+                let all = self.all.lock();
+                all.iter()
+                    .filter(|it| it.owner().is_some())
+                    .map(|it| it.key)
+                    .collect()
+            };
+            let applications = self.server.components.queries.applications();
+            let Some(applications) = applications.filter(|_| !watched.is_empty()) else {
+                continue;
+            };
+            let Ok(rules) = applications.owners().fresh_rules().await else {
+                continue;
+            };
+
+            let is_deleted =
+                |owner: &Owner| matches!(rules.check(owner, &[]), Judgement::Denied(_));
+            for client in self.all.lock().iter() {
+                if watched.contains(&client.key) && client.owner().is_some_and(is_deleted) {
+                    // The first turn lets the thread tell its client why.
+                    let is_first = client.control.stop("the user was deleted");
+                    client.socket.shut_down(if is_first {
+                        Shutdown::Read
+                    } else {
+                        Shutdown::Both
+                    });
+                }
+            }
+        }
+    }
+
     pub(super) fn cancel(&self, key: CancelKey) {
         if let Some(client) = self.all.lock().iter().find(|client| client.key == key) {
             client.control.is_canceled.store(true, Relaxed);
@@ -152,27 +210,31 @@ fn count_sessions(all: &[Client]) -> usize {
 
 impl Registration {
     /// Counts the connection as a session, unless there are too many.
-    pub(super) fn admit(&self, principal: Option<String>) -> Result<()> {
+    pub(super) fn admit(&self, user: User) -> Result<()> {
         let engine = self.clients.server.components.engine.current();
+        let number =
+            |setting: &str| -> Option<usize> { engine.number(&Session::default(), setting) };
+        let reserve = number(RESERVED)
+            .filter(|_| user.is_administrator)
+            .unwrap_or(0);
+
         let mut all = self.clients.all.lock();
-        let has_login = principal.is_some();
-        let phase = Phase::Session { principal };
         let of_user = all
             .iter()
-            .filter(|client| has_login && client.phase == phase)
+            .filter_map(Client::user)
+            .filter(|other| user.principal.is_some() && other.principal == user.principal)
             .count();
 
-        for (count, setting) in [
-            (count_sessions(&all), MAX_CONNECTIONS),
-            (of_user, MAX_OF_USER),
+        for (count, setting, reserve) in [
+            (count_sessions(&all), MAX_CONNECTIONS, reserve),
+            (of_user, MAX_OF_USER, 0),
         ] {
-            if engine
-                .number(&Session::default(), setting)
-                .is_some_and(|limit: usize| count >= limit)
+            if let Some(limit) = number(setting)
+                && count >= limit.saturating_add(reserve)
             {
                 return Err(Error::new(
                     codes::TOO_MANY_CONNECTIONS,
-                    format!("too many connections: {setting} allows {count}"),
+                    format!("too many connections: {setting} allows {limit}"),
                 ));
             }
         }
@@ -180,7 +242,7 @@ impl Registration {
         all.iter_mut()
             .find(|client| client.key == self.key)
             .expect("it is registered")
-            .phase = phase;
+            .phase = Phase::Session(user);
         self.clients.announce_change(&all);
         Ok(())
     }

@@ -1,5 +1,9 @@
 //! The thread of a connection: its socket, its login, and its way to the server.
-use super::{clients::Registration, statements::EngineCall, views::StatementCall};
+use super::{
+    clients::{Registration, User},
+    statements::EngineCall,
+    views::StatementCall,
+};
 use crate::{
     adhoc::{
         control::{Control, error_of},
@@ -7,6 +11,8 @@ use crate::{
         sessions::SessionEntry,
     },
     engine::{Session, object_changes::Edit},
+    request::failure::Failure,
+    rights::access::Access,
     server::Server,
 };
 use postgres_wire::{
@@ -144,6 +150,20 @@ impl ServerBackend {
     }
 }
 
+async fn check_login(access: &Access) -> Result<User, Failure> {
+    if access.caller.is_unrestricted() {
+        return Ok(User::default());
+    }
+
+    let is_administrator = access.is_administrator().await?;
+    let owner = access.caller.owner().await?;
+    Ok(User {
+        principal: access.caller.principal(),
+        owner,
+        is_administrator,
+    })
+}
+
 impl Backend for ServerBackend {
     fn send(&mut self, bytes: &[u8]) -> Result<()> {
         self.control.end_turn();
@@ -192,11 +212,12 @@ impl Backend for ServerBackend {
             ));
         }
 
-        self.control
-            .wait(server.access.require(Vec::new()))?
+        let account = self
+            .control
+            .wait(Box::pin(check_login(&server.access)))?
             .map_err(|failure| error_of(&server.access, &failure))?;
         self.principal = server.access.caller.principal();
-        self.registration.admit(self.principal.clone())?;
+        self.registration.admit(account)?;
         Ok(Some(Login {
             user: server.access.user_name().unwrap_or_else(|| user.to_owned()),
             key: self.registration.key,

@@ -62,6 +62,10 @@ impl Editor<'_> {
         let mut schema = self.roles.new_privileges();
         if let Some(role) = owner {
             schema.owner = self.new_owner(role)?;
+        } else {
+            let prefix = format!("{name}-");
+            self.roles
+                .give_to_team(self.scope.engine(), &mut schema, &prefix, &<_>::default());
         }
         self.objects
             .schemas
@@ -83,7 +87,7 @@ impl Editor<'_> {
             _ if is_taken => return Err(duplicate(name)),
             _ => {
                 self.claim(&schema, name)?;
-                (self.new_view(create)?, "Created")
+                (self.for_team(self.new_view(create)?), "Created")
             }
         };
         self.objects.put(view.clone());
@@ -126,6 +130,22 @@ impl Editor<'_> {
             replacement: None,
             notes: Notes::default(),
         })
+    }
+
+    /// Gives a new view to the team that owns the topic which it has, or would have.
+    fn for_team(&self, mut view: View) -> View {
+        let mut options = view.query.options.iter();
+        let topic = match options.find(|(name, _)| name.eq_ignore_ascii_case("kafka_topic")) {
+            Some((_, topic)) => topic.clone(),
+            None if view.schema == PUBLIC => view.name.clone(),
+            None => format!("{}-{}", view.schema, view.name),
+        };
+
+        let engine = self.scope.engine();
+        let inputs = crate::rights::roles::Roles::default().reads(engine, &view);
+        self.roles
+            .give_to_team(engine, &mut view.privileges, &topic, &inputs);
+        view
     }
 
     fn schema_for(&self, name: &Name) -> String {
