@@ -26,3 +26,4 @@ pub(crate) mod producer_ids;
 pub(crate) mod silence;
 pub(crate) mod token_expiry;
 pub(crate) mod topic_creation;
+mod topic_rules;

@@ -106,6 +106,44 @@ pub trait ConfigSchema {
 
     /// What holds where nothing is set.
     fn default_value(&self, resource_type: ConfigResourceType, key: &str) -> Option<Text>;
+
+    /// Whether the operator's rules allow a topic to become this. `image` has the topic as it is
+    /// now, if it exists. The error is shown to the user.
+    fn check_topic(
+        &self,
+        _image: &MetadataImage,
+        _topic: &ProposedTopic<'_>,
+    ) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+/// A topic as it would be after a request.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ProposedTopic<'a> {
+    /// The name of the topic.
+    pub name: &'a str,
+    /// The number of partitions.
+    pub partitions: usize,
+    /// The number of replicas of each partition.
+    pub replication_factor: usize,
+    /// The topic's own settings.
+    pub configs: ConfigValues,
+}
+
+impl<'a> ProposedTopic<'a> {
+    /// Returns the topic as it is, if it exists.
+    pub fn unchanged(image: &MetadataImage, name: &'a str) -> Option<Self> {
+        let topic = image.topic_named(name)?;
+        let configs = image.config(&ConfigResource::topic(topic.name.clone()));
+        Some(Self {
+            name,
+            partitions: topic.partitions.len(),
+            replication_factor: topic.replication_factor(),
+            configs: configs.cloned().unwrap_or_default(),
+        })
+    }
 }
 
 const MIN_IN_SYNC_REPLICAS: &str = "min.insync.replicas";

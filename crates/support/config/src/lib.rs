@@ -37,6 +37,7 @@ mod setting;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod topic_rules;
 mod unsupported;
 mod value;
 
@@ -60,6 +61,7 @@ pub use setting::{Bound, Effect, Importance, Scope, Setting, Type, Update};
 pub use topic::{
     CleanupPolicy, Durability, RecordLimits, TimestampType, TopicCompression, TopicConfig,
 };
+pub use topic_rules::{TopicRules, TopicShape};
 pub use value::Value;
 
 /// Values by key, as text from a file, a record or a request.

@@ -28,7 +28,8 @@ const REFUSED: [(&[&str], &str); 2] = [
             "alter.config.policy.class.name",
             "create.topic.policy.class.name",
         ],
-        "Mainstem loads no Java classes, so the policy would refuse nothing; remove the setting",
+        "Mainstem loads no Java classes, so the policy would refuse nothing; remove the setting, \
+         and write its limits in `mainstem.topic.rules`",
     ),
 ];
 

@@ -1,6 +1,6 @@
 //! What the controller needs to know about settings: defaults for topics, and whether a value is
 //! acceptable.
-use super::{dynamic_config, features};
+use super::{dynamic_config, features, topic_rules};
 use crate::context::{
     NodeContext,
     config_view::{self, to_properties},
@@ -9,8 +9,10 @@ use crate::context::{
     principal::Principal,
 };
 use ::metadata::{
-    ConfigResource, ConfigResourceType, ConfigValues, VersionRange,
-    controller::{ConfigSchema, NewTopic, QuorumMembers, Settings, TokenContext, TopicDefaults},
+    ConfigResource, ConfigResourceType, ConfigValues, MetadataImage, VersionRange,
+    controller::{
+        ConfigSchema, NewTopic, ProposedTopic, QuorumMembers, Settings, TokenContext, TopicDefaults,
+    },
 };
 use config::{DelegationTokenConfig, Properties, Scope, Target, policy::Notice};
 use protocol::create_topics::response::CreatableTopicConfigs;
@@ -68,6 +70,10 @@ impl ConfigSchema for ControllerSettings {
             tracing::warn!(%resource, "{notice}");
         }
         Ok(())
+    }
+
+    fn check_topic(&self, image: &MetadataImage, topic: &ProposedTopic<'_>) -> Result<(), String> {
+        topic_rules::check(&self.node, image, topic)
     }
 
     fn is_list(&self, resource_type: ConfigResourceType, key: &str) -> bool {

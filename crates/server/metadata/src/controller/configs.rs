@@ -1,6 +1,6 @@
 //! Changing settings: the legacy way, which replaces all of a resource, and the incremental one
 //! (KIP-339).
-use super::{ConfigSchema, Decision, MIN_IN_SYNC_REPLICAS, repeated};
+use super::{ConfigSchema, Decision, MIN_IN_SYNC_REPLICAS, ProposedTopic, repeated};
 use crate::{ConfigResource, ConfigResourceType, ConfigValues, Error, MetadataImage, Record};
 use base::{CollectOrdered, NodeId};
 use protocol::metadata_records::{ClearElrRecord, ConfigRecord};
@@ -175,6 +175,15 @@ fn decide<'a>(
     }
 
     check_existence(image, resource)?;
+    if resource.resource_type == ConfigResourceType::Topic
+        && let Some(mut topic) = ProposedTopic::unchanged(image, &resource.name)
+    {
+        topic.configs.clone_from(next);
+        schema
+            .check_topic(image, &topic)
+            .map_err(Error::PolicyViolation)?;
+    }
+
     // A broker is told even of what stays the same, because a file that the value names may be new
     // (KAFKA-14136).
     let always = resource.resource_type == ConfigResourceType::Broker;

@@ -1,6 +1,6 @@
 //! Creating and deleting topics, and adding partitions.
 use super::{
-    ConfigSchema, Decision, MAX_RECORDS_PER_REQUEST, configs, placement, repeated,
+    ConfigSchema, Decision, MAX_RECORDS_PER_REQUEST, ProposedTopic, configs, placement, repeated,
     topic_name::{check_collision, validate_topic_name},
 };
 use crate::{
@@ -187,6 +187,16 @@ fn plan(
         [] => place_partitions(image, topic, defaults, seed)?,
         _ => assigned_partitions(image, topic)?,
     };
+
+    let proposed = ProposedTopic {
+        name: &topic.name,
+        partitions: partitions.len(),
+        replication_factor: partitions[0].replicas.len(),
+        configs: configs.clone(),
+    };
+    schema
+        .check_topic(image, &proposed)
+        .map_err(Error::PolicyViolation)?;
     Ok(Creation {
         configs,
         partitions,
@@ -413,6 +423,19 @@ pub fn create_partitions(
     seed: u64,
     validate_only: bool,
 ) -> Decision<Vec<Result<(), Error>>> {
+    create_allowed_partitions(image, requests, seed, validate_only, None)
+}
+
+/// Like [`create_partitions`], within the operator's rules for topics.
+pub(super) fn create_allowed_partitions(
+    image: &MetadataImage,
+    requests: &[NewPartitions],
+    seed: u64,
+    validate_only: bool,
+    schema: Option<&dyn ConfigSchema>,
+) -> Decision<Vec<Result<(), Error>>> {
+    // The topics of one request count towards the same totals.
+    let mut speculative = image.clone();
     let mut decision = Decision::reply(Vec::with_capacity(requests.len()));
     let repeated = repeated(requests.iter().map(|request| &request.topic));
     for request in requests {
@@ -429,9 +452,22 @@ pub fn create_partitions(
                 MAX_RECORDS_PER_REQUEST - decision.records.len(),
             )
         };
+
+        let allowed = added.and_then(|records| {
+            if let Some(schema) = schema
+                && let Some(mut topic) = ProposedTopic::unchanged(image, &request.topic)
+            {
+                topic.partitions += records.len();
+                schema
+                    .check_topic(&speculative, &topic)
+                    .map_err(Error::PolicyViolation)?;
+                speculative.apply_all(&records)?;
+            }
+            Ok(records)
+        });
         decision
             .reply
-            .push(added.map(|records| decision.records.extend(records)));
+            .push(allowed.map(|records| decision.records.extend(records)));
     }
 
     if validate_only {

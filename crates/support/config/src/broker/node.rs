@@ -88,6 +88,10 @@ known! {
         "mainstem.broker.maintenance": BOOLEAN = "false", PER_BROKER, ACTED_ON;
         /// The order of the replicas of this broker's partitions before its maintenance. `mainstem cluster maintenance` sets it at run time, and restores that order with `--end`.
         "mainstem.broker.maintenance.replicas": STRING = "", PER_BROKER, ACTED_ON;
+        /// Limits for the partitions, replicas and settings of topics, by prefix. The controller refuses a new topic or a change that breaks one.
+        "mainstem.topic.rules": LIST = "",
+            form::<crate::TopicRules>("rules such as `shop-*:partitions=1..12` with commas between them, about `partitions`, `total.partitions`, `replicas` or a setting of topics"),
+            CLUSTER_WIDE, ACTED_ON;
         /// Number of Kafka's threads that carry out requests. In Mainstem, `mainstem.shards` sets the number of
         /// threads.
         "num.io.threads": INT = "8", at_least(1), HIGH, CLUSTER_WIDE, MEANINGLESS;

@@ -3,8 +3,9 @@ use super::{Decide, Moment, Settings, code_and_message};
 use crate::{
     Error, MetadataImage,
     controller::{
-        CreateOptions, CreatedTopic, Decision, ManualAssignment, NewPartitions, NewTopic, TopicRef,
-        create_partitions, create_topics, delete_topics, repeated,
+        ConfigSchema, CreateOptions, CreatedTopic, Decision, ManualAssignment, NewPartitions,
+        NewTopic, TopicRef, create_topics, delete_topics, repeated,
+        topics::create_allowed_partitions,
     },
 };
 use base::{NodeId, TopicId};
@@ -268,7 +269,14 @@ impl Decide for CreatePartitionsRequest {
         moment: &mut Moment<'_>,
     ) -> Result<Decision<CreatePartitionsResponse>, Error> {
         let wanted: Vec<NewPartitions> = self.topics.iter().map(NewPartitions::from).collect();
-        let decision = create_partitions(image, &wanted, moment.seed, self.validate_only);
+        let schema: &dyn ConfigSchema = moment.settings;
+        let decision = create_allowed_partitions(
+            image,
+            &wanted,
+            moment.seed,
+            self.validate_only,
+            Some(schema),
+        );
         let result = |(topic, outcome): (&CreatePartitionsTopic, _)| {
             let (error_code, error_message) = code_and_message(&outcome);
             CreatePartitionsTopicResult {
