@@ -88,7 +88,10 @@ impl Decimal {
 
     /// Digits that are needed, without leading zeros: Java's `precision`.
     pub fn precision(&self) -> usize {
-        self.digits().len()
+        match self.unscaled {
+            Unscaled::Small(value) => value.unsigned_abs().max(1).ilog10() as usize + 1,
+            Unscaled::Large(_) => self.digits().len(),
+        }
     }
 
     /// Returns whether the number is below zero.
@@ -127,11 +130,9 @@ impl Decimal {
 
     /// Orders by number: `1.10` equals `1.1`.
     pub fn compare(&self, other: &Self) -> Ordering {
-        if self.scale == other.scale
-            && let (Unscaled::Small(left), Unscaled::Small(right)) =
-                (&self.unscaled, &other.unscaled)
-        {
-            return left.cmp(right);
+        let scale = self.scale.max(other.scale);
+        if let (Some(left), Some(right)) = (self.small_at(scale), other.small_at(scale)) {
+            return left.cmp(&right);
         }
 
         let left = self.signum();
@@ -161,6 +162,15 @@ impl Decimal {
             by_digits.reverse()
         } else {
             by_digits
+        }
+    }
+
+    /// Returns the digits at a scale that is not lower, if they need no allocation.
+    fn small_at(&self, scale: i32) -> Option<i128> {
+        let digits = self.unscaled_i128()?;
+        match u32::try_from(scale.checked_sub(self.scale)?).ok()? {
+            0 => Some(digits),
+            zeros => digits.checked_mul(10_i64.checked_pow(zeros)?.into()),
         }
     }
 
@@ -195,6 +205,12 @@ impl Decimal {
 
     /// The nearest double.
     pub fn to_f64(&self) -> f64 {
+        // Both operands are exact here, so the quotient is rounded only once.
+        if let (Some(digits), scale @ 0..=18) = (self.unscaled_i128(), self.scale)
+            && digits.unsigned_abs() < 1 << f64::MANTISSA_DIGITS
+        {
+            return digits as i64 as f64 / 10_i64.pow(scale.unsigned_abs()) as f64;
+        }
         self.to_string()
             .parse()
             .expect("Rust reads what Java writes")

@@ -26,6 +26,10 @@ impl Decimal {
     /// Returns the number with another scale, as Java's `setScale` does. Returns `None` if that
     /// would add or drop more than 10,000 digits.
     pub fn round(&self, scale: i32, rounding: Rounding) -> Option<Self> {
+        if let Some(digits) = self.small_at(scale) {
+            return Some(Self::new(digits, scale));
+        }
+
         let shift = i64::from(scale) - i64::from(self.scale);
         let unscaled = match shift.cmp(&0) {
             Ordering::Equal => return Some(self.clone()),

@@ -71,7 +71,10 @@ pub(crate) fn add(left: &Decimal, right: &Decimal) -> Decimal {
 }
 
 pub(crate) fn negate(number: &Decimal) -> Decimal {
-    Decimal::from_bigint(-number.unscaled().into_owned(), number.scale())
+    match number.unscaled_i128().and_then(i128::checked_neg) {
+        Some(digits) => Decimal::new(digits, number.scale()),
+        None => Decimal::from_bigint(-number.unscaled().into_owned(), number.scale()),
+    }
 }
 
 pub(crate) fn abs(number: &Decimal) -> Decimal {
