@@ -29,6 +29,7 @@
 mod plain;
 mod reader;
 mod rows;
+mod scalars;
 #[cfg(test)]
 mod tests;
 mod writer;

@@ -3,7 +3,11 @@
 //! The reader handles what nearly all records look like. It gives up on everything else, errors
 //! included, so that its caller has the rules for those cases in one place.
 
-use super::{Dialect, Reader, Token, Writer, plain, reader::ExpectedKey};
+use super::{
+    Dialect, Reader, Token, Writer, plain,
+    reader::ExpectedKey,
+    scalars::{self, Number},
+};
 use crate::data::Value;
 use base::ColdSort;
 use std::{cmp::Ordering, fmt};
@@ -37,6 +41,54 @@ pub enum Shape {
     Struct(RowReader),
     /// Only the reader's function knows the type.
     Other,
+    /// A [`Date`](Self::Date), or a string such as `2026-01-31`.
+    DateOrText,
+    /// A [`Timestamp`](Self::Timestamp), or a string such as `2026-01-31T10:15:30.123Z`.
+    TimestampOrText,
+    /// A number of at most 18 digits that fits without rounding.
+    Decimal {
+        /// The maximum number of digits.
+        precision: u32,
+        /// How many of them are behind the point.
+        scale: u32,
+        /// Whether the value gets no more of these than it needs.
+        is_trimmed: bool,
+    },
+}
+
+impl Shape {
+    /// Converts a number. If it is not wanted, the result may be NULL.
+    #[inline]
+    fn of_number(&self, number: Number, is_wanted: bool) -> Option<Value> {
+        match *self {
+            Self::Float64 if !is_wanted => Some(Value::Null),
+            Self::Float64 => number.double().map(Value::Float64),
+            Self::Decimal {
+                precision, scale, ..
+            } if !is_wanted => number.fits(precision, scale).then_some(Value::Null),
+            Self::Decimal {
+                precision,
+                scale,
+                is_trimmed: true,
+            } => number
+                .fits(precision, scale)
+                .then(|| number.trimmed().into()),
+            Self::Decimal {
+                precision, scale, ..
+            } => number.fitted(precision, scale).map(Value::from),
+            _ => None,
+        }
+    }
+
+    /// Converts the content of a string to a date or a time.
+    #[inline]
+    fn of_text(&self, text: &[u8]) -> Option<Value> {
+        match self {
+            Self::DateOrText => scalars::date(text).map(Value::Date),
+            Self::TimestampOrText => scalars::timestamp(text).map(Value::Timestamp),
+            _ => None,
+        }
+    }
 }
 
 type Convert = Box<dyn Fn(&str) -> Option<Value> + Send + Sync>;
@@ -78,7 +130,9 @@ impl ValueReader {
 
         match self.shape {
             Shape::Int64 => put(reader.plain_integer(), slot, Value::Int64),
-            Shape::Timestamp => put(reader.plain_integer(), slot, Value::Timestamp),
+            Shape::Timestamp | Shape::TimestampOrText => {
+                put(reader.plain_integer(), slot, Value::Timestamp)
+            }
             Shape::String => put(reader.plain_string(), slot, Value::from),
             _ => false,
         }
@@ -93,13 +147,22 @@ impl ValueReader {
             (Token::Boolean(value), Shape::Boolean) => Some(Value::Boolean(value)),
             (Token::Number(digits), Shape::Int32) => digits.parse().ok().map(Value::Int32),
             (Token::Number(digits), Shape::Int64) => digits.parse().ok().map(Value::Int64),
-            (Token::Number(digits), Shape::Date) => digits.parse().ok().map(Value::Date),
-            (Token::Number(digits), Shape::Timestamp) => digits.parse().ok().map(Value::Timestamp),
+            (Token::Number(digits), Shape::Date | Shape::DateOrText) => {
+                digits.parse().ok().map(Value::Date)
+            }
+            (Token::Number(digits), Shape::Timestamp | Shape::TimestampOrText) => {
+                digits.parse().ok().map(Value::Timestamp)
+            }
             (Token::Number(_), Shape::Float64) | (Token::String(_), Shape::String) if !wanted => {
                 Some(Value::Null)
             }
             (Token::Number(digits), Shape::Float64) => digits.parse().ok().map(Value::Float64),
             (Token::String(string), Shape::String) => Some(Value::String(string.into())),
+            (Token::String(string), shape) => shape.of_text(string.as_bytes()),
+            (Token::Number(digits), shape) => match Number::split(digits.as_bytes()) {
+                Some((number, [])) => shape.of_number(number, wanted),
+                _ => None,
+            },
             (token @ (Token::Array | Token::Object), _) => {
                 return self.read_nested(text, reader, (start, token == Token::Array), wanted);
             }
@@ -173,21 +236,56 @@ impl Column {
     #[inline(always)]
     fn read_scalar<'a>(&self, bytes: &'a [u8], slot: &mut Value) -> Option<&'a [u8]> {
         let shape = &self.reader.shape;
-        if let Shape::String = shape {
-            let (text, rest) = plain::string(bytes)?;
-            if self.is_wanted {
-                slot.set_checked_text(text);
+        match (bytes.first()?, shape) {
+            (b'"', Shape::String) => {
+                let (text, rest) = plain::string(bytes)?;
+                if self.is_wanted {
+                    slot.set_checked_text(text);
+                }
+                return Some(rest);
             }
-            return Some(rest);
+            (b'"' | b'n' | b't' | b'f', _) | (_, Shape::Float64 | Shape::Decimal { .. }) => {
+                return self.read_other_scalar(bytes, slot);
+            }
+            _ => {}
         }
 
         let (number, rest) = plain::integer(bytes)?;
         match (shape, i32::try_from(number)) {
-            (Shape::Int64 | Shape::Timestamp, _) | (Shape::Int32, Ok(_)) if !self.is_wanted => {}
+            (Shape::Int64 | Shape::Timestamp | Shape::TimestampOrText, _)
+            | (Shape::Int32 | Shape::Date | Shape::DateOrText, Ok(_))
+                if !self.is_wanted => {}
             (Shape::Int64, _) => slot.set_with(|| Value::Int64(number)),
-            (Shape::Timestamp, _) => slot.set_with(|| Value::Timestamp(number)),
+            (Shape::Timestamp | Shape::TimestampOrText, _) => {
+                slot.set_with(|| Value::Timestamp(number))
+            }
             (Shape::Int32, Ok(number)) => slot.set_with(|| Value::Int32(number)),
+            (Shape::Date | Shape::DateOrText, Ok(days)) => slot.set_with(|| Value::Date(days)),
             _ => return None,
+        }
+        Some(rest)
+    }
+
+    /// The same for what is neither text nor an integer. It is kept out of the loop over members.
+    #[inline(never)]
+    fn read_other_scalar<'a>(&self, bytes: &'a [u8], slot: &mut Value) -> Option<&'a [u8]> {
+        let shape = &self.reader.shape;
+        let (value, rest) = match (bytes.first()?, shape) {
+            (b'n', _) => (Value::Null, bytes.strip_prefix(b"null")?),
+            (b't', Shape::Boolean) => (Value::Boolean(true), bytes.strip_prefix(b"true")?),
+            (b'f', Shape::Boolean) => (Value::Boolean(false), bytes.strip_prefix(b"false")?),
+            (b'"', _) => {
+                let (text, rest) = plain::string(bytes)?;
+                (shape.of_text(text)?, rest)
+            }
+            _ => {
+                let (number, rest) = Number::split(bytes)?;
+                (shape.of_number(number, self.is_wanted)?, rest)
+            }
+        };
+
+        if self.is_wanted {
+            slot.set_with(|| value);
         }
         Some(rest)
     }
@@ -318,7 +416,7 @@ impl RowReader {
                     let value = without_blank(value);
                     let rest = plain::string(value)
                         .map(|it| it.1)
-                        .or_else(|| Some(plain::integer(value)?.1))?;
+                        .or_else(|| Some(Number::split(value)?.1))?;
                     return Some((rest, false));
                 };
                 (index == next).then_some(value)?

@@ -46,6 +46,7 @@ pub struct Codec {
     payload: Option<SqlType>,
     /// Whether the columns of JSON were inferred from a sample.
     is_sampled: bool,
+    trims_decimals: bool,
     /// For formats of the registry.
     registered: Option<Arc<RegistryCodec>>,
     /// For the formats whose records are JSON objects.
@@ -120,6 +121,7 @@ impl Codec {
             delimiter,
             payload,
             is_sampled,
+            trims_decimals: false,
             registered,
             objects: None,
             fields: None,
@@ -137,6 +139,7 @@ impl Codec {
             || self.registered.as_ref().is_some_and(|it| it.is_plain_json);
         let checks = objects::Checks {
             is_sampled: self.is_sampled,
+            trims_decimals: self.trims_decimals,
             watches_fractions: self.fractions.is_some(),
         };
         let has_objects = is_json && !self.bare;
@@ -158,6 +161,13 @@ impl Codec {
             watch.columns.retain(wanted);
         }
         codec
+    }
+
+    /// Like [`Self::reading_only`], for a reader that trims decimals without a declared scale. They
+    /// may come without their more than a hundred zeros.
+    pub(crate) fn for_scan(mut self, wanted: &dyn Fn(&Field) -> bool) -> Self {
+        self.trims_decimals = true;
+        self.reading_only(wanted)
     }
 
     /// Reports each record of JSON whose fraction an integer column cuts off.
@@ -195,6 +205,7 @@ impl Codec {
             delimiter: ',',
             payload: None,
             is_sampled: false,
+            trims_decimals: false,
             registered: None,
             objects: None,
             fields: None,

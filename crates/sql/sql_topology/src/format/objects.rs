@@ -11,6 +11,7 @@ use crate::{
 };
 use schema::{
     data::Value,
+    infer::UNDECLARED_SCALE,
     json::{Dialect, RowReader, RowWriter, Shape, ValueReader},
 };
 
@@ -19,6 +20,8 @@ use schema::{
 pub(super) struct Checks {
     pub is_sampled: bool,
     pub watches_fractions: bool,
+    /// Whether a decimal without a declared scale may come without its trailing zeros.
+    pub trims_decimals: bool,
 }
 
 /// Reads and writes objects with known columns.
@@ -90,8 +93,13 @@ fn value_reader(kind: &SqlType, checks: Checks) -> ValueReader {
         SqlType::Bigint => Shape::Int64,
         SqlType::Double if !checks.is_sampled => Shape::Float64,
         SqlType::String => Shape::String,
-        SqlType::Date => Shape::Date,
-        SqlType::Timestamp => Shape::Timestamp,
+        SqlType::Date => Shape::DateOrText,
+        SqlType::Timestamp => Shape::TimestampOrText,
+        &SqlType::Decimal { precision, scale } => Shape::Decimal {
+            precision,
+            scale,
+            is_trimmed: checks.trims_decimals && scale.cast_signed() == UNDECLARED_SCALE,
+        },
         SqlType::Array(element) => Shape::Array(Box::new(value_reader(element, checks))),
         SqlType::Map(key, value) if **key == SqlType::String => {
             Shape::Map(Box::new(value_reader(value, checks)))

@@ -91,9 +91,7 @@ impl RowScanner {
             )?,
         };
         decoder.values.watch_fractions(log);
-        decoder.values = decoder
-            .values
-            .reading_only(&|column| is_needed(&column.name));
+        decoder.values = decoder.values.for_scan(&|column| is_needed(&column.name));
         Ok(Self {
             decoder: Decoder::Plain(Arc::new(decoder)),
             row,

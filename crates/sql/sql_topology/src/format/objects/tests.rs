@@ -18,10 +18,46 @@ const COLUMNS: &[&str] = &[
     "A STRUCT<A INTEGER, `a` STRING>, BB ARRAY<ARRAY<STRING>>",
     "A INTEGER, `a` STRING",
     "A BIGINT, B INTEGER",
+    "A DECIMAL(6, 2), B DOUBLE, C DATE",
+    "A TIMESTAMP, B DECIMAL(38, 20)",
+    "A DECIMAL(2, 2), B BOOLEAN",
     "A STRING, B TIMESTAMP",
     "ABCDE BIGINT, `A_1@[é` STRING, A_NAME_OF_SEVERAL_WORDS TIMESTAMP",
 ];
 const NUMBERS: &[&str] = &["0", "-0", "7", "-12", "86399999"];
+const DECIMALS: &[&str] = &[
+    "0",
+    "-0.0",
+    "0.10",
+    "-0.07",
+    "12.5",
+    "9999.99",
+    "10000",
+    "1.230",
+    "1.234",
+    "0.3000000000000000444",
+    "9007199254740993",
+    "922337203685477580.8",
+];
+const DATES: &[&str] = &[
+    "2024-02-29",
+    "2023-02-29",
+    "1969-12-31",
+    "1582-10-04",
+    "9999-12-31",
+    "2026-13-01",
+    "2026-04-31",
+];
+const TIMES: &[&str] = &[
+    "",
+    "T23:59:59",
+    " 00:00:00.007",
+    "T10:11:12.5",
+    "T10:11:12.345Z",
+    "T24:00:00",
+    "T10:11:60",
+    "T10:11:12+01:00",
+];
 const STRINGS: &[&str] = &[
     r#""""#,
     r#""tea""#,
@@ -86,6 +122,11 @@ impl Generator {
             SqlType::Boolean => self.pick(&["true", "false"]),
             SqlType::String => self.pick(STRINGS),
             SqlType::Bytes => self.pick(&[r#""""#, r#""dGVh""#]),
+            SqlType::Decimal { .. } | SqlType::Double if self.below(2) == 0 => self.pick(DECIMALS),
+            SqlType::Date if self.below(2) == 0 => format!(r#""{}""#, self.pick(DATES)),
+            SqlType::Timestamp if self.below(2) == 0 => {
+                format!(r#""{}{}""#, self.pick(DATES), self.pick(TIMES))
+            }
             SqlType::Time | SqlType::Decimal { .. } => self.pick(&NUMBERS[..3]),
             SqlType::Array(element) => format!("[{}]", self.list(|it| it.value(element))),
             SqlType::Map(_, value) => {
