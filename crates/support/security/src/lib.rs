@@ -23,6 +23,7 @@
 pub mod acl;
 mod client;
 pub mod delegation;
+pub mod keyring;
 pub mod oauthbearer;
 pub mod plain;
 pub mod scram;

@@ -23,6 +23,7 @@ mod audit_writer;
 mod listener;
 mod page;
 mod routes;
+mod secret_keys;
 mod security;
 mod server;
 
@@ -38,6 +39,7 @@ pub use axum::http::{HeaderMap, Method, StatusCode, header};
 pub use listener::{Listener, ListenerError};
 pub use page::{page_file, wants_document};
 pub use routes::{Need, Route, Routes};
+pub use secret_keys::{KeyId, SecretKeyError, SecretKeys};
 pub use security::{Dialect, Security, SecuritySettings};
 pub use server::{
     BlockingConnection, BlockingSocket, BodyError, BodyLines, Capacity, ErrorFormat, FORWARDED_FOR,
