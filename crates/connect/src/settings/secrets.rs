@@ -22,9 +22,20 @@ const SECRET_ENDINGS: &[&str] = &[
     "access.key",
     "account.key",
     "api.key",
+    "api-key",
+    "api_key",
+    "apikey",
+    "ssl.key.pem",
     "header.authorization",
-    "header.x-api-key",
     "basic.auth.user.info",
+];
+
+/// Parts of keys that hold secrets, and that end in a name which the user chooses.
+const SECRET_FAMILIES: &[&str] = &[
+    ".sas-token.",
+    ".connection-string.",
+    ".account.key.",
+    ".catalog.header.",
 ];
 
 /// Words in keys that hold secrets. Misspelled ones count, too.
@@ -46,10 +57,34 @@ fn is_secret(definition: Option<&ConfigDef>, key: &str) -> bool {
         None => {
             let key = key.to_ascii_lowercase();
             SECRET_ENDINGS.iter().any(|ending| key.ends_with(ending))
-                || key.contains(".sas-token.")
+                || SECRET_FAMILIES.iter().any(|part| key.contains(*part))
                 || resembles_secret(&key)
         }
     }
+}
+
+/// Whether a parameter, a header or a member of a body holds a secret. Its name is in lower case.
+fn is_secret_name(name: &str) -> bool {
+    is_secret(None, name)
+        || matches!(
+            name,
+            "key" | "sig" | "signature" | "authorization" | "cookie"
+        )
+        || ["passw", "pasw", "pwd"]
+            .iter()
+            .any(|part| name.contains(*part))
+}
+
+/// Returns the secrets among parameters, headers or JSON, since an error can quote one of them.
+fn named_secrets(text: &str) -> impl Iterator<Item = &str> {
+    const PADDING: [char; 3] = [' ', '"', '\''];
+    text.split(['&', '|', ',', ';', '{', '}', '\n'])
+        .filter_map(|pair| {
+            let (name, value) = pair.split_once(['=', ':'])?;
+            let value = value.trim_matches(PADDING);
+            let value = value.strip_prefix("Bearer ").unwrap_or(value);
+            is_secret_name(&name.trim_matches(PADDING).to_ascii_lowercase()).then_some(value)
+        })
 }
 
 fn is_reference(value: &str) -> bool {
@@ -84,7 +119,9 @@ pub(crate) fn restore(settings: &mut Settings, known: &Settings) {
         } else {
             let known_parts = in_url(known);
             *value = replace_in_url(value, |hidden| {
-                let same = known_parts.iter().find(|part| part.name == hidden.name)?;
+                let same = known_parts
+                    .iter()
+                    .find(|part| (part.url, part.name) == (hidden.url, hidden.name))?;
                 (value[hidden.place.clone()] == *Password::HIDDEN)
                     .then(|| &known[same.place.clone()])
             });
@@ -162,6 +199,8 @@ const HARMLESS: &[&str] = &[
 
 /// A text inside a URL that others may not see.
 struct HiddenRange<'a> {
+    /// The index of its URL in a list.
+    url: usize,
     /// The parameter. It is empty for the password of `user:password@host`.
     name: &'a str,
     place: Range<usize>,
@@ -169,10 +208,38 @@ struct HiddenRange<'a> {
     is_secret: bool,
 }
 
+/// Returns what must be hidden of a URL, or of a list of URLs with commas between them.
+fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
+    let is_before_url = |comma: &usize| {
+        let rest = value[comma + 1..].trim_start();
+        rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric())
+            .starts_with("://")
+    };
+    let ends = value
+        .match_indices(',')
+        .map(|(comma, _)| comma)
+        .filter(is_before_url);
+
+    let mut all = Vec::new();
+    let mut start = 0;
+    for (url, end) in ends.chain([value.len()]).enumerate() {
+        for hidden in in_single_url(&value[start..end]) {
+            let place = start + hidden.place.start..start + hidden.place.end;
+            all.push(HiddenRange {
+                url,
+                place,
+                ..hidden
+            });
+        }
+        start = end + 1;
+    }
+    all
+}
+
 /// Returns what must be hidden of a URL, as in `postgresql://user:password@host` or
 /// `jdbc:...?user=u&password=p`. An address can have a password under any name, so only the values
 /// of known parameters are shown.
-fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
+fn in_single_url(value: &str) -> Vec<HiddenRange<'_>> {
     // Oracle's login is `user/password@`, before any scheme.
     let is_oracle = value.starts_with("jdbc:oracle:");
     let start = value
@@ -203,6 +270,7 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
         && let Some((user, _)) = login.split_once(if is_oracle { '/' } else { ':' })
     {
         hidden.push(HiddenRange {
+            url: 0,
             name: "",
             place: start + user.len() + 1..start + login.len(),
             is_secret: true,
@@ -230,14 +298,12 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     for pair in value[place..].split(separator) {
         if let Some((name, text)) = pair.split_once('=') {
             let known = name.to_ascii_lowercase();
-            let is_secret = is_secret(None, &known)
-                || ["passw", "pasw", "pwd"]
-                    .iter()
-                    .any(|part| known.contains(part));
+            let is_secret = is_secret_name(&known);
             let is_harmless =
                 HARMLESS.contains(&known.as_str()) || matches!(text, "true" | "false");
             if is_secret || is_address && !is_harmless {
                 hidden.push(HiddenRange {
+                    url: 0,
                     name,
                     place: place + name.len() + 1..place + pair.len(),
                     is_secret,
@@ -314,7 +380,8 @@ impl Secrets {
         let secret = |(key, value): (&String, &String)| {
             let was_brought = written.get(key).is_some_and(|before| before != value);
             if was_brought || is_secret(definition, key) {
-                return vec![value.clone()];
+                let parts = named_secrets(value).chain([value.as_str()]);
+                return parts.map(str::to_owned).collect::<Vec<_>>();
             }
             let secrets = in_url(value).into_iter().filter(|hidden| hidden.is_secret);
             secrets

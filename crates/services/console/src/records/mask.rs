@@ -20,15 +20,18 @@ const ERROR_HEADERS: [&str; 4] = [
     "headers.*stacktrace",
     "headers.errors.source.offset",
 ];
-/// Where SQL and Connect keep state, errors and offsets, which have parts of any record without
-/// their names.
-const QUOTING_TOPICS: [&str; 8] = [
+/// Where SQL and Connect keep settings, state, errors and offsets, which have passwords, or parts
+/// of any record without their names.
+const QUOTING_TOPICS: [&str; 11] = [
     "_confluent-ksql-*",
     "*ksql_processing_log",
     "*connect-cluster-status",
     "*connect-cluster-offsets",
     "*connect-status*",
     "*connect_status*",
+    "*connect-config",
+    "*connect-configs",
+    "*connect-offset",
     "*connect-offsets",
     "*connect_offsets",
 ];

@@ -51,7 +51,8 @@ impl Service {
             target.template().to_owned()
         };
         let parameters = config
-            .string("http.request.parameters")
+            .non_empty_secret("http.request.parameters")
+            .unwrap_or_default()
             .split(config.string("http.request.parameters.separator"));
 
         for parameter in parameters
@@ -80,7 +81,10 @@ impl Service {
             server: target.server,
             method: method.unwrap_or(Method::GET),
             path: path.replace(' ', "%20"),
-            body: config.string("http.request.body").to_owned(),
+            body: config
+                .non_empty_secret("http.request.body")
+                .unwrap_or_default()
+                .to_owned(),
             headers: settings::headers(
                 config,
                 keys,

@@ -120,10 +120,10 @@ pub(in crate::http) fn definition() -> ConfigDef {
             &["GET", "POST", "PUT"],
             "The method of the requests.",
         ),
-        text(
+        secret(
             "http.request.parameters",
-            "",
-            "Parameters for the query, as `NAME=VALUE`. They can have the placeholders of `url`.",
+            "Parameters for the query, as `NAME=VALUE`. They can have the placeholders of `url`. \
+             They are hidden, because they often have a key.",
         ),
         text(
             "http.request.parameters.separator",
@@ -132,10 +132,10 @@ pub(in crate::http) fn definition() -> ConfigDef {
         )
         .non_empty()
         .importance(Low),
-        text(
+        secret(
             "http.request.body",
-            "",
-            "The body. It can have the placeholders of `url`. They are escaped for JSON.",
+            "The body, which is hidden, too. It can have the placeholders of `url`. They are \
+             escaped for JSON.",
         ),
         secret(
             "http.request.headers",
