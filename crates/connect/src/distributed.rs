@@ -9,6 +9,7 @@ pub(crate) mod actor;
 pub mod balance;
 pub(crate) mod config;
 pub(crate) mod connector_offsets;
+mod encryption;
 pub(crate) mod forward;
 pub(crate) mod link;
 mod part;

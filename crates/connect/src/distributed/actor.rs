@@ -6,11 +6,13 @@
 //! | `rounds` | acts on the decisions of the group |
 //! | `shared_configs`, `shared_statuses` | reads and writes what all workers know |
 //! | `task_configs` | tells the leader how connectors divide their work |
+//! | `key_rotation` | encrypts the configurations again with a new key |
 //! | `fencing` | fences the earlier tasks of exactly-once sources |
 //! | `requests` | carries out requests. The leader alone writes configurations; `forward` passes on what others get |
 mod assigned;
 mod fencing;
 mod joining;
+mod key_rotation;
 mod requests;
 mod rounds;
 mod shared_configs;
@@ -37,7 +39,6 @@ use client::{
 };
 use host::clock::now_ms;
 use joining::{GroupClients, Workers, open};
-use shared_configs::read;
 use shared_statuses::note;
 use std::{
     collections::{BTreeSet, HashMap},
@@ -81,7 +82,8 @@ pub(crate) async fn run(
 }
 
 /// Returns `None` when the worker is stopped. If the cluster is restored, it ends all work and
-/// returns the channels, because all that it has read may be newer than the cluster.
+/// returns the channels, because all that it has read may be newer than the cluster. It does the
+/// same if it lacks the key of a record.
 async fn run_until_restore(
     shared: Arc<WorkerContext>,
     link: Arc<GroupLink>,
@@ -151,7 +153,16 @@ async fn run_until_restore(
     }
 
     let mut health_checks = tokio::time::interval(HEALTH_INTERVAL);
+    let mut key_checks = tokio::time::interval(key_rotation::CHECK_INTERVAL);
+    key_checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
+        if let Err(error) = actor.member.protocol().encryption.check() {
+            tracing::error!("the worker leaves its group: {error}");
+            actor.leave().await;
+            let (done, _) = oneshot::channel();
+            return Some(actor.stop(done).await);
+        }
+
         if restores.is_restored() {
             tracing::warn!(
                 "Kafka was restored; all connectors start again from its settings and offsets"
@@ -165,7 +176,7 @@ async fn run_until_restore(
             event = actor.member.next() => actor.event(event).await,
             record = actor.configs.next() => match record {
                 Ok(record) => {
-                    let change = read(&mut actor.member.protocol_mut().configs, &record);
+                    let change = actor.member.protocol_mut().read(&record);
                     actor.react(change.into_iter().collect()).await;
                 }
                 Err(error) => not_readable(&mut actor.configs, &error).await,
@@ -197,6 +208,7 @@ async fn run_until_restore(
             _ = health_checks.tick() => {
                 actor.assigned.note_problems(|id| actor.shared.metrics.find(id)?.health().problem(Instant::now()));
             }
+            _ = key_checks.tick() => Box::pin(actor.follow_active_key()).await,
             () = sleep(pause) => actor.tick().await,
         }
         actor.publish().await;

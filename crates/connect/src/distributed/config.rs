@@ -22,6 +22,7 @@ pub(crate) struct GroupConfig {
     /// How long the worker may take to read what the leader knows.
     pub(crate) sync_timeout: Duration,
     pub(crate) exactly_once: SourceSupport,
+    pub(crate) secret_keys: web::SecretKeys,
     pub(crate) configs: GroupTopic,
     pub(crate) offsets: GroupTopic,
     pub(crate) statuses: GroupTopic,
@@ -88,6 +89,11 @@ impl GroupConfig {
             })
         };
 
+        let secret_keys = web::SecretKeys::new(worker.settings());
+        secret_keys
+            .active()
+            .map_err(|error| Error::new(error.to_string()))?;
+
         let partitions = |key: &str| Some(worker.int(key));
         Ok(Some(Self {
             member: client::group::Config {
@@ -106,6 +112,7 @@ impl GroupConfig {
             key_lifetime: millis("inter.worker.key.ttl.ms"),
             sync_timeout: millis("worker.sync.timeout.ms"),
             exactly_once: SourceSupport::new(worker),
+            secret_keys,
             configs: topic("config.storage.topic", "config.storage.", Some(1))?,
             offsets: topic(
                 "offset.storage.topic",

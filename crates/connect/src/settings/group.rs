@@ -31,6 +31,11 @@ pub(crate) fn definition() -> ConfigDef {
             "Topic for the configurations of connectors.",
         ),
         replicas("config.storage.replication.factor"),
+        optional(
+            "mainstem.secrets.key.file",
+            "File with the keys that encrypt the configurations in their topic. `mainstem security \
+             secrets enable` makes it. All workers of the group need the same keys.",
+        ),
         optional("offset.storage.topic", "Topic for the source offsets."),
         replicas("offset.storage.replication.factor"),
         partitions("offset.storage.partitions", "25"),

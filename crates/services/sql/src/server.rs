@@ -114,6 +114,10 @@ impl Server {
         }
 
         let environment = Environment::new(parts.cluster, parts.host, parts.settings);
+        if let Err(error) = environment.secret_keys.active() {
+            return Err(Failure::bad_request(error.to_string()));
+        }
+
         let components = match statements {
             Some(script) => start_headless(environment, parts.queries, script).await?,
             None => start_interactive(environment, parts.queries).await?,

@@ -1,6 +1,6 @@
 //! How a worker comes into its group: it opens the topics, and says what it has.
 
-use super::{MAX_BACKOFF, shared_configs::read, shared_statuses::note};
+use super::{MAX_BACKOFF, shared_statuses::note};
 use crate::{
     Error, Result,
     config_def::Settings,
@@ -11,8 +11,12 @@ use crate::{
             messages::{Metadata, Protocol},
         },
         config::{GroupConfig, GroupTopic, RETRY_BACKOFF, worker_id},
+        encryption::Encryption,
         forward::GroupView,
-        state::{configs::Configs, statuses::Statuses},
+        state::{
+            configs::{Change, Configs},
+            statuses::Statuses,
+        },
         topics::{self, RecordHandler},
     },
     runtime::context::WorkerContext,
@@ -22,6 +26,7 @@ use base::CollectOrdered;
 use bytes::Bytes;
 use client::{
     Cluster, Producer, Replay,
+    consumer::ConsumedRecord,
     group::{JoinedMember, Member, Round},
     protocol::ApiKey,
 };
@@ -43,11 +48,27 @@ pub(super) struct Workers {
     pub(super) protocol: Protocol,
     pub(super) url: String,
     pub(super) configs: Configs,
+    pub(super) encryption: Encryption,
     pub(super) membership: Membership,
     pub(super) leader: Leader,
     /// Hosts and ports of the workers in the last round that this one led.
     pub(super) present: BTreeSet<String>,
     pub(super) last_completed: Option<i32>,
+}
+
+impl Workers {
+    /// Takes the next record of the topic of configurations.
+    pub(super) fn read(&mut self, record: &ConsumedRecord) -> Option<Change> {
+        let key = record.key.as_deref().unwrap_or_default();
+        let plain = self.encryption.decrypt(key, record.value.as_deref())?;
+        let read = self
+            .configs
+            .read(record.offset, key, plain.value.as_deref());
+        read.unwrap_or_else(|error| {
+            tracing::warn!("{error}");
+            None
+        })
+    }
 }
 
 impl client::group::Protocol for Workers {
@@ -165,6 +186,7 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
         protocol: config.protocol,
         url: config.url.clone(),
         configs: Configs::default(),
+        encryption: Encryption::new(config.secret_keys.clone()),
         membership: Membership::default(),
         leader: Leader::new(config.max_delay),
         present: BTreeSet::new(),
@@ -173,8 +195,9 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
 
     // Restarts and log levels that were asked for earlier mean nothing any longer. This does not
     // wait for the open transaction of a lost leader, because only the next leader aborts it.
-    let apply: RecordHandler<'_> = &mut |record| drop(read(&mut workers.configs, &record));
+    let apply: RecordHandler<'_> = &mut |record| drop(workers.read(&record));
     configs.catch_up(apply).await?;
+    workers.encryption.check()?;
 
     let mut known = Statuses::default();
     let apply: RecordHandler<'_> = &mut |record| drop(note(&mut known, &record));

@@ -101,7 +101,7 @@ impl Actor {
     }
 
     /// Stops everything, because others may get it.
-    async fn leave(&mut self) {
+    pub(super) async fn leave(&mut self) {
         (self.generation, self.is_leader, self.is_rejoining) = (None, false, false);
         self.leader_producer = None;
         self.member.protocol_mut().membership.leave();

@@ -7,10 +7,7 @@ use crate::{
     distributed::{
         balance::messages::Protocol,
         config::RETRY_BACKOFF,
-        state::{
-            BrokenRecord,
-            configs::{Change, ConfigRecord, Configs, SessionKey},
-        },
+        state::configs::{Change, ConfigRecord, SessionKey},
         topics,
     },
     herder::Refusal,
@@ -19,7 +16,6 @@ use crate::{
         group::HMAC,
     },
 };
-use client::consumer::ConsumedRecord;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::time::{sleep, timeout};
@@ -27,22 +23,13 @@ use tokio::time::{sleep, timeout};
 /// How long a write to the topic may take, as in Kafka Connect.
 const WRITE: Duration = Duration::from_secs(30);
 
-pub(super) fn read(configs: &mut Configs, record: &ConsumedRecord) -> Option<Change> {
-    let key = record.key.as_deref().unwrap_or_default();
-    let read = configs.read(record.offset, key, record.value.as_deref());
-    read.unwrap_or_else(|error: BrokenRecord| {
-        tracing::warn!("{error}");
-        None
-    })
-}
-
 impl Actor {
     /// Reads everything that the topic of configurations has now.
     pub(super) async fn catch_up(&mut self) -> Result<(), client::Error> {
         let cluster = self.cluster.clone();
-        let configs = &mut self.member.protocol_mut().configs;
+        let workers = self.member.protocol_mut();
         let mut changes = Vec::new();
-        let mut apply = |record| changes.extend(read(configs, &record));
+        let mut apply = |record| changes.extend(workers.read(&record));
         Box::pin(topics::read_to_end(&cluster, &mut self.configs, &mut apply)).await?;
         self.obey(changes).await;
         Ok(())
@@ -130,7 +117,14 @@ impl Actor {
         };
         let is_plain = self.config.exactly_once == SourceSupport::Disabled
             || records.iter().all(is_for_any_worker);
-        let records: Vec<_> = records.iter().map(ConfigRecord::encode).collect();
+
+        let encryption = &self.member.protocol().encryption;
+        let records: Result<Vec<_>> = records
+            .iter()
+            .map(|record| encryption.encrypt(record))
+            .collect();
+        let records = records.map_err(|error| Refusal::Failed(error.trace()))?;
+
         let topic = &self.config.configs.name;
         let written = async {
             if is_plain {
@@ -175,6 +169,21 @@ impl Actor {
         )
     }
 
+    /// Writes a new key for requests between workers.
+    pub(super) async fn write_session_key(&mut self) -> Result<(), Refusal> {
+        let mut key = vec![0; 32];
+        SystemRandom::new().fill(&mut key).map_err(|_| {
+            Refusal::Failed("the operating system gives no random numbers".to_owned())
+        })?;
+
+        let key = SessionKey {
+            key,
+            algorithm: HMAC.to_owned(),
+            created: now_ms(),
+        };
+        self.write(&[ConfigRecord::SessionKey(key)]).await
+    }
+
     /// Gives the group a new key for requests between workers when it has none, or an old one.
     pub(super) async fn renew_key(&mut self) {
         let is_valid = self
@@ -189,17 +198,7 @@ impl Actor {
             return sleep(RETRY_BACKOFF).await;
         }
 
-        let mut key = vec![0; 32];
-        if SystemRandom::new().fill(&mut key).is_err() {
-            return tracing::error!("the operating system gives no random numbers for a key");
-        }
-
-        let key = SessionKey {
-            key,
-            algorithm: HMAC.to_owned(),
-            created: now_ms(),
-        };
-        if let Err(error) = self.write(&[ConfigRecord::SessionKey(key)]).await {
+        if let Err(error) = self.write_session_key().await {
             tracing::warn!(%error, "the workers have no new key for their requests");
             sleep(RETRY_BACKOFF).await;
         }

@@ -78,6 +78,26 @@ pub enum ConfigRecord {
     },
 }
 
+/// The key of a record that can hold secrets.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SecretHolder {
+    Connector(String),
+    Task(TaskId),
+    SessionKey,
+}
+
+impl SecretHolder {
+    pub(crate) fn of(key: &str) -> Option<Self> {
+        if let Some(name) = key.strip_prefix(CONNECTOR) {
+            return Some(Self::Connector(name.to_owned()));
+        }
+        if let Some(id) = key.strip_prefix(TASK) {
+            return task_id(id).ok().map(Self::Task);
+        }
+        (key == SESSION_KEY).then_some(Self::SessionKey)
+    }
+}
+
 /// A request to restart a connector, its tasks, or both (KIP-745).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restart {

@@ -50,7 +50,9 @@ impl CommandFollower {
         let mut last_error = ClusterError("the reader has ended".to_owned());
         while let Some(read) = reader.recv().await {
             match read {
-                Ok(Read::Record(TopicRecord { record, .. })) => {
+                Ok(Read::Record(TopicRecord { mut record, .. })) => {
+                    // Skipping a command would give this server another catalog than the others.
+                    self.commands.decrypt(&mut record)?;
                     let is_ready = self.commands.is_ready();
                     if is_ready {
                         self.apply_new(&record);

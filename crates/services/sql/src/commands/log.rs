@@ -3,7 +3,7 @@
 mod termination;
 
 use crate::{
-    cluster::interface::CommandWrite,
+    cluster::interface::{ClusterError, CommandWrite},
     context::{catalog::SharedEngine, environment::Environment},
     engine::{Insertion, Progress, Response, Write},
     registry::{delete_subjects, register},
@@ -144,6 +144,15 @@ impl CommandLog {
         self.applied_offset.send_replace(None);
     }
 
+    /// Decrypts a record of the topic.
+    pub(super) fn decrypt(&self, record: &mut streams::InputRecord) -> Result<(), ClusterError> {
+        if let Some(value) = &record.value {
+            let key = record.key.as_deref().unwrap_or_default();
+            record.value = Some(self.environment.decrypt(key, value)?.into());
+        }
+        Ok(())
+    }
+
     /// Returns the time for a new command.
     pub(super) fn now_ms(&self) -> i64 {
         self.environment.now()
@@ -175,14 +184,16 @@ impl CommandLog {
         };
 
         self.check_command_reader()?;
+        let key = write.id.as_key();
+        let value = self.environment.encrypt(&key, write.value())?;
         let cluster = &self.environment.cluster;
         self.create_topic_and_schemas(access, piece, &write).await?;
 
         let record = Insertion {
             topic,
             timestamp: self.environment.now(),
-            key: Some(write.id.as_key()),
-            value: Some(write.value()),
+            key: Some(key),
+            value: Some(value),
         };
         let offset = match cluster
             .write_command(self.environment.service_id(), record, next_offset)

@@ -1,6 +1,9 @@
 //! What lies outside the server: the cluster, the clock, the schema registry and the settings file.
 use crate::{
-    cluster::interface::Cluster, engine::client_config, request::failure::Failure, topology::Host,
+    cluster::interface::{Cluster, ClusterError},
+    engine::client_config,
+    request::failure::Failure,
+    topology::Host,
 };
 use config::policy::Refusals;
 use std::{
@@ -9,7 +12,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::timeout;
-use web::{Dialect, Security, SecuritySettings};
+use web::{Dialect, SecretKeys, Security, SecuritySettings};
 
 /// How long a statement waits for the schema registry.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,6 +24,8 @@ pub(crate) struct Environment {
     pub host: Arc<Host>,
     /// The settings of the server's file, by ksqlDB's names.
     pub settings: BTreeMap<String, String>,
+    /// Encrypts the stored statements.
+    pub secret_keys: SecretKeys,
     /// Set when the first port starts.
     security: OnceLock<Security>,
 }
@@ -34,6 +39,7 @@ impl Environment {
         Self {
             cluster,
             host,
+            secret_keys: SecretKeys::new(&settings),
             settings,
             security: OnceLock::new(),
         }
@@ -43,6 +49,18 @@ impl Environment {
         self.settings
             .get("ksql.service.id")
             .map_or("default_", String::as_str)
+    }
+
+    /// Returns the value of a record with a statement as it is stored.
+    pub(crate) fn encrypt(&self, key: &[u8], value: Vec<u8>) -> Result<Vec<u8>, ClusterError> {
+        let encrypted = self.secret_keys.encrypt(key, value);
+        encrypted.map_err(|error| ClusterError(format!("cannot encrypt the statement: {error}")))
+    }
+
+    /// Reverses [`Environment::encrypt`].
+    pub(crate) fn decrypt(&self, key: &[u8], value: &[u8]) -> Result<Vec<u8>, ClusterError> {
+        let plain = self.secret_keys.decrypt(key, value);
+        plain.map_err(|error| ClusterError(format!("cannot decrypt a stored statement: {error}")))
     }
 
     /// Returns the time in milliseconds since 1970.

@@ -91,6 +91,7 @@ impl KnownQueries {
         let mut stored = BTreeMap::new();
         for (key, value) in values.into_iter().filter_map(|(key, value)| key.zip(value)) {
             let name = String::from_utf8_lossy(&key).into_owned();
+            let value = environment.decrypt(&key, &value)?;
             let known = serde_json::from_slice(&value).map_err(|error| {
                 ClusterError(format!(
                     "the record `{name}` of {topic} cannot be read: {error}"
@@ -328,11 +329,12 @@ impl KnownQueries {
         }
 
         for (name, query) in self.present {
+            let value = encoded(&query).map(|value| environment.encrypt(name.as_bytes(), value));
             let record = Insertion {
                 topic: self.topic.clone(),
                 timestamp: environment.now(),
                 key: Some(name.into_bytes()),
-                value: encoded(&query),
+                value: value.transpose()?,
             };
             cluster.write(record).await?;
         }

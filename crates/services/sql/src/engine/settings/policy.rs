@@ -135,6 +135,7 @@ fn security() -> Policy {
             &["NONE", "FILE"],
             "expected NONE or FILE",
         )
+        .obey([web::SecretKeys::SETTING])
         // The file is read for each statement.
         .obey([
             "ksql.connect.basic.auth.credentials.file",

@@ -46,20 +46,21 @@ pub(crate) fn transition_topic(environment: &Environment) -> String {
 
 pub(super) async fn read_phases(environment: &Environment) -> Result<Phases, ClusterError> {
     let topic = transition_topic(environment);
-    let mut values = Vec::new();
+    let mut records = Vec::new();
     if environment.cluster.topics().await?.contains_key(&topic) {
         let mut replay = environment.cluster.replay(&topic).await?;
         replay
-            .catch_up(&mut |read| values.push(read.record.value))
+            .catch_up(&mut |read| records.push(read.record))
             .await?;
     }
 
-    let commands = values
-        .into_iter()
-        .flatten()
-        .filter_map(|value| serde_json::from_slice::<Command>(&value).ok());
     let mut phases = Phases::new();
-    phases.extend(commands.filter_map(|command| command.next_phase()));
+    for record in records {
+        let key = record.key.unwrap_or_default();
+        let value = environment.decrypt(&key, &record.value.unwrap_or_default())?;
+        let command = serde_json::from_slice::<Command>(&value).ok();
+        phases.extend(command.and_then(|command| command.next_phase()));
+    }
     Ok(phases)
 }
 
