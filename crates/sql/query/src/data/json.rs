@@ -5,10 +5,13 @@ pub(crate) use reader::members;
 
 use super::{Type, Value, Zone, calendar, numeric};
 use base::ColdSort;
-use schema::data::Decimal;
+use schema::{
+    data::Decimal,
+    json::{Dialect, Writer},
+};
 use std::{
     cmp::Ordering,
-    fmt::{self, Write},
+    fmt,
     hash::{Hash, Hasher},
     sync::Arc,
 };
@@ -259,17 +262,9 @@ pub(crate) fn list(
 
 /// Writes a text as a JSON string.
 pub(crate) fn quote(text: &str) -> String {
-    let mut out = String::from('"');
-    for next in text.chars() {
-        match next {
-            '"' | '\\' | '\n' | '\r' | '\t' => out.extend(next.escape_default()),
-            '\u{8}' => out.push_str("\\b"),
-            '\u{c}' => out.push_str("\\f"),
-            ..' ' => _ = write!(out, "\\u{:04x}", u32::from(next)),
-            _ => out.push(next),
-        }
-    }
-    out + "\""
+    let mut out = String::new();
+    Writer::new(&mut out, &Dialect::STANDARD).string(text);
+    out
 }
 
 /// Returns the text of `to_json`.

@@ -4,7 +4,10 @@
 //! a call of `like_escape`.
 use super::{Call, Entries, adapter::strict, string::lowercase};
 use crate::{Result, error::fail};
-use sql_plan::shared::like::{DANGLING_ESCAPE, matches};
+use sql_plan::shared::{
+    like::{DANGLING_ESCAPE, matches},
+    similar::{RegexSyntax, to_regex},
+};
 
 pub(super) const FUNCTIONS: Entries = &[
     ("~~(T, text) bool for text bpchar", strict!(like)),
@@ -40,56 +43,39 @@ fn not_ilike(call: &Call<'_>, text: &str, pattern: &str) -> Result<bool> {
     Ok(!ilike(call, text, pattern)?)
 }
 
+/// Rewrites a pattern so that its escape character is the backslash.
 fn like_escape(pattern: &str, escape: &str) -> Result<String> {
-    with_backslash(pattern, escape, &mut |next, out| out.push(next))
+    let escape = escape_character(escape)?;
+    let mut characters = pattern.chars();
+    let mut out = String::new();
+    while let Some(next) = characters.next() {
+        match next {
+            _ if Some(next) == escape => {
+                out.push('\\');
+                out.extend(characters.next());
+            }
+            '\\' => out.push_str("\\\\"),
+            _ => out.push(next),
+        }
+    }
+    Ok(out)
 }
 
 /// Returns the regular expression for a pattern of `SIMILAR TO`.
 fn similar_to_escape(pattern: &str, escape: Option<&str>) -> Result<String> {
-    let escape = escape.unwrap_or("\\");
-    let mut is_in_class = false;
-    let regex = with_backslash(pattern, escape, &mut |next, out| {
-        is_in_class = next == '[' || (is_in_class && next != ']');
-        match next {
-            _ if is_in_class => out.push(next),
-            '%' => out.push_str(".*"),
-            '_' => out.push('.'),
-            '(' => out.push_str("(?:"),
-            '.' | '^' | '$' => out.extend(['\\', next]),
-            _ => out.push(next),
-        }
-    })?;
-
-    // An escape character at the very end is ignored.
-    let dangling = (regex.len() - regex.trim_end_matches('\\').len()) % 2;
-    Ok(format!("^(?:{})$", &regex[..regex.len() - dangling]))
+    let escape = escape_character(escape.unwrap_or("\\"))?;
+    match to_regex(pattern, escape, RegexSyntax::Posix) {
+        Ok(regex) => Ok(format!("^(?:{regex})$")),
+        Err(reason) => fail!(INVALID_REGULAR_EXPRESSION, "{reason}"),
+    }
 }
 
-/// Rewrites a pattern so that its escape character is the backslash. `convert` writes the other
-/// characters.
-fn with_backslash(
-    pattern: &str,
-    escape: &str,
-    convert: &mut dyn FnMut(char, &mut String),
-) -> Result<String> {
+fn escape_character(escape: &str) -> Result<Option<char>> {
     if escape.chars().count() > 1 {
         fail!(
             INVALID_ESCAPE_SEQUENCE,
             "the escape string \"{escape}\" has more than one character"
         );
     }
-
-    let mut characters = pattern.chars();
-    let mut out = String::new();
-    while let Some(next) = characters.next() {
-        match next {
-            _ if escape.starts_with(next) => {
-                out.push('\\');
-                out.extend(characters.next());
-            }
-            '\\' => out.push_str("\\\\"),
-            _ => convert(next, &mut out),
-        }
-    }
-    Ok(out)
+    Ok(escape.chars().next())
 }

@@ -4,7 +4,13 @@ use super::{
     Call, Form, Function, Functions, NEEDS_COMPILING, Origin, calendar, each, form, function,
     lenient, ruled,
 };
-use crate::{eval::RowError, shared::strings};
+use crate::{
+    eval::RowError,
+    shared::{
+        similar::{RegexSyntax, to_regex},
+        strings,
+    },
+};
 use schema::data::Value;
 
 type Result = std::result::Result<Value, RowError>;
@@ -412,38 +418,11 @@ fn similar(call: &mut Call<'_>) -> Result {
     if call.values.iter().any(Value::is_null) {
         return Ok(Value::Boolean(false));
     }
-    let mut characters = call.text(1)?.chars();
-    let escape = call.text(2)?.chars().next();
-    let mut regex = String::from("(?s)\\A(?:");
-    let mut in_class = false;
-
-    while let Some(character) = characters.next() {
-        match (character, in_class) {
-            _ if Some(character) == escape => {
-                regex.extend([
-                    '\\',
-                    characters
-                        .next()
-                        .ok_or("the pattern must not end with its escape character")?,
-                ]);
-            }
-            ('[', true) if characters.as_str().starts_with(':') => {
-                return Err(
-                    "named classes such as [:alpha:] are not supported; list the characters".into(),
-                );
-            }
-            ('%', false) => regex.push_str(".*"),
-            ('_', false) => regex.push('.'),
-            ('\\', _) | ('.' | '^' | '$', false) | ('[' | '&', true) => {
-                regex.extend(['\\', character]);
-            }
-            _ => {
-                in_class = character == '[' || (in_class && character != ']');
-                regex.push(character);
-            }
-        }
-    }
-
-    let pattern = call.scratch.regex(&(regex + ")\\z"))?;
+    let regex = to_regex(
+        call.text(1)?,
+        call.text(2)?.chars().next(),
+        RegexSyntax::Java,
+    )?;
+    let pattern = call.scratch.regex(&format!("(?s)\\A(?:{regex})\\z"))?;
     Ok(Value::Boolean(pattern.find(call.text(0)?)?.is_some()))
 }
