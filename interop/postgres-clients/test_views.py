@@ -77,6 +77,9 @@ TRANSACTIONS = """
     TABLE work.sums ORDER BY 1
     SELECT relname, relkind FROM pg_class WHERE relnamespace = 'work'::regnamespace ORDER BY 1
     SELECT indexdef FROM pg_indexes WHERE schemaname = 'work'
+    SELECT i::text, pg_table_is_visible(i), pg_get_indexdef(i, 0, true) FROM to_regclass('work.by_country') i
+    SET search_path = work
+    SELECT i::text, pg_table_is_visible(i), pg_get_indexdef(i, 0, true) FROM to_regclass('by_country') i
     BEGIN
     DROP SCHEMA work CASCADE
     ROLLBACK
@@ -138,6 +141,19 @@ class Views(Case):
         self.fails("42P19", "itself", self.execute, "CREATE OR REPLACE VIEW high AS TABLE high")
         self.execute("DROP VIEW high CASCADE; DROP STREAM levels")
         self.fails("42P01", "highs", self.execute, "TABLE highs")
+
+    def test_names_in_a_schema_work_in_calls_and_in_the_catalog(self) -> None:
+        self.execute("""
+            CREATE SCHEMA diary;
+            CREATE TABLE diary.days (id INT PRIMARY KEY, n BIGINT)
+                WITH (KAFKA_TOPIC='diary-days', FORMAT='JSON', PARTITIONS=1);
+            CREATE FUNCTION diary.start(n BIGINT) RETURNS TIMESTAMP RETURN FROM_UNIXTIME(n);
+            CREATE FUNCTION diary.age(n BIGINT) RETURNS BIGINT
+                RETURN EXTRACT(YEAR FROM diary.start(n))""")
+        query = "SELECT diary.age(0), pg_get_indexdef('diary.days_pkey'::regclass, 0, true)"
+        index = "CREATE UNIQUE INDEX days_pkey ON diary.days USING btree (id)"
+        self.assertEqual(self.execute(query).fetchall(), [(1970, index)])
+        self.execute("DROP TABLE diary.days")
 
     def test_the_examples_of_the_manual_run_at_the_prompt(self) -> None:
         for page in ["views.md", "schemas.md"]:

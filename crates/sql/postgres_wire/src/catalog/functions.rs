@@ -165,10 +165,7 @@ pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result
         {
             definition.into()
         }
-        ("pg_table_is_visible", [table]) => context
-            .class(oid(table)?)?
-            .map(|it| context.is_visible(it))
-            .into(),
+        ("pg_table_is_visible", [table]) => context.is_class_visible(oid(table)?)?.into(),
         _ if name.ends_with("_is_visible") => true.into(),
         (
             "obj_description" | "pg_get_constraintdef" | "pg_get_indexdef",
@@ -216,7 +213,7 @@ fn describe(
                     .unwrap_or_default(),
             ),
             ("pg_get_indexdef", INDEX, _) => {
-                Some(relation.index_definition(!matches!(options, [_, Value::Bool(true)])))
+                Some(relation.index_definition(context.qualifies(relation, options)))
             }
             _ => None,
         }

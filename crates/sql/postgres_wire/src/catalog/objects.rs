@@ -47,19 +47,7 @@ impl Context {
         let name = match kind {
             _ if oid == 0 => Some("-".to_owned()),
             Type::RegType => Type::from_oid(oid).map(|kind| kind.to_string()),
-            Type::RegClass => self.class(oid)?.map(|relation| {
-                let table = &relation.table;
-                let name = quote_identifier(&if table.oid == oid {
-                    table.name.clone()
-                } else {
-                    relation.key_name()
-                });
-                if self.is_visible(relation) {
-                    name
-                } else {
-                    format!("{}.{name}", quote_identifier(&table.schema))
-                }
-            }),
+            Type::RegClass => self.class_name(oid)?,
             _ => self
                 .listed(kind)
                 .iter()
@@ -67,6 +55,22 @@ impl Context {
                 .map(|(_, name)| quote_identifier(name)),
         };
         Ok(Value::object(oid, &name.unwrap_or_else(|| oid.to_string())))
+    }
+
+    fn class_name(&self, oid: u32) -> Result<Option<String>> {
+        let found = match self.class(oid)? {
+            Some(relation) if relation.table.oid == oid => {
+                Some((relation, relation.table.name.clone()))
+            }
+            Some(relation) => Some((relation, relation.key_name())),
+            None => self
+                .index_with_oid(oid)?
+                .map(|(relation, index)| (relation, index.name)),
+        };
+        Ok(
+            found
+                .map(|(relation, name)| relation.name_in_schema(&name, !self.is_visible(relation))),
+        )
     }
 
     /// Returns the OID that a number or a name stands for.
@@ -132,6 +136,9 @@ impl Context {
             {
                 return Ok(Some(relation.table.oid + INDEX));
             }
+            if let Some(oid) = self.index_named(schema, name)? {
+                return Ok(Some(oid));
+            }
         }
         Ok(None)
     }
@@ -143,6 +150,20 @@ impl Context {
             .into_iter()
             .chain(system_relations())
             .find(|it| it.table.oid == oid || (it.table.oid + INDEX == oid && it.has_key())))
+    }
+
+    /// Returns the result of `pg_table_is_visible`.
+    pub(super) fn is_class_visible(&self, oid: u32) -> Result<Option<bool>> {
+        let relation = match self.class(oid)? {
+            Some(relation) => Some(relation),
+            None => self.index_with_oid(oid)?.map(|(relation, _)| relation),
+        };
+        Ok(relation.map(|it| self.is_visible(it)))
+    }
+
+    /// Whether `pg_get_indexdef` names the schema. Its pretty form omits one in the search path.
+    pub(super) fn qualifies(&self, relation: &Relation, options: &[Value]) -> bool {
+        !(matches!(options, [_, Value::Bool(true)]) && self.is_visible(relation))
     }
 
     pub(super) fn is_visible(&self, relation: &Relation) -> bool {

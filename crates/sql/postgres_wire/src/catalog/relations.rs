@@ -93,16 +93,21 @@ impl Relation {
         .join(", ")
     }
 
+    /// Quotes its own name, or that of one of its indexes.
+    pub(super) fn name_in_schema(&self, name: &str, is_qualified: bool) -> String {
+        let name = quote_identifier(name);
+        if is_qualified {
+            format!("{}.{name}", quote_identifier(&self.table.schema))
+        } else {
+            name
+        }
+    }
+
     pub(super) fn index_definition(&self, is_qualified: bool) -> String {
         let index = quote_identifier(&self.key_name());
-        let table = quote_identifier(&self.table.name);
-        let schema = if is_qualified {
-            quote_identifier(&self.table.schema) + "."
-        } else {
-            String::new()
-        };
+        let table = self.name_in_schema(&self.table.name, is_qualified);
         format!(
-            "CREATE UNIQUE INDEX {index} ON {schema}{table} USING btree ({})",
+            "CREATE UNIQUE INDEX {index} ON {table} USING btree ({})",
             self.key_list()
         )
     }

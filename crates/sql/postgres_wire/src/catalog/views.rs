@@ -84,7 +84,7 @@ fn add_index(name: &str, relation: &Relation, index: &Index, rows: &mut RowBuild
                 &table.schema,
                 &table.name,
                 &index.name,
-                &definition(table, index),
+                &definition(relation, index, true),
             ]);
         }
         _ => {}
@@ -103,12 +103,12 @@ fn column_names(table: &Table, index: &Index) -> Vec<String> {
         .collect()
 }
 
-fn definition(table: &Table, index: &Index) -> String {
+fn definition(relation: &Relation, index: &Index, is_qualified: bool) -> String {
     let unique = if index.is_unique { "UNIQUE " } else { "" };
-    let [name, schema, relation] =
-        [&index.name, &table.schema, &table.name].map(|it| quote_identifier(it));
-    let columns = column_names(table, index).join(", ");
-    format!("CREATE {unique}INDEX {name} ON {schema}.{relation} USING btree ({columns})")
+    let name = quote_identifier(&index.name);
+    let table = relation.name_in_schema(&relation.table.name, is_qualified);
+    let columns = column_names(&relation.table, index).join(", ");
+    format!("CREATE {unique}INDEX {name} ON {table} USING btree ({columns})")
 }
 
 impl Context {
@@ -128,19 +128,37 @@ impl Context {
 
     /// Returns the result of `pg_get_indexdef` for an index of `CREATE INDEX`.
     pub(super) fn recorded_index(&self, oid: u32, options: &[Value]) -> Result<Option<String>> {
-        Ok(self.public_relations()?.iter().find_map(|relation| {
-            let table = &*relation.table;
-            let details = self.database.view_details(table)?;
-            let index = details
-                .indexes
-                .iter()
-                .find(|it| index_oid(table, it) == oid)?;
-            match options {
-                [Value::Int(number @ 1..), _] => column_names(table, index)
+        Ok(self
+            .index_with_oid(oid)?
+            .and_then(|(relation, index)| match options {
+                [Value::Int(number @ 1..), _] => column_names(&relation.table, &index)
                     .into_iter()
                     .nth(*number as usize - 1),
-                _ => Some(definition(table, index)),
-            }
+                _ => Some(definition(
+                    relation,
+                    &index,
+                    self.qualifies(relation, options),
+                )),
+            }))
+    }
+
+    pub(super) fn index_with_oid(&self, oid: u32) -> Result<Option<(&Relation, Index)>> {
+        self.find_index(|table, index| index_oid(table, index) == oid)
+    }
+
+    pub(super) fn index_named(&self, schema: &str, name: &str) -> Result<Option<u32>> {
+        let found = self.find_index(|table, index| table.schema == schema && index.name == name)?;
+        Ok(found.map(|(relation, index)| index_oid(&relation.table, &index)))
+    }
+
+    fn find_index(
+        &self,
+        is_wanted: impl Fn(&Table, &Index) -> bool,
+    ) -> Result<Option<(&Relation, Index)>> {
+        Ok(self.public_relations()?.iter().find_map(|relation| {
+            let table = &*relation.table;
+            let mut indexes = self.database.view_details(table)?.indexes.into_iter();
+            Some((relation, indexes.find(|it| is_wanted(table, it))?))
         }))
     }
 }

@@ -56,6 +56,9 @@ fn role_of(keyword: Token<'_>, next: Token<'_>) -> Option<NameRole> {
     let follows = |words: &str| words.split(' ').any(|word| keyword.is(word));
     if follows("STREAM TABLE FUNCTION AGGREGATE") {
         Some(NameRole::Defined)
+    } else if keyword.is("FROM") && next.is("(") {
+        // This is the `FROM` of a call such as `EXTRACT` or `SUBSTRING`.
+        Some(NameRole::Function)
     } else if follows("FROM JOIN INTO DESCRIBE") {
         Some(NameRole::Source)
     } else {
