@@ -304,6 +304,21 @@ class Security(Case):
         eve(f"CREATE STREAM `pay-slips` (n INT) {topic('eve-notes')}")
         self.assertEqual(bob('SELECT count(*) FROM "pay-slips"').fetchall(), [(2,)])
 
+        # A grantee's subscription has none of the rows that the view had earlier.
+        bob("""
+            CREATE MATERIALIZED VIEW pay.size AS SELECT who, count(*) AS n FROM pay.slips GROUP BY 1;
+            CREATE OR REPLACE MATERIALIZED VIEW pay.size AS
+                SELECT who, count(*) AS n FROM pay.slips WHERE who <> 'ada' GROUP BY 1""")
+        self.fails("42501", "pay-size", eve, "COPY (SUBSCRIBE pay.size) TO STDOUT")
+        bob("GRANT SELECT ON pay.size TO eve")
+        eve("BEGIN; DECLARE changes CURSOR FOR SUBSCRIBE pay.size")
+        self.assertEqual(eve("FETCH 1 changes").fetchall(), [("eve", 1, False)])
+        bob("INSERT INTO pay.slips VALUES ('eve', '2')")
+        self.assertEqual(eve("FETCH 1 changes").fetchall(), [("eve", 2, False)])
+        bob("REVOKE SELECT ON pay.size FROM eve")
+        self.fails("58000", "no longer granted", eve, "FETCH 1 changes")
+        eve("ROLLBACK")
+
         # A reader can drop their own view.
         rule = ["--allow-principal", "User:eve", "--operation", "Read", "--topic", "pay-open"]
         run(*self.acls, "--add", *rule)

@@ -54,6 +54,19 @@ BOTH_DIALECTS = """
     CREATE VIEW few AS SELECT id, l FROM logs WHERE id < 3
     CREATE OR REPLACE VIEW logs AS SELECT id, log(10.0 + ratio * 0) AS l, label AS t FROM kinds
     TABLE few ORDER BY 1
+    BEGIN
+    CREATE VIEW brief AS SELECT id FROM kinds
+    SAVEPOINT first
+    CREATE OR REPLACE VIEW brief AS SELECT id FROM kinds WHERE id > 2
+    CREATE OR REPLACE VIEW brief AS SELECT id FROM kinds WHERE id > 3
+    DROP VIEW few
+    CREATE VIEW public.briefer AS TABLE brief
+    ROLLBACK TO first
+    TABLE brief ORDER BY 1
+    TABLE few ORDER BY 1
+    TABLE briefer
+    ROLLBACK
+    TABLE brief
     CREATE VIEW towns AS SELECT DISTINCT address ->> 'city' AS city FROM kinds
     TABLE towns ORDER BY 1
     DROP VIEW towns

@@ -7,6 +7,7 @@ use super::{
     views::{
         routing::{Router, needs_postgres},
         script,
+        subscription::ViewSubscription,
     },
 };
 use crate::{
@@ -182,6 +183,44 @@ impl Entrance {
         Ok(Reply::new(rows, warnings))
     }
 
+    /// Runs SUBSCRIBE.
+    pub(crate) async fn subscribe_to_view(
+        &self,
+        access: &Access,
+        subscription: ViewSubscription,
+        session: &Session,
+        warnings: Warnings,
+    ) -> Result<Reply<Rows>, Failure> {
+        let engine = self.engine.current();
+        let push_query = subscription.push_query() + ";";
+        let push = classify(&engine, &push_query, session)?;
+        let Some(access) = subscription.granted_access(&self.adhoc, access).await? else {
+            return self
+                .subscribe(access, &push, &subscription.session(session), warnings)
+                .await;
+        };
+
+        // The changes begin before the present rows are read, so that none is missed.
+        let session = ViewSubscription::session_of_grantee();
+        let changes = self
+            .subscribe(&access, &push, &session, warnings.clone())
+            .await?;
+        let mut present = None;
+        if subscription.has_snapshot {
+            let pull_query = subscription.pull_query() + ";";
+            let pull = classify(&engine, &pull_query, &session)?;
+            present = Some(
+                self.subscribe(&access, &pull, &session, warnings.clone())
+                    .await?
+                    .content,
+            );
+        }
+
+        let rows =
+            subscription.while_granted(Arc::clone(&self.adhoc), access, present, changes.content);
+        Ok(Reply::new(rows, warnings))
+    }
+
     /// Runs one SELECT or PRINT in the dialect of the session, or else in that of the port.
     pub(crate) async fn select(
         &self,
@@ -194,11 +233,11 @@ impl Entrance {
         let router = Router::for_http(&engine, session, Dialect::Ksql);
         let routed = router.route(text).ok().flatten().map(|it| it.statement);
         if let Some(definition::Statement::Subscribe { view, has_snapshot }) = routed {
-            let (query, session) = router
+            let subscription = router
                 .subscription(&view, has_snapshot)
                 .map_err(|error| script::failure(text, &error))?;
-            let query = query + ";";
-            return Box::pin(self.select_in_ksql(access, &query, &session, options)).await;
+            let warnings = options.warnings.clone();
+            return Box::pin(self.subscribe_to_view(access, subscription, session, warnings)).await;
         }
 
         let dialect = match Dialect::chosen(&engine, session).or(options.dialect) {

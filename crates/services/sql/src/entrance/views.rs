@@ -10,3 +10,5 @@ pub(crate) mod routing;
 pub(crate) mod scope;
 pub(super) mod script;
 pub(crate) mod session;
+pub(crate) mod subscription;
+pub(crate) mod undo;

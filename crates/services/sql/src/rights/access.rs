@@ -18,6 +18,8 @@ pub(crate) struct Access {
     /// Says which topics are behind the names in a statement.
     engine: Arc<SharedEngine>,
     pub caller: web::Caller,
+    /// What the grant of a view gives for this statement, beyond the ACLs.
+    granted: Option<Arc<Right>>,
 }
 
 impl Access {
@@ -25,6 +27,15 @@ impl Access {
         Self {
             engine: Arc::clone(engine),
             caller,
+            granted: None,
+        }
+    }
+
+    /// Returns the access for a statement that reads the topic of a granted view.
+    pub(crate) fn with_granted_topic(&self, topic: &str) -> Self {
+        Self {
+            granted: Some(Arc::new(Operation::Read.on_topic(topic))),
+            ..self.clone()
         }
     }
 
@@ -35,6 +46,8 @@ impl Access {
 
     /// Fails unless the caller has all these rights. Without any, it still checks their login.
     pub(crate) async fn require(&self, mut rights: Vec<Right>) -> Result<(), Failure> {
+        rights.retain(|right| Some(right) != self.granted.as_deref());
+
         // As in Kafka, Create on the cluster allows every topic.
         let creates = |right: &Right| right.operation == Operation::Create;
         if rights.iter().any(creates)

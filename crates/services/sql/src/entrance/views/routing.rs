@@ -1,13 +1,14 @@
 //! Pure: decides whether a statement is about the schemas and views of PostgreSQL's dialect.
 //!
 //! What ksqlDB's dialect can parse stays there, unless it names such a view or creates one.
+use super::subscription::ViewSubscription;
 use crate::{
     engine::{Engine, Session, Topics},
     request::{
         dialect::Dialect,
         statement::{StatementKind, classify, parse_statement},
     },
-    text::{self, Description, ParsedStatement, quoted},
+    text::{self, Description, ParsedStatement},
 };
 use postgres_wire::{PUBLIC, parse_definition};
 use query::{
@@ -127,6 +128,16 @@ impl<'a> Router<'a> {
         pieces.len()
     }
 
+    /// Returns the name of the view that a statement creates or drops if it is ksqlDB's.
+    pub(crate) fn changed_ksql_view(&self, piece: &str) -> Option<String> {
+        // Most statements are INSERTs, which need not be parsed for this.
+        if matches!(parse_definition(piece), Ok(None)) {
+            return None;
+        }
+        let parsed = parse_statement(self.engine, &with_semicolon(piece), self.session).ok()?;
+        parsed.statement.as_view()?.name().map(str::to_owned)
+    }
+
     fn may_be_ksql(&self, create: &CreateView) -> bool {
         let schema = self
             .search_path
@@ -144,13 +155,8 @@ impl<'a> Router<'a> {
             .is_some_and(|it| !it.is_in_both_dialects)
     }
 
-    /// Returns the push query on the view's topic that SUBSCRIBE stands for, with its session.
-    /// The query has no semicolon.
-    pub(crate) fn subscription(
-        &self,
-        name: &Name,
-        has_snapshot: bool,
-    ) -> Result<(String, Session)> {
+    /// Returns what SUBSCRIBE stands for.
+    pub(crate) fn subscription(&self, name: &Name, has_snapshot: bool) -> Result<ViewSubscription> {
         let view = self.engine.find_view(name, &self.search_path);
         let Some(view) = view.filter(|it| it.definition.is_some()) else {
             let error = Error::new(
@@ -160,18 +166,7 @@ impl<'a> Router<'a> {
             return Err(error.with_hint("For a stream or table, use SELECT ... EMIT CHANGES."));
         };
 
-        let mut session = self.session.clone();
-        let start = if has_snapshot { "earliest" } else { "latest" };
-        session
-            .properties
-            .retain(|name, _| !name.ends_with("auto.offset.reset"));
-        session
-            .properties
-            .insert("auto.offset.reset".to_owned(), start.to_owned());
-        Ok((
-            format!("SELECT * FROM {} EMIT CHANGES", quoted(&view.ksql_name())),
-            session,
-        ))
+        Ok(ViewSubscription::new(view, has_snapshot))
     }
 }
 

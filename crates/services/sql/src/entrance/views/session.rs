@@ -13,7 +13,7 @@ use query::{
 };
 
 /// The limits of one transaction. Its command must fit into one record anyway.
-const MAX_STATEMENTS: usize = 500;
+pub(crate) const MAX_STATEMENTS: usize = 500;
 const MAX_TEXT_BYTES: usize = 1 << 20;
 
 pub(crate) struct ViewSession<'a> {

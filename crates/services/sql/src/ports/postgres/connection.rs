@@ -11,6 +11,7 @@ use crate::{
         sessions::SessionEntry,
     },
     engine::{Session, object_changes::Edit},
+    entrance::views::undo::Undo,
     request::failure::Failure,
     rights::access::Access,
     server::Server,
@@ -41,6 +42,8 @@ pub(super) struct ServerBackend {
     notices: Vec<Error>,
     /// The changes of schemas and views that wait for COMMIT.
     edits: Vec<Edit>,
+    /// For the changes of ksqlDB's views, which have taken effect already.
+    undos: Vec<Undo>,
     registration: Registration,
     principal: Option<String>,
     entry: Option<Arc<SessionEntry>>,
@@ -61,6 +64,7 @@ impl ServerBackend {
             session: Arc::default(),
             notices: Vec::default(),
             edits: Vec::new(),
+            undos: Vec::new(),
             registration,
             principal: None,
             entry: None,
@@ -146,6 +150,7 @@ impl ServerBackend {
                 notices: &mut self.notices,
             },
             edits: &mut self.edits,
+            undos: &mut self.undos,
         }
     }
 }
@@ -280,18 +285,31 @@ impl Backend for ServerBackend {
     }
 
     fn pending_statements(&self) -> usize {
-        self.edits.len()
+        self.edits.len() + self.undos.len()
     }
 
     fn roll_back(&mut self, kept: usize) {
-        self.edits.truncate(kept);
+        while let Some(undo) = self.undos.pop_if(|it| it.position >= kept) {
+            undo.run(&self.call().views());
+        }
+        self.edits.truncate(kept - self.undos.len());
     }
 
     fn commit(&mut self) -> Result<()> {
+        let undos = std::mem::take(&mut self.undos);
         if self.edits.is_empty() {
             return Ok(());
         }
-        self.call().views().commit()
+
+        // After other errors, the transaction may have taken effect.
+        let outcome = self.call().views().commit();
+        if outcome
+            .as_ref()
+            .is_err_and(|it| it.code() == codes::SERIALIZATION_FAILURE)
+        {
+            self.undos = undos;
+        }
+        outcome
     }
 
     fn has_variables(&self) -> bool {

@@ -280,6 +280,21 @@ impl EngineCall<'_> {
             self.control.warnings.clone(),
         );
         let reply = self.wait(Box::pin(start))?;
+        Ok(self.follow(
+            reply,
+            is_table,
+            results::columns(statement).unwrap_or_default(),
+        ))
+    }
+
+    /// Hands the rows of a push query to the connection. Those of PRINT have `default_columns`.
+    pub(super) fn follow(
+        &mut self,
+        reply: Reply<crate::server::Rows>,
+        is_table: bool,
+        default_columns: Vec<Column>,
+    ) -> Rows {
+        let Server { components, access } = &self.server;
         let rights = RightsWatch::start(&components.adhoc.rights_watches, access);
         self.add_warnings(&reply.warnings);
 
@@ -294,12 +309,7 @@ impl EngineCall<'_> {
             control: Arc::clone(self.control),
             rights,
         };
-        Ok(Rows::Subscription(
-            columns
-                .or_else(|| results::columns(statement))
-                .unwrap_or_default(),
-            Box::new(query),
-        ))
+        Rows::Subscription(columns.unwrap_or(default_columns), Box::new(query))
     }
 }
 

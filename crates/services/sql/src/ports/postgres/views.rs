@@ -6,7 +6,9 @@ use crate::{
         inspection,
         routing::{Router, ViewRequest},
         scope::Client,
-        session::ViewSession,
+        session::{MAX_STATEMENTS, ViewSession},
+        subscription::ViewSubscription,
+        undo::Undo,
     },
 };
 use postgres_wire::{Description, Rows, SessionState};
@@ -21,6 +23,7 @@ pub(super) struct StatementCall<'a> {
     pub ksql: EngineCall<'a>,
     pub state: Arc<SessionState>,
     pub edits: &'a mut Vec<Edit>,
+    pub undos: &'a mut Vec<Undo>,
 }
 
 impl StatementCall<'_> {
@@ -30,10 +33,20 @@ impl StatementCall<'_> {
         };
         let names = match &request.statement {
             Statement::Subscribe { view, has_snapshot } => {
-                let (query, _) = self
-                    .router(&*self.engine()?)
-                    .subscription(view, *has_snapshot)?;
-                return self.ksql.describe(&query);
+                let subscription = self.subscription(view, *has_snapshot)?;
+                let mut server = self.ksql.server.clone();
+                let granted = subscription.granted_access(&server.components.adhoc, &server.access);
+                if let Some(access) = self.ksql.wait(Box::pin(granted))? {
+                    server.access = access;
+                }
+
+                let call = EngineCall {
+                    server,
+                    control: self.ksql.control,
+                    session: &mut Arc::clone(&*self.ksql.session),
+                    notices: &mut Vec::new(),
+                };
+                return call.describe(&subscription.push_query());
             }
             Statement::Inspect(asked) => Some(inspection::columns(asked)),
             Statement::Change(_) | Statement::Flush(_) => None,
@@ -50,6 +63,25 @@ impl StatementCall<'_> {
     }
 
     pub(super) fn run(&mut self, text: &str) -> Result<Rows> {
+        let before = self.ksql.server.components.engine.current();
+        let changed = self.router(&before).changed_ksql_view(text);
+        let edit_count = self.edits.len();
+        let rows = self.run_in_its_dialect(text)?;
+
+        // Beyond the limit, ROLLBACK warns as it does of any other write.
+        if let Some(name) = changed
+            && self.edits.len() == edit_count
+            && self.undos.len() < MAX_STATEMENTS
+        {
+            let after = self.ksql.server.components.engine.current();
+            let position = edit_count + self.undos.len();
+            self.undos
+                .extend(Undo::new(name, [&*before, &*after], position));
+        }
+        Ok(rows)
+    }
+
+    fn run_in_its_dialect(&mut self, text: &str) -> Result<Rows> {
         let Some(request) = self.route(text)? else {
             return self.ksql.run(text);
         };
@@ -86,16 +118,21 @@ impl StatementCall<'_> {
     }
 
     fn subscribe(&mut self, view: &Name, has_snapshot: bool) -> Result<Rows> {
-        let (query, session) = self
-            .router(&*self.engine()?)
-            .subscription(view, has_snapshot)?;
-        let mut call = EngineCall {
-            server: self.ksql.server.clone(),
-            control: self.ksql.control,
-            session: &mut Arc::new(session),
-            notices: self.ksql.notices,
-        };
-        call.run(&query)
+        let subscription = self.subscription(view, has_snapshot)?;
+        let server = &self.ksql.server;
+        let start = server.components.entrance.subscribe_to_view(
+            &server.access,
+            subscription,
+            self.ksql.session,
+            self.ksql.control.warnings.clone(),
+        );
+        let reply = self.ksql.wait(Box::pin(start))?;
+        Ok(self.ksql.follow(reply, true, Vec::new()))
+    }
+
+    fn subscription(&self, view: &Name, has_snapshot: bool) -> Result<ViewSubscription> {
+        self.router(&*self.engine()?)
+            .subscription(view, has_snapshot)
     }
 
     fn route(&self, text: &str) -> Result<Option<ViewRequest>> {

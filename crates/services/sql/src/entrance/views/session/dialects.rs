@@ -107,6 +107,12 @@ impl ViewSession<'_> {
     }
 
     fn create_in_both(&self, view: View, parsed: &ParsedStatement) -> Result<Response> {
+        self.run_in_ksql(&parsed.text)?;
+        self.add_postgres_reading(view)?;
+        Ok(Response::Done("View created".to_owned()))
+    }
+
+    pub(crate) fn run_in_ksql(&self, statement: &str) -> Result<()> {
         let client = &self.client;
         // The text has the values of all variables already.
         let mut session = Session {
@@ -116,7 +122,7 @@ impl ViewSession<'_> {
 
         let responses = client.control.wait(self.executor.run_pieces(
             &client.access,
-            &[parsed.text.as_str()],
+            &[statement],
             &mut session,
         ))?;
         for response in responses.map_err(|error| error_of(&client.access, &error.failure))? {
@@ -124,12 +130,15 @@ impl ViewSession<'_> {
                 client.warn(warning);
             }
         }
+        Ok(())
+    }
 
-        let scope = client.scope(&[])?;
+    /// Gives a view of ksqlDB's dialect both dialects.
+    pub(crate) fn add_postgres_reading(&self, view: View) -> Result<()> {
+        let scope = self.client.scope(&[])?;
         let mut editor = Editor::new(&scope)?;
         editor.objects.put(view);
-        commit(client, vec![editor.finish("")?])?;
-        Ok(Response::Done("View created".to_owned()))
+        commit(&self.client, vec![editor.finish("")?])
     }
 }
 

@@ -1,0 +1,146 @@
+//! What `SUBSCRIBE` reads, and with whose rights.
+//!
+//! It is a push query on the topic of a materialized view. Until it is compacted, that topic also
+//! has rows which the view no longer shows, and a grant does not give those. So a grantee gets the
+//! present rows, and then the changes.
+use crate::{
+    adhoc::queries::AdHocQueries,
+    engine::{Session, objects::View},
+    reading::selects::MAX_BUFFERED_ROWS,
+    request::{
+        failure::Failure,
+        reply::{Item, Rows},
+    },
+    rights::{access::Access, roles::Roles},
+    text::quoted,
+};
+use std::{sync::Arc, time::Duration};
+use tokio::{sync::mpsc, time::sleep};
+
+const GRANT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const OFFSET_RESET: &str = "auto.offset.reset";
+
+/// One `SUBSCRIBE`. Its queries have no semicolon.
+pub(crate) struct ViewSubscription {
+    view: Arc<View>,
+    pub has_snapshot: bool,
+}
+
+impl ViewSubscription {
+    pub(super) fn new(view: &Arc<View>, has_snapshot: bool) -> Self {
+        Self {
+            view: Arc::clone(view),
+            has_snapshot,
+        }
+    }
+
+    pub(crate) fn pull_query(&self) -> String {
+        format!("SELECT * FROM {}", quoted(&self.view.ksql_name()))
+    }
+
+    pub(crate) fn push_query(&self) -> String {
+        self.pull_query() + " EMIT CHANGES"
+    }
+
+    /// Returns the session of the push query for a caller who may read the topic.
+    pub(crate) fn session(&self, own: &Session) -> Session {
+        starting_at(
+            if self.has_snapshot {
+                "earliest"
+            } else {
+                "latest"
+            },
+            own.clone(),
+        )
+    }
+
+    /// Returns the same for a grantee, whose settings must not choose another start.
+    pub(crate) fn session_of_grantee() -> Session {
+        starting_at("latest", Session::default())
+    }
+
+    /// Returns the caller's access with the view's topic, if only a grant lets them read that.
+    pub(crate) async fn granted_access(
+        &self,
+        adhoc: &AdHocQueries,
+        access: &Access,
+    ) -> Result<Option<Access>, Failure> {
+        let topic = self.view.topic().unwrap_or_default();
+        if access.may_read_topic(topic).await? || !self.is_granted(adhoc, access).await? {
+            return Ok(None);
+        }
+        Ok(Some(access.with_granted_topic(topic)))
+    }
+
+    /// Returns the present rows and then the changes, which end when the grant does.
+    pub(crate) fn while_granted(
+        self,
+        adhoc: Arc<AdHocQueries>,
+        access: Access,
+        present: Option<Rows>,
+        mut changes: Rows,
+    ) -> Rows {
+        let (sender, items) = mpsc::channel(MAX_BUFFERED_ROWS);
+        let later = std::mem::replace(&mut changes.items, items);
+        let sources = Vec::from_iter(present.map(|it| it.items).into_iter().chain([later]));
+
+        tokio::spawn(async move {
+            let reason = tokio::select! {
+                () = forward(sources, &sender) => return,
+                () = sender.closed() => return,
+                reason = self.until_revoked(&adhoc, &access) => reason,
+            };
+            let _ = sender.send(Item::Failed(reason)).await;
+        });
+        changes
+    }
+
+    async fn is_granted(&self, adhoc: &AdHocQueries, access: &Access) -> Result<bool, Failure> {
+        let owners = adhoc.tables.queries.applications().map(|it| it.owners());
+        let roles = Roles::of(&access.caller, owners).await?;
+        let engine = adhoc.engine.current();
+        Ok(engine
+            .objects()
+            .views
+            .get(&self.view.id)
+            .is_some_and(|view| {
+                let reads = roles.reads(&engine, view);
+                let needs_no_right = reads.rights(web::Operation::Read).is_empty();
+                reads.uses_grant && needs_no_right && roles.check_grantors(&reads).is_ok()
+            }))
+    }
+
+    async fn until_revoked(&self, adhoc: &AdHocQueries, access: &Access) -> String {
+        loop {
+            sleep(GRANT_CHECK_INTERVAL).await;
+            match self.is_granted(adhoc, access).await {
+                Ok(true) => {}
+                Ok(false) => return format!("the view {} is no longer granted", self.view.name),
+                Err(failure) => return failure.message,
+            }
+        }
+    }
+}
+
+fn starting_at(start: &str, mut session: Session) -> Session {
+    session
+        .properties
+        .retain(|name, _| !name.ends_with(OFFSET_RESET));
+    session
+        .properties
+        .insert(OFFSET_RESET.to_owned(), start.to_owned());
+    session
+}
+
+/// Goes on to the next source only when one is complete.
+async fn forward(sources: Vec<mpsc::Receiver<Item>>, target: &mpsc::Sender<Item>) {
+    for mut source in sources {
+        loop {
+            match source.recv().await {
+                Some(Item::Final(_)) => break,
+                Some(item) => drop(target.send(item).await),
+                None => return,
+            }
+        }
+    }
+}
