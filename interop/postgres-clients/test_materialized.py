@@ -166,6 +166,28 @@ class Materialized(Case):
         until(lambda: sql("TABLE alive ORDER BY 1") == [(1,), (2,), (2,)])
         self.assertIn({"n": 9}, [value for _, value in records("alive")])
 
+    def test_a_view_keeps_the_functions_of_users_until_it_is_replaced(self) -> None:
+        stream("sides")
+        factor = "CREATE OR REPLACE FUNCTION factor() RETURNS BIGINT RETURN {}".format
+        view = "CREATE OR REPLACE MATERIALIZED VIEW scaled AS SELECT max(scale_up(n)) FROM sides"
+        sql(factor(10))
+        sql("CREATE FUNCTION scale_up(n INT) RETURNS BIGINT RETURN n * factor()")
+        sql(view)
+
+        notices = []
+        with server().connect() as connection:
+            connection.add_notice_handler(lambda it: notices.append(it.message_primary))
+            connection.execute(factor(100))
+        self.assertIn("public.scaled", "".join(notices))
+        sql("INSERT INTO sides VALUES (3)")
+        self.assertEqual(flushed("scaled"), [(30,)])
+        sql(view)
+        self.assertEqual(flushed("scaled"), [(300,)])
+
+        self.fails("42000", "public.scaled", sql, "DROP FUNCTION scale_up")
+        sql(factor("UNIX_TIMESTAMP()"))
+        self.fails("0A000", "reads the clock", sql, view)
+
     def test_wrong_options_and_foreign_topics_are_refused(self) -> None:
         command("topic", "create", "taken")
         produce("taken", ["a|b"])

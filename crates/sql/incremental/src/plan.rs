@@ -48,6 +48,7 @@ pub fn compile(
         warnings: explain::warnings(&graph),
         columns: graph.columns,
         sources: graph.sources,
+        user_functions: graph.user_functions,
         key,
         partitions,
         layout,
@@ -65,6 +66,8 @@ pub(crate) struct Content {
     columns: Vec<Column>,
     warnings: Vec<String>,
     sources: Vec<Source>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    user_functions: Vec<String>,
     partitions: u32,
     pub key: ResultKey,
     pub layout: Layout,
@@ -126,6 +129,11 @@ pub(crate) enum Route {
 }
 
 impl ViewPlan {
+    /// Whether it has a copy of the user's function with this name.
+    pub fn calls(&self, function: &str) -> bool {
+        self.0.user_functions.iter().any(|name| name == function)
+    }
+
     /// Returns it as JSON. The same query over the same tables gives the same text.
     pub fn to_stored(&self) -> String {
         // A table that is created again gets another OID, but its readers have the same plan.

@@ -53,6 +53,8 @@ pub struct Graph {
     pub sources: Vec<Source>,
     /// The columns of the result.
     pub columns: Vec<Column>,
+    /// The names of the users' functions whose definitions it has copied.
+    pub user_functions: Vec<String>,
 }
 
 /// A table that a query reads.
@@ -87,5 +89,6 @@ pub fn translate(
         nodes,
         sources,
         columns: description.columns,
+        user_functions: Vec::from_iter(planner.user_functions),
     })
 }

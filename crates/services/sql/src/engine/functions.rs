@@ -2,7 +2,8 @@
 //!
 //! Their commands have no plan. Their statement has all types written out, and the hash of its module.
 use super::{
-    Command, CommandId, Engine, Outcome, Response, Result, Session, Write, ownership::OWNER,
+    Command, CommandId, Engine, Outcome, Response, Result, Session, Write, definition::ViewRole,
+    ownership::OWNER,
 };
 use crate::{
     functions::Functions,
@@ -95,6 +96,15 @@ impl Engine {
             return Err(Error::new(message).advise("Terminate or replace them first."));
         }
 
+        if action == "drop"
+            && let Some(views) = self.materialized_views_calling(&name)
+        {
+            let message = format!(
+                "Cannot drop the function {name}. These materialized views use it: {views}."
+            );
+            return Err(Error::new(message).advise("Drop or replace them first."));
+        }
+
         let stored = statement.to_string();
         FunctionStatement::parse_stored(&stored)?;
         let id = CommandId::new("function", &name, action);
@@ -153,6 +163,11 @@ impl Engine {
                     " These queries keep the earlier definition until they are replaced: {ids}."
                 );
             }
+            if *or_replace && let Some(views) = self.materialized_views_calling(&definition.name) {
+                message += &format!(
+                    " These materialized views keep the earlier definition until they are replaced: {views}."
+                );
+            }
         }
 
         Some(
@@ -179,6 +194,16 @@ impl Engine {
                 .queries_with(&uses)
                 .map(|ids| format!("the query {ids}")),
         }
+    }
+
+    /// Lists the materialized views whose plans have a copy of a function, if there are any.
+    fn materialized_views_calling(&self, function: &str) -> Option<String> {
+        let views = self.materialized_views().into_iter().filter(|it| {
+            it.role != ViewRole::Suspended
+                && !it.definition.is_frozen
+                && it.definition.plan.calls(function)
+        });
+        Some(Vec::from_iter(views.map(|it| it.name)).join(", ")).filter(|names| !names.is_empty())
     }
 
     /// Lists the queries whose plans have such a definition, if there are any.

@@ -19,7 +19,7 @@ use crate::{
     syntax::tree::Direction,
 };
 use base::CollectOrdered;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const MAX_NODES: usize = 5000;
 /// The maximum number of expressions and columns of all nodes, including the planner's copies.
@@ -84,6 +84,7 @@ pub(super) struct Planner<'a> {
     pub common_tables: BTreeMap<usize, Relation>,
     /// The slots in which equal values can differ, as 1.0 and 1.00 do.
     pub inexact_slots: Slots,
+    pub user_functions: BTreeSet<String>,
     pub evaluator: RowEvaluator,
     is_append_only: &'a dyn Fn(&Table) -> bool,
     catalog: &'a dyn Catalog,
@@ -111,6 +112,7 @@ impl<'a> Planner<'a> {
             sources: Vec::new(),
             common_tables: BTreeMap::new(),
             inexact_slots,
+            user_functions: BTreeSet::new(),
             evaluator: RowEvaluator::new(options),
             is_append_only,
             catalog,
@@ -351,7 +353,7 @@ impl<'a> Planner<'a> {
             );
         }
         self.count(1)?;
-        check_repeatable(expr)?;
+        check_repeatable(expr, &mut self.user_functions)?;
         for operand in &mut expr.operands {
             self.fold(operand, depth + 1)?;
         }

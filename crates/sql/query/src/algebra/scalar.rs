@@ -6,20 +6,36 @@ use crate::{
     functions::{Body, Function},
     plan::{Comparison, Expr, Op, Slot},
 };
+use std::collections::BTreeSet;
 
 /// Returns the error for what a materialized view cannot do.
 pub(super) fn refusal(action: &str, hint: &str) -> Error {
     error!(FEATURE_NOT_SUPPORTED, "a materialized view cannot {action}").with_hint(hint)
 }
 
-/// Rejects an operation whose result depends on more than its operands and the time.
-pub(super) fn check_repeatable(expr: &Expr) -> Result<()> {
+/// Rejects an operation whose result depends on more than its operands and the time. Adds the
+/// users' functions that it calls to `user_functions`.
+pub(super) fn check_repeatable(expr: &Expr, user_functions: &mut BTreeSet<String>) -> Result<()> {
     const HINT: &str = "Do that in a query or a plain view that reads the materialized view.";
     let action = match &expr.op {
         _ if expr.kind.element().unwrap_or(expr.kind).is_object() => {
             format!("use the type {}, which depends on the catalog", expr.kind)
         }
         Op::Parameter(_) => "have parameters".to_owned(),
+        Op::Call(function)
+            if let Body::Streaming(call) = &function.body
+                && let Some(call) = call.pinned_call() =>
+        {
+            let reason = if call.reads_clock() {
+                "it reads the clock or a random value"
+            } else if call.is_volatile() {
+                "a WebAssembly module can give another result for the same row"
+            } else {
+                user_functions.extend(call.definitions().into_iter().map(|it| it.name));
+                return Ok(());
+            };
+            format!("call {}, because {reason}", function.name)
+        }
         Op::Call(function) => {
             // Those of persistent queries' functions that have no arguments read the clock.
             let is_streaming = matches!(function.body, Body::Streaming(_));
@@ -27,10 +43,6 @@ pub(super) fn check_repeatable(expr: &Expr) -> Result<()> {
                 "its result changes from call to call"
             } else if matches!(function.body, Body::External) {
                 "its result depends on the session or the catalog"
-            } else if is_streaming
-                && Function::with_signature(&function.signature(), &expr.operands).is_none()
-            {
-                "a user-defined function can be replaced while the view runs"
             } else {
                 return Ok(());
             };

@@ -143,7 +143,7 @@ impl Planner<'_> {
             if is_clock(&call) {
                 return Err(misused_clock(&call));
             }
-            check_repeatable(&call)?;
+            check_repeatable(&call, &mut self.user_functions)?;
 
             // Only the arguments are compiled, because a scalar function must stay a call here.
             let operands = self.compile(call.operands, &relation.slots)?;

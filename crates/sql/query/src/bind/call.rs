@@ -119,11 +119,11 @@ impl<'a> Binder<'a> {
             }
         }
 
-        if overloads.is_empty()
+        if (overloads.is_empty() || functions::streaming::hides_built_in(name))
             && let Some(function) =
                 functions::streaming::find(self.catalog.streaming_functions(), name, &arguments)
         {
-            overloads.push(Arc::new(function));
+            overloads = vec![Arc::new(function)];
         }
 
         if overloads.is_empty() && functions::json_records::objects(name).is_some() {

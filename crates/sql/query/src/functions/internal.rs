@@ -16,7 +16,8 @@ const FUNCTIONS: Entries = &[
 ];
 
 impl Function {
-    /// Returns the name and the parameter types, such as `left(text,int4)`.
+    /// Returns the name and the parameter types, such as `left(text,int4)`. The name of a user's
+    /// function carries its definition.
     pub(crate) fn signature(&self) -> String {
         let name = |pattern: &Pattern| match pattern {
             Pattern::Exact(kind) => kind.name(),
@@ -26,12 +27,25 @@ impl Function {
             Pattern::Array => "anyarray".to_owned(),
         };
         let parameters: Vec<_> = self.parameters.iter().map(name).collect();
-        format!("{}({})", self.name, parameters.join(","))
+        let pinned_name = match &self.body {
+            Body::Streaming(call) => call.pinned_name.as_ref(),
+            _ => None,
+        };
+        format!(
+            "{}({})",
+            pinned_name.unwrap_or(&self.name),
+            parameters.join(",")
+        )
     }
 
-    /// Returns the built-in function with this [`signature`](Self::signature).
+    /// Returns the function with this [`signature`](Self::signature).
     pub(crate) fn with_signature(signature: &str, arguments: &[Expr]) -> Option<Arc<Self>> {
         let (name, _) = signature.rsplit_once('(')?;
+        if let Some((name, functions)) = Functions::unpin(name) {
+            return streaming::find(&functions, &name.to_ascii_lowercase(), arguments)
+                .map(Arc::new);
+        }
+
         let mut candidates = overloads(name).to_vec();
         if candidates.is_empty() {
             candidates.extend(

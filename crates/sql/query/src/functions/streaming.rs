@@ -8,6 +8,34 @@ use sql_plan::{
 };
 use std::sync::Arc;
 
+/// A compiled call.
+pub(crate) struct StreamingCall {
+    program: Program,
+    /// For a user's function: its name with all definitions that it needs.
+    pub pinned_name: Option<String>,
+}
+
+impl StreamingCall {
+    /// Returns a call of the user's function, which tells what that depends on.
+    pub(crate) fn pinned_call(&self) -> Option<Expression> {
+        Some(Expression::Call(text::Call {
+            name: self.pinned_name.clone()?,
+            arguments: Vec::new(),
+            at: Location::default(),
+        }))
+    }
+}
+
+/// Whether a user's function of this name comes before PostgreSQL's. Users could call their own
+/// before these were built in.
+pub(crate) fn hides_built_in(name: &str) -> bool {
+    name.starts_with("jsonb_path_")
+        || matches!(
+            name,
+            "jsonb_insert" | "sha256" | "sha384" | "sha512" | "to_number"
+        )
+}
+
 /// Returns an overload for these arguments, if persistent queries have a scalar function of this
 /// name that accepts them.
 ///
@@ -64,7 +92,10 @@ pub(crate) fn find(functions: &Functions, name: &str, arguments: &[Expr]) -> Opt
             arity: arguments.len()..=arguments.len(),
             results: vec![("", Pattern::Exact(Type::of(program.kind.as_ref()?).0))],
             returns_rows: false,
-            body: Body::Streaming(Arc::new(program)),
+            body: Body::Streaming(Arc::new(StreamingCall {
+                program,
+                pinned_name: functions.pin(&function.name),
+            })),
         })
     })
 }
@@ -91,7 +122,7 @@ fn exact_type(parameter: &ParameterType) -> Option<SqlType> {
 }
 
 /// Evaluates the compiled call. A failure is an error here, and not NULL as in a persistent query.
-pub(super) fn run(program: &Program, call: &Call<'_>) -> Result<Value> {
+pub(super) fn run(StreamingCall { program, .. }: &StreamingCall, call: &Call<'_>) -> Result<Value> {
     let row: Vec<_> = (0..call.len())
         .map(|index| call[index].to_sql(call.kind(index), call.zone()))
         .collect();

@@ -4,7 +4,7 @@ use super::{
 };
 use crate::{
     eval::{Scope, compile_definition},
-    text::{Definition, Error, Expression, FunctionStatement, SqlType},
+    text::{Definition, Error, Expression, FunctionStatement, SqlType, pinned_name, split_pinned},
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -115,6 +115,22 @@ impl Functions {
             functions.apply(statement)?;
         }
         Ok(functions)
+    }
+
+    /// Returns the name of a user's function with all definitions that it needs, for a stored plan.
+    pub fn pin(&self, name: &str) -> Option<String> {
+        let definitions: String = self
+            .needed_by(name)
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        (!definitions.is_empty()).then(|| pinned_name(name, &definitions))
+    }
+
+    /// Returns the name and the table that a result of [`Self::pin`] stands for.
+    pub fn unpin(pinned: &str) -> Option<(&str, Self)> {
+        let (name, definitions) = split_pinned(pinned)?;
+        Some((name, Self::pinned(definitions).ok()?))
     }
 
     /// Returns the table after a new statement, or `None` if IF EXISTS or IF NOT EXISTS makes it do

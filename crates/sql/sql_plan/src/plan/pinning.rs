@@ -6,9 +6,7 @@
 use super::Step;
 use crate::{
     functions::{Functions, STANDARD},
-    text::{
-        Call, Definition, Error, Expression, FILTERED, FunctionStatement, pinned_name, split_pinned,
-    },
+    text::{Call, Definition, Error, Expression, FILTERED, FunctionStatement, split_pinned},
 };
 
 /// A plan must fit into one record of the command topic.
@@ -113,17 +111,12 @@ impl Step {
     pub(super) fn pin(&mut self, functions: &Functions) -> Result<(), Error> {
         let mut bytes = 0;
         let mut rename = |name: &str| {
-            let needed = if bytes > MAX_PINNED_BYTES {
-                Vec::new()
-            } else {
-                functions.needed_by(name)
-            };
-            let text: String = needed
-                .iter()
-                .map(|definition| definition.to_string())
-                .collect();
-            bytes += text.len();
-            (!text.is_empty()).then(|| pinned_name(name, &text))
+            if bytes > MAX_PINNED_BYTES {
+                return None;
+            }
+            let pinned = functions.pin(name)?;
+            bytes += split_pinned(&pinned)?.1.len();
+            Some(pinned)
         };
         self.for_each_expression(&mut |expression| {
             if expression.any(&|part| matches!(part, Expression::Call(_))) {
