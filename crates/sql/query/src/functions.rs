@@ -25,11 +25,13 @@ mod internal;
 mod json;
 mod json_build;
 mod json_edit;
+mod json_path;
 pub(crate) mod json_records;
 mod json_search;
 mod like;
 mod logarithm;
 mod number_format;
+mod number_input;
 mod quoting;
 mod regex;
 mod registry;
@@ -83,7 +85,7 @@ pub(crate) enum Body {
     /// The environment runs it.
     External,
     /// A function of persistent queries.
-    Streaming(Arc<sql_plan::eval::Program>),
+    Streaming(Arc<streaming::StreamingCall>),
 }
 
 /// One overload of a function or an operator.

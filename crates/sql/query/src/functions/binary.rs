@@ -7,11 +7,15 @@ use crate::{
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use md5::{Digest, Md5};
+use ring::digest::{SHA256, SHA384, SHA512, digest};
 
 pub(super) const FUNCTIONS: Entries = &[
     ("to_hex(int4) text", strict!(int4_to_hex)),
     ("to_hex(int8) text", strict!(int8_to_hex)),
     ("md5(T) text for text bytea", strict!(md5)),
+    ("sha256(bytea) bytea", strict!(sha256)),
+    ("sha384(bytea) bytea", strict!(sha384)),
+    ("sha512(bytea) bytea", strict!(sha512)),
     ("gen_random_uuid() uuid", strict!(random_uuid)),
     ("||(bytea, bytea) bytea", strict!(concatenate)),
     ("length(bytea) int4", strict!(length)),
@@ -58,6 +62,18 @@ fn int8_to_hex(number: i64) -> String {
 
 fn md5(bytes: &[u8]) -> String {
     encode_hex(&Md5::digest(bytes))
+}
+
+fn sha256(bytes: &[u8]) -> Vec<u8> {
+    digest(&SHA256, bytes).as_ref().to_vec()
+}
+
+fn sha384(bytes: &[u8]) -> Vec<u8> {
+    digest(&SHA384, bytes).as_ref().to_vec()
+}
+
+fn sha512(bytes: &[u8]) -> Vec<u8> {
+    digest(&SHA512, bytes).as_ref().to_vec()
 }
 
 /// Returns a UUID of version 4, in which all bits are random but those of the version and the

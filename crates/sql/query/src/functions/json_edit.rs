@@ -15,6 +15,10 @@ pub(super) const FUNCTIONS: Entries = &[
     ("-(jsonb, int4) jsonb", strict!(remove_index)),
     ("#-(jsonb, text[]) jsonb", strict!(remove_path)),
     ("jsonb_set(jsonb, text[], jsonb, bool?) jsonb", strict!(set)),
+    (
+        "jsonb_insert(jsonb, text[], jsonb, bool?) jsonb",
+        strict!(insert),
+    ),
     ("jsonb_strip_nulls(jsonb) jsonb", strict!(strip_nulls)),
     ("jsonb_pretty(jsonb) text", strict!(pretty)),
 ];
@@ -25,6 +29,11 @@ enum Change<'a> {
     Remove,
     Replace(&'a Json),
     ReplaceOrAdd(&'a Json),
+    /// Adds a key that is missing, or an element beside another.
+    Insert {
+        new: &'a Json,
+        is_after: bool,
+    },
 }
 
 fn require_container(json: &Json) -> Result<()> {
@@ -130,6 +139,18 @@ fn set(
     checked_document(call, edit(json, path, change)?)
 }
 
+fn insert(
+    call: &Call<'_>,
+    json: &Json,
+    path: &[Value],
+    new: &Json,
+    is_after: Option<bool>,
+) -> Result<Value> {
+    require_container(json)?;
+    let is_after = is_after.unwrap_or(false);
+    checked_document(call, edit(json, path, Change::Insert { new, is_after })?)
+}
+
 /// Returns a copy with a change at the end of a path. A path that leads nowhere changes nothing.
 fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
     let Some((key, rest)) = path.split_first() else {
@@ -140,7 +161,13 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
     let changed = |old: Option<&Json>| match (old, change) {
         _ if !rest.is_empty() => old.map(|old| edit(old, rest, change)).transpose(),
         (_, Change::Remove) | (None, Change::Replace(_)) => Ok(None),
-        (_, Change::Replace(new) | Change::ReplaceOrAdd(new)) => Ok(Some(new.clone())),
+        (Some(_), Change::Insert { .. }) => fail!(
+            INVALID_PARAMETER_VALUE,
+            "cannot replace existing key: use jsonb_set"
+        ),
+        (_, Change::Replace(new) | Change::ReplaceOrAdd(new) | Change::Insert { new, .. }) => {
+            Ok(Some(new.clone()))
+        }
     };
     let Value::Text(key) = key else {
         fail!(NULL_VALUE_NOT_ALLOWED, "a path element is null")
@@ -153,7 +180,10 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
             entries.extend(changed(json.get(key))?.map(|value| (key.as_str().into(), value)));
             json.with_entries(entries)
         }
-        Json::Array(items) if !items.is_empty() || matches!(change, Change::ReplaceOrAdd(_)) => {
+        Json::Array(items)
+            if !items.is_empty()
+                || matches!(change, Change::ReplaceOrAdd(_) | Change::Insert { .. }) =>
+        {
             let Ok(index) = key.parse() else {
                 fail!(
                     INVALID_TEXT_REPRESENTATION,
@@ -163,6 +193,10 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
 
             // An index outside the array adds an element at the nearer end.
             let replaced = match position(index, items.len()) {
+                Some(found) if let ([], Change::Insert { is_after, .. }) = (rest, change) => {
+                    let gap = found + usize::from(is_after);
+                    gap..gap
+                }
                 Some(found) => found..found + 1,
                 None if index < 0 => 0..0,
                 None => items.len()..items.len(),

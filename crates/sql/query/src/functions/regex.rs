@@ -22,6 +22,7 @@ pub(super) struct CachedRegex {
     regex: Arc<Regex>,
 }
 
+/// Stored plans name a function by all its parameters, so longer forms are overloads of their own.
 pub(super) const FUNCTIONS: Entries = &[
     ("~(T, text) bool for text bpchar", strict!(is_match)),
     ("regexp_like(text, text, text?) bool", strict!(regexp_like)),
@@ -35,7 +36,10 @@ pub(super) const FUNCTIONS: Entries = &[
         strict!(is_no_match_ignoring_case),
     ),
     ("substring(text, text) text", strict!(substring)),
-    ("regexp_substr(text, text) text", strict!(regexp_substr)),
+    (
+        "regexp_substr(text, text) text; regexp_substr(text, text, int4, int4?, text?, int4?) text",
+        strict!(regexp_substr),
+    ),
     (
         "regexp_match(text, text, text?) text[]",
         strict!(regexp_match),
@@ -44,11 +48,22 @@ pub(super) const FUNCTIONS: Entries = &[
         "regexp_matches(text, text, text?) setof text[]",
         strict!(regexp_matches),
     ),
-    ("regexp_instr(text, text) int4", strict!(regexp_instr)),
-    ("regexp_count(text, text) int4", strict!(regexp_count)),
+    (
+        "regexp_instr(text, text) int4; \
+         regexp_instr(text, text, int4, int4?, int4?, text?, int4?) int4",
+        strict!(regexp_instr),
+    ),
+    (
+        "regexp_count(text, text) int4; regexp_count(text, text, int4, text?) int4",
+        strict!(regexp_count),
+    ),
     (
         "regexp_replace(text, text, text, text?) text",
         strict!(regexp_replace),
+    ),
+    (
+        "regexp_replace(text, text, text, int4, int4?, text?) text",
+        strict!(regexp_replace_from),
     ),
     (
         "regexp_split_to_array(text, text, text?) text[]",
@@ -76,7 +91,12 @@ fn is_no_match_ignoring_case(call: &Call<'_>, text: &str, pattern: &str) -> Resu
     Ok(!is_match_ignoring_case(call, text, pattern)?)
 }
 
-fn regexp_like(call: &Call<'_>, text: &str, pattern: &str, flags: Option<&str>) -> Result<bool> {
+pub(super) fn regexp_like(
+    call: &Call<'_>,
+    text: &str,
+    pattern: &str,
+    flags: Option<&str>,
+) -> Result<bool> {
     let regex = compile(call, pattern, reject_global(call, flags)?)?;
     regex.is_match(text).map_err(|cause| invalid(&cause))
 }
@@ -87,9 +107,9 @@ fn substring(call: &Call<'_>, text: &str, pattern: &str) -> Result<Option<Value>
     Ok(found.map(|found| groups(&found).items()[0].clone()))
 }
 
-fn regexp_substr<'t>(call: &Call<'_>, text: &'t str, pattern: &str) -> Result<Option<&'t str>> {
-    let found = first_match(call, text, pattern, "")?;
-    Ok(found.and_then(|found| group(&found, 0)))
+/// The further arguments are `start, n, flags, subexpr`.
+fn regexp_substr<'t>(call: &Call<'_>, text: &'t str) -> Result<Option<&'t str>> {
+    Ok(locate(call, 4)?.map(|range| &text[range]))
 }
 
 fn regexp_match(
@@ -113,15 +133,72 @@ fn regexp_matches(
         .collect(&mut all.map(|found| Ok(groups(&found?))))
 }
 
-/// Returns the position of the first match in characters from 1, or 0.
-fn regexp_instr(call: &Call<'_>, text: &str, pattern: &str) -> Result<usize> {
-    let found = first_match(call, text, pattern, "")?;
-    Ok(found.map_or(0, |found| text[..span(&found).start].chars().count() + 1))
+/// Returns the position of a match in characters from 1, or 0. The further arguments are
+/// `start, n, endoption, flags, subexpr`.
+fn regexp_instr(call: &Call<'_>, text: &str) -> Result<usize> {
+    let wants_end = option(call.get(4), "endoption", 0..2)? == 1;
+    Ok(locate(call, 5)?.map_or(0, |range| {
+        let offset = if wants_end { range.end } else { range.start };
+        text[..offset].chars().count() + 1
+    }))
 }
 
+/// Finds the bytes that `regexp_substr` or `regexp_instr` asks for.
+fn locate(call: &Call<'_>, flags_index: usize) -> Result<Option<Range<usize>>> {
+    let text = call[0].as_str();
+    let start = start_offset(text, call.get(2))?;
+    let number = option(call.get(3), "n", 1..i64::MAX)?;
+    let group = option(call.get(flags_index + 1), "subexpr", 0..i64::MAX)?;
+    let flags = with_global(call, call.get(flags_index).map(Value::as_str))?;
+
+    let mut all = matches_from(call, text, call[1].as_str(), &flags, start)?;
+    for skipped in all.by_ref().take(number - 1) {
+        skipped?;
+    }
+    Ok(all.next().transpose()?.and_then(|found| {
+        // Without groups, the whole match counts as the first.
+        let group = if found.len() == 1 && group == 1 {
+            0
+        } else {
+            group
+        };
+        found.get(group).map(|it| it.start()..it.end())
+    }))
+}
+
+/// The further arguments are `start, flags`.
 fn regexp_count(call: &Call<'_>, text: &str, pattern: &str) -> Result<usize> {
-    let all = regexp_matches(call, text, pattern, Some("g"))?;
-    Ok(all.items().len())
+    let start = start_offset(text, call.get(2))?;
+    let flags = with_global(call, call.get(3).map(Value::as_str))?;
+
+    let mut count = 0;
+    for found in matches_from(call, text, pattern, &flags, start)? {
+        call.session.step()?;
+        found?;
+        count += 1;
+    }
+    Ok(count)
+}
+
+/// Returns an optional number, whose default is its minimum.
+fn option(argument: Option<&Value>, name: &str, allowed: Range<i64>) -> Result<usize> {
+    let number = argument.map_or(allowed.start, Value::as_int);
+    if !allowed.contains(&number) {
+        fail!(
+            INVALID_PARAMETER_VALUE,
+            "invalid value for parameter \"{name}\": {number}"
+        );
+    }
+    Ok(number as usize)
+}
+
+/// Returns the offset of the character at which a search starts, unless that is beyond the end.
+fn start_offset(text: &str, start: Option<&Value>) -> Result<Option<usize>> {
+    let mut offsets = text
+        .char_indices()
+        .map(|(offset, _)| offset)
+        .chain([text.len()]);
+    Ok(offsets.nth(option(start, "start", 1..i64::MAX)? - 1))
 }
 
 fn regexp_replace(
@@ -131,10 +208,41 @@ fn regexp_replace(
     replacement: &str,
     flags: Option<&str>,
 ) -> Result<String> {
+    let all = matches(call, text, pattern, flags.unwrap_or(""))?;
+    replace(call, text, all, replacement)
+}
+
+/// The further arguments are `start, n, flags`. If `n` is 0, it replaces all matches.
+fn regexp_replace_from(
+    call: &Call<'_>,
+    text: &str,
+    pattern: &str,
+    replacement: &str,
+) -> Result<String> {
+    let start = start_offset(text, call.get(3))?;
+    let number = call
+        .get(4)
+        .map_or(Ok(1), |it| option(Some(it), "n", 0..i64::MAX))?;
+    let flags = format!("g{}", call.get(5).map_or("", Value::as_str));
+
+    let mut all = matches_from(call, text, pattern, &flags, start)?;
+    for skipped in all.by_ref().take(number.saturating_sub(1)) {
+        skipped?;
+    }
+    let count = if number == 0 { usize::MAX } else { 1 };
+    replace(call, text, all.take(count), replacement)
+}
+
+fn replace<'t>(
+    call: &Call<'_>,
+    text: &'t str,
+    all: impl Iterator<Item = Result<Captures<'t, str>>>,
+    replacement: &str,
+) -> Result<String> {
     let mut out = String::new();
     let mut copied_end = 0;
 
-    for found in matches(call, text, pattern, flags.unwrap_or(""))? {
+    for found in all {
         let found = found?;
         let matched = span(&found);
         out.push_str(&text[copied_end..matched.start]);
@@ -174,7 +282,7 @@ fn regexp_split(
     pattern: &str,
     flags: Option<&str>,
 ) -> Result<Vec<Value>> {
-    let flags = format!("g{}", reject_global(call, flags)?);
+    let flags = with_global(call, flags)?;
     let mut parts = Vec::new();
     let mut part_start = 0;
 
@@ -190,6 +298,11 @@ fn regexp_split(
 
     parts.push(text[part_start..].into());
     Ok(parts)
+}
+
+/// Returns the flags of a function that always looks for all matches.
+fn with_global(call: &Call<'_>, flags: Option<&str>) -> Result<String> {
+    Ok(format!("g{}", reject_global(call, flags)?))
 }
 
 /// Returns the flags of a function for which `g` makes no sense.
@@ -222,9 +335,18 @@ fn matches<'t>(
     pattern: &str,
     flags: &str,
 ) -> Result<impl Iterator<Item = Result<Captures<'t, str>>> + use<'t>> {
+    matches_from(call, text, pattern, flags, Some(0))
+}
+
+fn matches_from<'t>(
+    call: &Call<'_>,
+    text: &'t str,
+    pattern: &str,
+    flags: &str,
+    mut position: Option<usize>,
+) -> Result<impl Iterator<Item = Result<Captures<'t, str>>> + use<'t>> {
     let regex = compile(call, pattern, flags)?;
     let is_global = flags.contains('g');
-    let mut position = Some(0);
 
     Ok(std::iter::from_fn(move || {
         let found = regex

@@ -1,8 +1,9 @@
 //! Lists the tables of all built-in functions, for lookups by name and for the reference page.
 use super::{
     Entries, Function, aggregate, array, binary, comparison, date_part, decimal, float, integer,
-    json, json_build, json_edit, json_search, like, logarithm, number_format, quoting, regex,
-    series, signature::split_entry, statistics, string, time, time_build, time_format, window,
+    json, json_build, json_edit, json_path, json_search, like, logarithm, number_format,
+    number_input, quoting, regex, series, signature::split_entry, statistics, string, time,
+    time_build, time_format, window,
 };
 use std::{
     collections::HashMap,
@@ -30,6 +31,7 @@ static CATEGORIES: &[(&str, &[Entries])] = &[
             quoting::FUNCTIONS,
             time_format::FUNCTIONS,
             number_format::FUNCTIONS,
+            number_input::FUNCTIONS,
         ],
     ),
     (
@@ -44,6 +46,7 @@ static CATEGORIES: &[(&str, &[Entries])] = &[
             json_build::FUNCTIONS,
             json_search::FUNCTIONS,
             json_edit::FUNCTIONS,
+            json_path::FUNCTIONS,
         ],
     ),
     ("Aggregates", &[aggregate::FUNCTIONS, statistics::FUNCTIONS]),

@@ -48,7 +48,6 @@ const UNSUPPORTED: &[&str] = &[
     "macaddr",
     "xml",
     "point",
-    "jsonpath",
     "tsvector",
     "tsquery",
     "int4range",
@@ -117,6 +116,8 @@ impl Parser<'_> {
                 Ok(Type::Varchar)
             }
             "information_schema.cardinal_number" => Ok(Type::Int4),
+            // The functions of JSON paths take them as text.
+            "jsonpath" => Ok(Type::Text),
             name if UNSUPPORTED.contains(&name) => {
                 fail!(FEATURE_NOT_SUPPORTED @ at, "type {name} is not supported")
             }

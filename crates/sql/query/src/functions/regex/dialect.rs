@@ -26,8 +26,12 @@ pub(super) fn translate(pattern: &str, flags: &str) -> Result<String> {
         out.push_str(inline_flag(flag)?);
     }
 
+    if flags.contains('q') {
+        return Ok(out + "(?-x)" + &*fancy_regex::escape(pattern));
+    }
+
     // The last of these flags decides whether newlines are special.
-    let is_by_line = flags.rfind(['n', 'm']) > flags.rfind('s');
+    let is_by_line = flags.rfind(['n', 'm', 'p']) > flags.rfind(['s', 'w']);
 
     let mut rest = pattern;
     let mut is_in_class = false;
@@ -78,12 +82,14 @@ pub(super) fn translate(pattern: &str, flags: &str) -> Result<String> {
 
 fn inline_flag(flag: char) -> Result<&'static str> {
     Ok(match flag {
-        // The caller repeats the search.
-        'g' => "",
+        // The caller repeats the search, or quotes the pattern.
+        'g' | 'q' => "",
         'i' => "(?i)",
         'c' => "(?-i)",
         'n' | 'm' => "(?m-s)",
         's' => "(?s-m)",
+        'p' => "(?-ms)",
+        'w' => "(?ms)",
         'x' => "(?x)",
         _ => fail!(
             INVALID_PARAMETER_VALUE,
