@@ -12,6 +12,7 @@ mod channel;
 mod column;
 mod names;
 mod refusals;
+mod reset_marker;
 mod row;
 mod sink;
 mod table;

@@ -35,8 +35,6 @@ pub(super) struct Channel {
     pub last_committed: Option<i64>,
     /// The record of the last committed row, when the channel was opened.
     pub last_written: Option<Fingerprint>,
-    /// The number of the last reset of the offset.
-    pub reset: Option<i64>,
     /// All records before this offset are in Snowflake, or were rejected.
     durable: i64,
     /// The offset after the last row that was queued.
@@ -78,7 +76,6 @@ impl Channel {
             refused_rows: None,
             last_committed: None,
             last_written: None,
-            reset: None,
             durable: first,
             next: first,
             accepted: None,
@@ -101,7 +98,7 @@ impl Channel {
             checksum,
             refused_rows: self.refused_rows,
             topic: self.topic.clone(),
-            reset: self.reset,
+            reset: None,
         }
         .to_string()
     }

@@ -10,6 +10,7 @@ use super::{
     channel::Channel,
     names::{self, Tables},
     refusals::Refusals,
+    reset_marker,
     row::{self, RowFormat},
     table::Table,
     token::OffsetToken,
@@ -195,14 +196,22 @@ impl Task {
             let mut committed = channel.own_offset(status.committed.as_ref());
 
             // A task that has seen a commit since the reset has obeyed it.
-            let obeyed = status.committed.as_ref().and_then(|token| token.reset);
-            channel.reset = self.resets.last(at).max(obeyed);
-            let is_reset = channel.reset > obeyed
-                && channel.last_committed.is_none()
-                && !self.bookmarks.contains_key(at);
-            if is_reset || self.truncated.contains(at) {
+            let has_commit = channel.last_committed.is_some() || self.bookmarks.contains_key(at);
+            let mut reset = self.resets.last(at).filter(|_| !has_commit);
+            if reset.is_some() {
+                let in_token = status.committed.as_ref().and_then(|token| token.reset);
+                let obeyed = reset_marker::read(&mut self.api, channel)
+                    .await?
+                    .max(in_token);
+                reset = reset.filter(|number| Some(*number) > obeyed);
+            }
+
+            if reset.is_some() || self.truncated.contains(at) {
                 let options = json!({"offset_token": channel.token(channel.durable_offset() - 1)});
                 (continuation, committed) = (self.api.open(channel, &options).await?.0, None);
+                if let Some(number) = reset {
+                    reset_marker::write(&mut self.api, channel, number).await?;
+                }
                 self.truncated.remove(at);
             } else if let (None, Some(migration)) = (&status.committed, &self.migration) {
                 committed = migration.offset(&self.api, at, channel).await?;

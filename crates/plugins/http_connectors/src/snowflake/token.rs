@@ -1,7 +1,7 @@
 //! Pure: the offset token, which Snowflake commits together with the rows of a channel.
 //!
 //! It is `OFFSET:REFUSED:CHECKSUM:TOPIC_ID:CLUSTER_ID`. Snowflake's connector and earlier releases
-//! write only the offset. After a person has set the offsets, it ends with `#reset=NUMBER`.
+//! write only the offset. An ending `#reset=NUMBER` is read, and no longer written.
 
 use connect_api::loss::{Fingerprint, TopicIdentity};
 use std::fmt;
@@ -72,8 +72,6 @@ impl fmt::Display for OffsetToken {
             "{}:{}:{checksum}:{topic}:{cluster}",
             self.offset,
             self.refused_rows.unwrap_or(0)
-        )?;
-        self.reset
-            .map_or(Ok(()), |number| write!(f, "{RESET}{number}"))
+        )
     }
 }
