@@ -29,8 +29,9 @@ use crate::{
     plugin::{ConnectorPlugin, Task},
 };
 pub use disruption::{
-    Disruption, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink_as_guest,
-    check_sink_disruption, check_source_as_guest, check_source_disruption,
+    Disruption, Mistake, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink_advice,
+    check_sink_as_guest, check_sink_disruption, check_source_advice, check_source_as_guest,
+    check_source_disruption,
 };
 pub use relay::Relay;
 pub use sink::{check_sink, check_sink_exactly_once};

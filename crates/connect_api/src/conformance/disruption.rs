@@ -4,8 +4,10 @@ mod sink;
 mod source;
 
 use crate::{Error, config_def::Settings, loss::AcceptedLosses};
-pub use sink::{SinkSystem, check_sink_as_guest, check_sink_disruption};
-pub use source::{SourceSystem, check_source_as_guest, check_source_disruption};
+pub use sink::{SinkSystem, check_sink_advice, check_sink_as_guest, check_sink_disruption};
+pub use source::{
+    SourceSystem, check_source_advice, check_source_as_guest, check_source_disruption,
+};
 use std::{ops::Range, time::Duration};
 
 /// The numbers of the records that a backup has.
@@ -95,6 +97,31 @@ impl Supervisor {
         self.failures += 1;
         (self.failures >= MAX_FAILURES || !error.allows_restart())
             .then(|| Outcome::Stopped(error.trace()))
+    }
+}
+
+/// A setting with which a task fails.
+#[derive(Clone, Copy, Debug)]
+pub struct Mistake<'a> {
+    /// The name of the setting.
+    pub key: &'a str,
+    /// A value that passes validation.
+    pub value: &'a str,
+    /// Words of the error that lead a person to the setting.
+    pub advice: &'a str,
+}
+
+impl Mistake<'_> {
+    fn setting(self) -> (String, String) {
+        (self.key.to_owned(), self.value.to_owned())
+    }
+
+    /// A loss would advise a person to give up records that are still there.
+    fn expect_in(self, outcome: &Outcome) {
+        assert!(
+            matches!(outcome, Outcome::Stopped(reason) if reason.contains(self.advice)),
+            "{self:?} ends with {outcome:?}"
+        );
     }
 }
 

@@ -1,8 +1,8 @@
 //! Checks that a sink skips nothing in silence when its topic or its other system changes.
 
 use super::{
-    AFTER_BACKUP, AFTER_DISRUPTION, BACKOFF, DEADLINE, Disruption, IN_BACKUP, Moment, OF_NEIGHBOUR,
-    Outcome, Supervisor, System, rename_hosts, silent,
+    AFTER_BACKUP, AFTER_DISRUPTION, BACKOFF, DEADLINE, Disruption, IN_BACKUP, Mistake, Moment,
+    OF_NEIGHBOUR, Outcome, Supervisor, System, rename_hosts, silent,
 };
 use crate::{
     Result,
@@ -141,6 +141,37 @@ pub async fn check_sink_as_guest<S: SinkSystem>(
     );
 }
 
+/// Stops a sink with a wrong setting while records arrive, and corrects it as the error advises.
+///
+/// # Panics
+/// - if the task goes on, reports a loss, or fails without the advice;
+/// - if records are missing after the correction.
+pub async fn check_sink_advice(
+    plugin: &ConnectorPlugin,
+    system: &mut impl SinkSystem,
+    mistake: Mistake<'_>,
+) {
+    let mut run = Run::new(plugin, "first-cluster", "first-topic");
+    run.complete(system, IN_BACKUP, "at first").await;
+
+    run.task = None;
+    run.mistake = Some(mistake);
+    mistake.expect_in(&Box::pin(run.write(system, AFTER_BACKUP)).await);
+
+    run.task = None;
+    run.mistake = None;
+    run.supervisor = Supervisor::default();
+    run.complete(system, AFTER_DISRUPTION, "after the correction")
+        .await;
+    let mut stored = sorted(system.stored().await);
+    stored.dedup();
+    assert_eq!(
+        stored,
+        Vec::from_iter(0..AFTER_DISRUPTION.end),
+        "after {mistake:?}"
+    );
+}
+
 fn sorted(mut numbers: Vec<u64>) -> Vec<u64> {
     numbers.sort_unstable();
     numbers
@@ -149,6 +180,7 @@ fn sorted(mut numbers: Vec<u64>) -> Vec<u64> {
 struct Run<'a> {
     /// Changes the settings of the system.
     edit: fn(&mut Settings),
+    mistake: Option<Mistake<'a>>,
     resets: OffsetResets,
     plugin: &'a ConnectorPlugin,
     at: TopicPartition,
@@ -172,6 +204,7 @@ impl<'a> Run<'a> {
         Self {
             plugin,
             edit: |_| {},
+            mistake: None,
             resets: OffsetResets::default(),
             at,
             identity,
@@ -235,6 +268,7 @@ impl<'a> Run<'a> {
             None => {
                 let mut settings = settings.clone();
                 (self.edit)(&mut settings);
+                settings.extend(self.mistake.map(Mistake::setting));
                 let mut task = sink_task(self.plugin, &settings).await;
                 task.obey_resets(&self.resets);
                 task.accept_losses(&self.supervisor.accepted);

@@ -2,7 +2,7 @@
 
 use super::{
     AFTER_ACCEPTANCE, AFTER_BACKUP, AFTER_DISRUPTION, BACKOFF, DEADLINE, Disruption, IN_BACKUP,
-    Moment, Outcome, Supervisor, System, rename_hosts, silent,
+    Mistake, Moment, Outcome, Supervisor, System, rename_hosts, silent,
 };
 use crate::{
     Result,
@@ -117,9 +117,37 @@ pub async fn check_source_as_guest(plugin: &ConnectorPlugin, system: &mut impl S
         .await;
 }
 
+/// Stops a source with a wrong setting while records arrive, and corrects it as the error advises.
+///
+/// # Panics
+/// - if the task goes on, reports a loss, or fails without the advice;
+/// - if records are missing after the correction.
+pub async fn check_source_advice(
+    plugin: &ConnectorPlugin,
+    system: &mut impl SourceSystem,
+    mistake: Mistake<'_>,
+) {
+    let mut run = Run::new(plugin);
+    system.write(IN_BACKUP).await;
+    run.complete(system, IN_BACKUP, "at first").await;
+
+    run.task = None;
+    run.mistake = Some(mistake);
+    system.write(AFTER_BACKUP).await;
+    mistake.expect_in(&Box::pin(run.read(system, AFTER_BACKUP)).await);
+    system.write(AFTER_DISRUPTION).await;
+
+    run.task = None;
+    run.mistake = None;
+    run.supervisor = Supervisor::default();
+    run.complete(system, 0..AFTER_DISRUPTION.end, "after the correction")
+        .await;
+}
+
 struct Run<'a> {
     /// Changes the settings of the system.
     edit: fn(&mut Settings),
+    mistake: Option<Mistake<'a>>,
     plugin: &'a ConnectorPlugin,
     task: Option<Box<dyn SourceTask>>,
     supervisor: Supervisor,
@@ -131,6 +159,7 @@ impl<'a> Run<'a> {
     fn new(plugin: &'a ConnectorPlugin) -> Self {
         Self {
             edit: |_| {},
+            mistake: None,
             plugin,
             task: None,
             supervisor: Supervisor::default(),
@@ -210,6 +239,7 @@ impl<'a> Run<'a> {
             None => {
                 let mut settings = settings.clone();
                 (self.edit)(&mut settings);
+                settings.extend(self.mistake.map(Mistake::setting));
                 let mut task = source_task(self.plugin, &settings).await;
                 task.accept_losses(&self.supervisor.accepted);
                 let from = if task.restore(&self.committed)? {
