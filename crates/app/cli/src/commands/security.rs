@@ -5,6 +5,7 @@
 //! of a node can leak.
 mod authority;
 mod nodes;
+mod secret_keys;
 mod servers;
 
 use crate::{
@@ -61,6 +62,9 @@ pub(crate) enum Command {
   mainstem security issue secure host-1 --file secure/node-1/node.pem
   mainstem security issue secure connect.example.com --http --file connect.pem")]
     Issue(Issue),
+    /// Encrypt what Connect and SQL store in their topics, and rotate the key.
+    #[command(subcommand)]
+    Secrets(secret_keys::Command),
 }
 
 #[derive(Debug, Args)]
@@ -131,6 +135,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Init(arguments) => init(&arguments),
         Command::Issue(arguments) => issue(&arguments),
+        Command::Secrets(command) => secret_keys::run(command),
     }
 }
 
@@ -189,6 +194,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
     };
     let mut credentials = vec![credential(login)];
     let mut acls = Vec::new();
+    let keys = secret_keys::first_key_file();
     for server in Server::ALL {
         let own = root.join(server.name());
         let name = server.user();
@@ -199,6 +205,9 @@ fn init(arguments: &Init) -> Result<(), Failure> {
             ..login
         };
         host::fs::create_folder(&own, 0o700).map_err(|error| unwritable(&own, &error))?;
+        if matches!(server, Server::Connect | Server::Sql) {
+            write_private(&own.join(secret_keys::FILE_NAME), &keys)?;
+        }
 
         let certificate = authority.issue(
             &[arguments.machine().host],

@@ -154,6 +154,13 @@ impl Server {
             );
         }
 
+        if matches!(self, Self::Connect | Self::Sql) {
+            set(
+                web::SecretKeys::SETTING,
+                &path(super::secret_keys::FILE_NAME),
+            );
+        }
+
         match self {
             Self::Registry => {
                 set("mainstem.registry.user.max.id", "0");

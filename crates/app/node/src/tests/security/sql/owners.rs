@@ -182,8 +182,13 @@ impl Sql<'_> {
         .await;
         self.expect("reader", &create("b"), 200, "SUCCESS").await;
         self.expect("reader", &create("c"), 200, "SUCCESS").await;
-        self.expect("reader", &create("d"), 400, "You own 4 persistent queries")
-            .await;
+        self.expect(
+            "reader",
+            &create("d"),
+            400,
+            "User:reader owns 4 persistent queries",
+        )
+        .await;
 
         let push = "SELECT * FROM shop EMIT CHANGES;";
         let mut open = Vec::new();
