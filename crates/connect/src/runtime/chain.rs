@@ -14,15 +14,14 @@ use crate::{
 };
 use bytes::Bytes;
 use client::consumer::ConsumedRecord;
-use connect_api::memory;
+use connect_api::{memory, process::max_decoded_bytes};
 use schema::{
     KEY_SCHEMA_ID_HEADER, VALUE_SCHEMA_ID_HEADER,
     data::{Data, Text},
 };
 use std::ops::BitOr;
 
-/// Transformations may make a record this large, or [`MAX_GROWTH`] times as large as it was.
-const MAX_RECORD_MEMORY: usize = 128 << 20;
+/// Transformations may always make a record so many times as large as it was.
 const MAX_GROWTH: usize = 4;
 
 /// The transformations and converters of a task.
@@ -350,7 +349,7 @@ impl Chain {
             return Ok(Some(record));
         }
 
-        let limit = MAX_RECORD_MEMORY.max(MAX_GROWTH * memory::of_record(&record));
+        let limit = max_decoded_bytes().max(MAX_GROWTH * memory::of_record(&record));
         for step in &mut self.steps {
             if let Some((predicate, expected)) = &step.predicate {
                 let holds = predicate
@@ -514,7 +513,7 @@ fn within_limit(record: Option<Record>, limit: usize) -> Result<Option<Record>> 
     if size > limit {
         return Err(crate::Error::new(format!(
             "the record has grown to {size} bytes, and the limit is {limit}; let the \
-             transformations add less"
+             transformations add less, or give the worker more memory"
         )));
     }
     Ok(record)

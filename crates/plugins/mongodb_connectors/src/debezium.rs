@@ -5,6 +5,7 @@ mod events;
 mod fields;
 mod iceberg;
 mod outbox;
+mod partial;
 mod selection;
 mod structs;
 pub(super) mod transforms;
@@ -77,7 +78,7 @@ pub(super) fn task(config: &Config) -> Result<Task> {
     if unwraps_partial_updates(config) {
         task.warn(
             "ExtractNewDocumentState gets only the changed fields of an update, so a sink that \
-             replaces rows loses the others; choose a capture.mode with `update_full`",
+             replaces rows can lose the others; choose a capture.mode with `update_full`",
         );
     }
     Ok(task)

@@ -126,7 +126,7 @@ impl EventExpansion {
 }
 
 impl Transformation for EventExpansion {
-    fn apply(&mut self, record: Record) -> Result<Option<Record>> {
+    fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
         if record.value.value.is_null() {
             return Ok(Some(record));
         }
@@ -138,6 +138,16 @@ impl Transformation for EventExpansion {
                 value: Data::null(),
                 ..record
             }));
+        }
+
+        let lacks_before = record
+            .value
+            .get("before")
+            .is_none_or(|it| it.value.is_null());
+        if lacks_before
+            && let Some(update) = super::partial::describe(&record.value, &self.structs, false)?
+        {
+            update.mark(&mut record);
         }
 
         let id = record.key.get("id").and_then(|it| it.value.as_str());

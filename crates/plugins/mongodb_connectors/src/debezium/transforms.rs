@@ -3,7 +3,7 @@
 //! It parses the JSON texts, and leaves added fields and flattening to the transformations that do
 //! that for rows.
 
-use super::{definition::ADJUSTMENTS, iceberg, outbox, structs::Structs};
+use super::{definition::ADJUSTMENTS, iceberg, outbox, partial, structs::Structs};
 use crate::{
     bson::{Bson, Document, read_json},
     inference::LastSchema,
@@ -213,6 +213,12 @@ impl Transformation for NewDocumentState {
         record.key = Data::new(self.last_key.share(schema), key);
         if is_tombstone {
             return self.extract.apply(record);
+        }
+
+        if let Some(update) =
+            partial::describe(&record.value, &self.structs, self.flatten.is_some())?
+        {
+            update.mark(&mut record);
         }
 
         let document = self.document(&record.value, id, is_delete)?;

@@ -1,6 +1,6 @@
 //! Pure: reads a response without rounding its numbers, and derives the schema of a record.
 
-use connect_api::{Error, Result};
+use connect_api::{Error, Result, process::max_decoded_bytes};
 use schema::{
     data::{Data, Decimal, Schema, Value},
     json::{self, Dialect, Reader, Token},
@@ -9,10 +9,9 @@ use schema::{
 /// Maximum nesting of arrays and objects.
 const MAX_DEPTH: usize = 100;
 
-/// Maximum number of values in a response, each of which takes memory. No response of the default
-/// size has more.
-const MAX_VALUES: usize = 5_000_000;
-/// A larger response may have more values, unless it is denser than ordinary records are.
+/// Any worker takes so many values in a response. No response of the default size has more.
+const ALWAYS_ALLOWED_VALUES: usize = 5_000_000;
+/// A larger response may have more values, if they fit the memory or are of ordinary density.
 const MIN_BYTES_PER_VALUE: usize = 8;
 
 pub(super) fn parse(body: &[u8]) -> Result<Value> {
@@ -20,7 +19,9 @@ pub(super) fn parse(body: &[u8]) -> Result<Value> {
         body.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(body),
         &Dialect::CONNECT,
     );
-    let mut budget = MAX_VALUES.max(body.len() / MIN_BYTES_PER_VALUE);
+    let mut budget = ALWAYS_ALLOWED_VALUES
+        .max(body.len() / MIN_BYTES_PER_VALUE)
+        .max(max_decoded_bytes() / size_of::<Value>());
     let value = read(&mut reader, 0, &mut budget)?;
     reader.finish().map_err(invalid)?;
     Ok(value)
@@ -31,9 +32,9 @@ fn invalid(error: json::Error) -> Error {
 }
 
 fn read(reader: &mut Reader<'_>, depth: usize, budget: &mut usize) -> Result<Value> {
-    *budget = budget
-        .checked_sub(1)
-        .ok_or_else(|| Error::new("the response has too many values; ask for smaller pages"))?;
+    *budget = budget.checked_sub(1).ok_or_else(|| {
+        Error::new("the response has too many values; ask for smaller pages, or add memory")
+    })?;
     if depth > MAX_DEPTH {
         return Err(Error::new(format!(
             "the response has more than {MAX_DEPTH} levels"
