@@ -91,6 +91,17 @@ class Results(unittest.TestCase):
         self.assertIn(f"Sort (actual rows={COUNT} loops=1)", plan)
         self.assertRegex(plan, r"Spilled: [1-9]\d* kB\nExecution Time: \d+ ms")
 
+    def test_the_newest_records_need_only_the_end_of_the_topic(self) -> None:
+        query = "SELECT tag FROM {} ORDER BY {} DESC, rowpartition LIMIT 5 OFFSET 2"
+        plan = analyze(self.dev, query.format("events", "rowoffset"))
+        self.assertRegex(plan, r"Scan events .*rows=\d{1,3} loops=1\)")
+
+        for source in ["events", "events WHERE id < 20", "topics.events WHERE rowpartition = 1"]:
+            self.assertEqual(
+                self.dev.query(query.format(source, "rowoffset")),
+                self.dev.query(query.format(source, "rowoffset + 0")),
+            )
+
     def test_a_join_keeps_the_shorter_stream(self) -> None:
         self.dev.create("STREAM", "shops", "shop INT")
         self.dev.produce("shops", (json.dumps({"shop": shop}) for shop in range(100)))

@@ -162,6 +162,11 @@ pub trait Database: Send + Sync {
         None
     }
 
+    /// Returns the largest end offset of a stream, if this column is its `rowoffset`.
+    fn end_offset(&self, _table: &Table, _column: usize) -> Option<i64> {
+        None
+    }
+
     /// Estimates the rows of a stream, to order joins.
     fn estimated_rows(&self, _table: &Table) -> Result<Option<u64>> {
         Ok(None)

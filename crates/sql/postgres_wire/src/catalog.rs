@@ -327,6 +327,13 @@ impl Environment for Context {
         self.database.check_interrupt()
     }
 
+    fn end_offset(&self, table: &Table, column: usize) -> Option<i64> {
+        if is_system_schema(&table.schema) {
+            return None;
+        }
+        self.database.end_offset(table, column)
+    }
+
     fn spill_space(&self) -> Option<Arc<dyn SpillSpace>> {
         self.database.spill_space()
     }

@@ -62,6 +62,12 @@ pub trait Environment: Send + Sync {
     /// ends the query.
     fn reserve_memory(&self, bytes: usize) -> Result<()>;
 
+    /// If a column has the offsets of a stream, returns a number that all of them are below. They
+    /// are not NULL or negative, and a scan with bounds on them reads little else.
+    fn end_offset(&self, _table: &Table, _column: usize) -> Option<i64> {
+        None
+    }
+
     /// Returns the place for rows that do not fit into memory. Without one, such a query fails.
     fn spill_space(&self) -> Option<Arc<dyn SpillSpace>> {
         None

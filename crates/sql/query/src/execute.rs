@@ -14,6 +14,7 @@ mod index;
 mod join;
 mod memo;
 mod memory;
+mod newest;
 mod pipeline;
 mod row_evaluator;
 mod scan;
@@ -55,6 +56,8 @@ pub(crate) struct Execution {
     /// The hash table of each [`Step::Index`], once it has been built.
     indexes: Vec<Option<Arc<index::Index>>>,
     memo: memo::Memo,
+    /// The next scan that is opened takes this.
+    offset_range: Option<newest::OffsetRange>,
     /// Set for `EXPLAIN ANALYZE`.
     analysis: Option<analysis::Analysis>,
 }
@@ -75,6 +78,7 @@ impl Execution {
             operand_bytes: 0,
             indexes: vec![None; program.index_count],
             memo: memo::Memo::default(),
+            offset_range: None,
             analysis: None,
             program,
             session,

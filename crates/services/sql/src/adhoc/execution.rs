@@ -284,6 +284,12 @@ impl Execution {
         Arc::clone(&resolved.lock()[&key_of(table)])
     }
 
+    /// Returns the source of a table if its rows are the records of one topic.
+    fn stream_of(&self, table: &Table) -> Option<Arc<SourceTable>> {
+        let source = self.view_of(table).is_none().then(|| self.source_of(table));
+        source.filter(|it| it.origin != Origin::View && it.source.kind == SourceKind::Stream)
+    }
+
     /// Checks rights and limits, and fixes the offsets at which the scans of streams end.
     async fn admit(
         &self,
@@ -572,15 +578,22 @@ impl Database for Execution {
         self.adhoc.limits.spill.for_query()
     }
 
+    fn end_offset(&self, table: &Table, column: usize) -> Option<i64> {
+        let stream = self
+            .stream_of(table)
+            .filter(|it| it.fields[column].name == "ROWOFFSET")?;
+        self.ends(&stream.source.topic)
+            .offsets
+            .values()
+            .max()
+            .copied()
+    }
+
     fn estimated_rows(&self, table: &Table) -> Result<Option<u64>> {
-        if self.view_of(table).is_some() {
+        let Some(stream) = self.stream_of(table) else {
             return Ok(None);
-        }
-        let found = self.source_of(table);
-        if found.origin == Origin::View {
-            return Ok(None);
-        }
-        let count = offset_count(&*self.adhoc.environment.cluster, &found.source.topic);
+        };
+        let count = offset_count(&*self.adhoc.environment.cluster, &stream.source.topic);
         self.control
             .wait_checking(Box::pin(count), &|| self.check())
     }

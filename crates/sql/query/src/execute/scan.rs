@@ -1,5 +1,5 @@
 //! Reads a table, and tells its scan which columns and rows are wanted.
-use super::{Execution, Rows, no_rows};
+use super::{Execution, Rows, newest::OffsetRange, no_rows};
 use crate::{
     Condition, Constraint, Result, ScanRequest, Table,
     plan::{Bound, Comparison, Plan, bounds},
@@ -14,6 +14,8 @@ impl Execution {
         table: &Arc<Table>,
         limit: Option<usize>,
     ) -> Result<Rows> {
+        let range = self.offset_range.take();
+
         // Tools ask for the columns of a table with `WHERE 1 = 0`.
         for condition in &plan.exprs {
             if !condition.reads_columns() && !self.evaluate(condition)?.is_true() {
@@ -34,6 +36,17 @@ impl Execution {
             });
         }
 
+        if let Some(OffsetRange { slot, offsets }) = &range {
+            let conditions = [
+                Condition::AtLeast(offsets.start.into()),
+                Condition::Less(offsets.end.into()),
+            ];
+            constraints.extend(conditions.map(|condition| Constraint {
+                column: slot - first,
+                condition,
+            }));
+        }
+
         let request = ScanRequest {
             table: Arc::clone(table),
             columns: plan.live.iter().map(|slot| slot - first).collect(),
@@ -46,7 +59,10 @@ impl Execution {
         Ok(Box::new(move |run| {
             while scan.next(&mut run.slots[first..first + plan.slots.len()])? {
                 run.session.step()?;
-                if run.satisfies(&plan.exprs)? {
+                let is_in_range = range
+                    .as_ref()
+                    .is_none_or(|range| range.offsets.contains(&run.slots[range.slot].as_int()));
+                if is_in_range && run.satisfies(&plan.exprs)? {
                     return Ok(true);
                 }
             }

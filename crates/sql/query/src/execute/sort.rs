@@ -17,7 +17,10 @@ impl Execution {
         order: &[Direction],
         limit: Option<usize>,
     ) -> Result<Rows> {
-        let mut input = self.open(&plan.inputs[0], None)?;
+        let mut input = match limit.and_then(|limit| self.newest_rows(plan, order, limit)) {
+            Some(newest) => newest,
+            None => self.open(&plan.inputs[0], None)?,
+        };
         self.sort_rows(&mut input, &plan.live, &plan.exprs, order, limit)
     }
 
