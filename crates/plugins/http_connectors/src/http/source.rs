@@ -264,8 +264,8 @@ impl Task {
         if *entity.position.first.get_or_insert(first) != first {
             entity.warn(
                 "nothing is new, but the first page begins with another record. If the service \
-                 lists the newest first, new records are missed; ask for the oldest first, and \
-                 reset the offsets. Otherwise set mainstem.history.check=none",
+                 lists the newest first, new records are missed until you set \
+                 mainstem.page.order=newest_first. Otherwise set mainstem.history.check=none",
             );
         }
     }

@@ -1,5 +1,6 @@
 //! Pure: which items of a page are new, and where reading goes on behind them.
 
+mod newest_first;
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +27,7 @@ const PAGE_LIMIT: &str = "the page is full, and the service refuses the next one
 
 pub(super) struct Paging {
     mode: Mode,
+    is_newest_first: bool,
     initial: String,
     data_pointer: String,
     /// What tells a record from others. Empty means all of it.
@@ -136,9 +138,16 @@ impl Paging {
             return Err(refusal("http.initial.offset", text));
         }
 
+        let is_newest_first = config.lowercase("mainstem.page.order") == "newest_first";
+        if is_newest_first && !matches!(mode, Mode::Cursor(_) | Mode::PageNumber) {
+            let text = "is newest_first; set http.offset.mode to CURSOR_PAGINATION or PAGE_NUMBER";
+            return Err(refusal("mainstem.page.order", text));
+        }
+
         let data_pointer = optional("http.response.data.json.pointer")?;
         Ok(Self {
             mode,
+            is_newest_first,
             initial,
             data_pointer,
             id_pointer: optional("mainstem.id.json.pointer")?,
@@ -246,9 +255,11 @@ impl Paging {
         }
     }
 
-    /// Whether a cursor has led away from the first page.
+    /// Whether a cursor has led away from the first page for good.
     pub(super) fn has_left_first_page(&self, position: &Position) -> bool {
-        matches!(self.mode, Mode::Cursor(_)) && position.offset != self.initial
+        matches!(self.mode, Mode::Cursor(_))
+            && position.offset != self.initial
+            && !self.is_newest_first
     }
 
     /// Looks for the last record in a new response to the request that returned it.
@@ -287,6 +298,10 @@ impl Paging {
 
     /// Returns what is new in the page at `from`.
     pub(super) fn advance(&self, from: &Position, page: Page) -> Result<Batch> {
+        if self.is_newest_first {
+            return Ok(self.advance_newest_first(from, page));
+        }
+
         let count = page.items.len();
         let mut end = from.clone();
         let mut warning = None;

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 /// An offset stores so many checksums. After a restart, the other records of a larger page can come
 /// again.
-const MAX_STORED_CHECKSUMS: usize = 1000;
+pub(super) const MAX_STORED_CHECKSUMS: usize = 1000;
 
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Position {
@@ -19,6 +19,10 @@ pub(super) struct Position {
     pub first: Option<u64>,
     /// The checksums of the records that were read, and that the next response may have again.
     pub seen: Vec<u64>,
+    /// If the newest records come first: the checksums of the first page in the last complete pass.
+    pub known_head: Vec<u64>,
+    /// The same for the pass that is under way.
+    pub next_head: Vec<u64>,
     /// The most records that a response had. A shorter page is not full.
     pub page_size: usize,
 }
@@ -56,10 +60,15 @@ impl Position {
             )]));
         }
 
-        if !self.seen.is_empty() {
-            let newest = self.seen.iter().rev().take(MAX_STORED_CHECKSUMS).rev();
-            let texts: Vec<_> = newest.map(|checksum| format!("{checksum:x}")).collect();
-            offset.extend(document([("seen", texts.join(" ").into())]));
+        let lists = [
+            ("seen", &self.seen),
+            ("known_head", &self.known_head),
+            ("next_head", &self.next_head),
+        ];
+        for (key, checksums) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
+            let stored = checksums.iter().rev().take(MAX_STORED_CHECKSUMS).rev();
+            let texts: Vec<_> = stored.map(|checksum| format!("{checksum:x}")).collect();
+            offset.extend(document([(key, texts.join(" ").into())]));
         }
         offset
     }
@@ -83,16 +92,20 @@ impl Position {
             })
         };
 
-        let seen = text("seen")
-            .unwrap_or_default()
-            .split(' ')
-            .filter_map(checksum)
-            .collect();
+        let checksums = |key: &str| -> Vec<u64> {
+            text(key)
+                .unwrap_or_default()
+                .split(' ')
+                .filter_map(checksum)
+                .collect()
+        };
         Ok(Self {
             offset,
             last: last(),
             first: text("first_checksum").and_then(checksum),
-            seen,
+            seen: checksums("seen"),
+            known_head: checksums("known_head"),
+            next_head: checksums("next_head"),
             page_size: count("page_size").unwrap_or(0),
         })
     }

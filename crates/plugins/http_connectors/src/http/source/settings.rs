@@ -90,6 +90,12 @@ pub(in crate::http) fn definition() -> ConfigDef {
         )
         .at_least(-1),
         choice(
+            "mainstem.page.order",
+            &["oldest_first", "newest_first"],
+            "How the service lists its records. With `newest_first`, each poll begins at the first \
+             page, and goes on until it meets known records. That needs cursors or page numbers.",
+        ),
+        choice(
             "mainstem.history.check",
             &["warn", "fail", "none"],
             "What happens if the last record has changed or is gone. `fail` reports a loss. \
