@@ -58,6 +58,8 @@ class Project:
             name = f"{package['name']}-{package['version']}"
             with tarfile.open(self.target / "package" / f"{name}.crate") as archive:
                 archive.extractall(self.folder / "packages")
+            licence = (self.folder / "packages" / name / "LICENSE").read_text()
+            assert licence == (ROOT / "LICENSE").read_text(), f"{name} lacks the licence"
             manifest += f'{package["name"]} = {{ path = "packages/{name}" }}\n'
         (self.folder / "Cargo.toml").write_text(manifest)
 
