@@ -15,6 +15,26 @@ use std::{fmt, time::Duration};
 /// A server that takes longer for one statement counts as unavailable.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Iceberg's manual shows MySQL's properties for TLS, and people copy them for PostgreSQL. They
+/// become its `sslmode`, unless the URL or a property has one.
+fn translate_mysql_tls(address: &Address, properties: &mut Settings) {
+    let mut take = |name: &str| {
+        properties
+            .remove(name)
+            .is_some_and(|value| !value.eq_ignore_ascii_case("false"))
+    };
+    let mode = match (take("useSSL"), take("verifyServerCertificate")) {
+        (_, true) => "verify-full",
+        (true, false) if address.flag("ssl") != Some(true) && !properties.contains_key("ssl") => {
+            "require"
+        }
+        _ => return,
+    };
+    properties
+        .entry("sslmode".to_owned())
+        .or_insert_with(|| mode.to_owned());
+}
+
 /// Connects when it is first used, and again after an error. Statements have `?` for parameters.
 pub struct Session {
     address: Address,
@@ -34,6 +54,9 @@ impl Session {
         let mut address = Address::parse(url).map_err(|error| Error::new(error.to_string()))?;
         address.user = properties.remove("user").or(address.user);
         address.password = properties.remove("password").or(address.password);
+        if address.dialect == Dialect::Postgres {
+            translate_mysql_tls(&address, &mut properties);
+        }
         address.parameters.extend(properties);
 
         for (name, value) in &address.parameters {

@@ -1,13 +1,17 @@
 //! Merges small files and applies position deletes, within one partition each.
 //!
 //! Only files of a similar size are merged, so a row is rewritten a few times in all. The deletes
-//! that remain become one file.
+//! that remain become one file. Merged files follow the sort order of their table.
 
 use super::{
     data_file::{Layout, OpenFile, upload_deletes},
     scan::{self, Deletes},
     snapshot::{self, Draft},
-    spec::manifest::{Content, ContentFile, PARQUET},
+    sorting::{MAX_SORTED_ROWS, Sorter},
+    spec::{
+        manifest::{Content, ContentFile, PARQUET},
+        sort_order::SortOrder,
+    },
     splice,
     table::{ATTEMPTS, Table},
 };
@@ -47,6 +51,7 @@ pub(super) fn run(table: &mut Table, overrides: &Settings, deadline: Instant) ->
     let mut rewrite = Rewrite {
         data_layout: Layout::new(table, Content::Data, overrides)?,
         delete_layout: Layout::new(table, Content::PositionDeletes, overrides)?,
+        order: SortOrder::of(table.metadata()),
         added: Vec::new(),
         removed: Vec::new(),
     };
@@ -68,6 +73,7 @@ pub(super) fn run(table: &mut Table, overrides: &Settings, deadline: Instant) ->
 struct Rewrite {
     data_layout: Arc<Layout>,
     delete_layout: Arc<Layout>,
+    order: Option<SortOrder>,
     added: Vec<ContentFile>,
     removed: Files,
 }
@@ -82,18 +88,27 @@ impl Rewrite {
         let rows = |files: &Files| files.iter().map(|file| file.rows).sum::<i64>();
         let has_many_deletes =
             delete_files.len() >= MIN_FILES || rows(&delete_files) * DELETED_RATIO > rows(&data);
-        if !has_many_deletes && choose(&data, &Deletes::new(), layout.target_size).is_empty() {
+        if !has_many_deletes && self.inputs(&data, &Deletes::new()).is_empty() {
             return Ok(());
         }
 
         let mut deletes = scan::deletes(table, &delete_files)?;
-        let inputs = choose(&data, &deletes, layout.target_size);
+        let inputs = self.inputs(&data, &deletes);
         let mut output = OpenFile::new(layout, partition.clone());
         let (sparse, mut whole): (Files, Files) = inputs
             .iter()
             .cloned()
             .partition(|it| deletes.contains_key(&it.path));
-        self.added.extend(splice::merge(table, layout, &mut whole)?);
+
+        // A single file keeps its order.
+        let mut sorter = self
+            .order
+            .as_ref()
+            .filter(|_| inputs.len() > 1)
+            .map(Sorter::new);
+        if sorter.is_none() {
+            self.added.extend(splice::merge(table, layout, &mut whole)?);
+        }
 
         for input in whole.iter().chain(&sparse) {
             scan::rows(
@@ -101,11 +116,17 @@ impl Rewrite {
                 input,
                 layout.schema.children(),
                 &deletes,
-                &mut |_, row| output.write(&row),
+                &mut |_, row| match &mut sorter {
+                    Some(sorter) => sorter.write(&mut output, &row),
+                    None => output.write(&row),
+                },
             )?;
             deletes.remove(&input.path);
         }
 
+        if let Some(sorter) = sorter {
+            sorter.finish(&mut output)?;
+        }
         if output.rows > 0 {
             self.added.push(output.upload(table)?);
         }
@@ -122,6 +143,28 @@ impl Rewrite {
 
         self.removed.extend(inputs.into_iter().chain(delete_files));
         Ok(())
+    }
+
+    /// Returns the data files that become one. In a sorted table, they have few enough rows to sort.
+    fn inputs(&self, files: &[Arc<ContentFile>], deletes: &Deletes) -> Files {
+        let target_size = self.data_layout.target_size;
+        if self.order.is_none() {
+            return choose(files, deletes, target_size);
+        }
+
+        let is_short = |file: &Arc<ContentFile>| file.rows <= MAX_SORTED_ROWS / MIN_FILES as i64;
+        let (short, long): (Files, Files) = files.iter().cloned().partition(is_short);
+        if let Some(file) = long.into_iter().find(|file| is_sparse(file, deletes)) {
+            return vec![file];
+        }
+
+        let mut chosen = choose(&short, deletes, target_size);
+        let mut rows = 0;
+        chosen.retain(|file| {
+            rows += file.rows;
+            rows <= MAX_SORTED_ROWS
+        });
+        chosen
     }
 
     /// Gives up if an input is gone, or if there are new deletes, whose rows would come back.
@@ -171,10 +214,7 @@ fn choose(files: &[Arc<ContentFile>], deletes: &Deletes, target_size: i64) -> Fi
     let mut sparse = Vec::new();
     let mut tiers = BTreeMap::<_, Vec<_>>::new();
     for file in files {
-        if deletes
-            .get(&file.path)
-            .is_some_and(|positions| positions.len() as i64 * DELETED_RATIO >= file.rows)
-        {
+        if is_sparse(file, deletes) {
             sparse.push(file);
         } else if file.size < target_size / 4 {
             tiers
@@ -199,4 +239,9 @@ fn choose(files: &[Arc<ContentFile>], deletes: &Deletes, target_size: i64) -> Fi
         chosen.push(file.clone());
     }
     chosen
+}
+
+fn is_sparse(file: &ContentFile, deletes: &Deletes) -> bool {
+    let deleted = deletes.get(&file.path);
+    deleted.is_some_and(|positions| positions.len() as i64 * DELETED_RATIO >= file.rows)
 }

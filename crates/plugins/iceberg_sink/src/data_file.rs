@@ -318,6 +318,33 @@ impl OpenFile {
         Ok(())
     }
 
+    /// Returns the size of the rows so far, before they become Parquet.
+    pub(super) fn row_bytes(&self) -> u64 {
+        self.spooled.cast_unsigned() + self.buffer.len() as u64
+    }
+
+    /// Takes each row's range in [`OpenFile::row_bytes`], in the order that they are to have.
+    pub(super) fn reorder(
+        &mut self,
+        rows: impl Iterator<Item = std::ops::Range<u64>>,
+    ) -> std::io::Result<()> {
+        self.spill()?;
+        let mut unsorted = self.spool.take().expect("the rows were just spilled");
+        self.spooled = 0;
+
+        for bytes in rows {
+            let start = self.buffer.len();
+            self.buffer
+                .resize(start + (bytes.end - bytes.start) as usize, 0);
+            unsorted.seek(SeekFrom::Start(bytes.start))?;
+            unsorted.read_exact(&mut self.buffer[start..])?;
+            if self.buffer.len() >= BUFFER_SIZE {
+                self.spill()?;
+            }
+        }
+        Ok(())
+    }
+
     fn spill(&mut self) -> std::io::Result<()> {
         let file = self.spool.take().map_or_else(tempfile::tempfile, Ok)?;
         let file = self.spool.insert(file);

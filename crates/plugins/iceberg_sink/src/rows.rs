@@ -4,7 +4,7 @@ pub(super) mod change;
 pub(super) mod column_types;
 pub(super) mod convert;
 pub(super) mod evolve;
-mod scalar;
+pub(super) mod scalar;
 
 use super::spec::column::Column;
 use schema::data::{Kind, Text, Value, View};

@@ -103,7 +103,7 @@ fn table_keys() -> Vec<Key> {
             tombstones::SETTING,
             &["auto", "check", "apply", "drop"],
             "What a tombstone does with upserts. `apply` deletes the row whose id is its key. \
-             `auto` does so unless most keys of the topic are not ids, and warns of any such key. \
+             `auto` spares rows that came with another key, or all if there are many, and warns. \
              With `check`, one such key makes all tombstones bad records.",
         ),
         optional(
@@ -135,7 +135,7 @@ fn table_keys() -> Vec<Key> {
             true,
             "Whether the sink compacts files, merges manifests, expires snapshots and deletes \
              its orphans. Unless this is set, it keeps the history of tables that it has not \
-             created, and the files of sorted tables.",
+             created.",
         ),
         number(
             "iceberg.tables.max-count",

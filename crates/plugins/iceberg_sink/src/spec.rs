@@ -7,6 +7,7 @@ pub(super) mod column;
 pub(super) mod manifest;
 pub(super) mod metadata;
 pub(super) mod partition;
+pub(super) mod sort_order;
 
 use connect_api::Error;
 use serde_json::Value as Json;

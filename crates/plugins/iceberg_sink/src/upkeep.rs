@@ -6,6 +6,7 @@ use super::{
     creation::UPKEEP_PROPERTIES,
     expiry,
     plan::{Plan, UPKEEP},
+    spec::sort_order::SortOrder,
     table::Table,
 };
 use connect_api::{Error, Result};
@@ -62,9 +63,9 @@ impl Upkeep {
 
 fn compact(table: &mut Table, plan: &Plan, deadline: Instant) -> Result<()> {
     let is_sorted = table.metadata().counter("default-sort-order-id") != 0;
-    if is_sorted && !plan.is_upkeep_requested {
+    if is_sorted && SortOrder::of(table.metadata()).is_none() && !plan.is_upkeep_requested {
         return Err(Error::new(format!(
-            "it is sorted, and merged files would not be; set {UPKEEP}=false if a query engine \
+            "it is sorted in a way that the sink lacks; set {UPKEEP}=false if a query engine \
              compacts it, or {UPKEEP}=true to give up the order"
         )));
     }

@@ -188,6 +188,7 @@ impl Upserts {
         let row = Row {
             values: row.values.iter().map(detached).collect(),
             unchanged: row.unchanged,
+            is_partial: row.is_partial,
             ..Row::default()
         };
         let is_repeated = is_repeated && key_change.is_none();
@@ -232,6 +233,7 @@ impl Upserts {
         if let Some(index) = self
             .partial
             .values()
+            .filter(|it| !it.row.is_partial)
             .find_map(|it| it.row.unchanged.first())
         {
             let column = format!(

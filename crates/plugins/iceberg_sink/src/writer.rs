@@ -7,6 +7,7 @@ use super::{
     index::{self, Index, Key},
     offsets::{Assignment, Cursor, Position},
     plan::Plan,
+    rescaling,
     rows::{
         change::{Change, Event},
         convert::{self, Row},
@@ -21,7 +22,7 @@ use super::{
 };
 use base::CollectOrdered;
 use client::TopicPartition;
-use connect_api::{Error, Result};
+use connect_api::{Error, Result, partial::PartialUpdate};
 use schema::data::{Schema, View};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -45,6 +46,7 @@ pub(super) struct Writer {
     /// Some of the fields that were left out for lack of a column.
     pub(super) omitted: BTreeSet<String>,
     pub(super) has_shifted_times: bool,
+    pub(super) has_missed_nested_change: bool,
     /// Describes the first value that its column shows as something else.
     pub(super) altered: Option<String>,
     pub(super) checks: CaptureChecks,
@@ -84,6 +86,7 @@ impl Writer {
             omitted: BTreeSet::new(),
             altered: None,
             has_shifted_times: false,
+            has_missed_nested_change: false,
             checks: CaptureChecks::default(),
             key_forms: KeyForms::default(),
             tombstone_warning: None,
@@ -139,6 +142,9 @@ impl Writer {
         if plan.evolves_schemas
             && !(is_known && row.as_ref().is_ok_and(|row| row.unknown.is_empty()))
         {
+            if let Some(upserts) = self.upserts.as_ref().filter(|_| row.is_err()) {
+                rescaling::replace_columns(event, &upserts.ids, &mut self.table, plan)?;
+            }
             if let Some(reason) = self.evolve(view, plan)? {
                 return Ok(Some(reason));
             }
@@ -160,10 +166,17 @@ impl Writer {
             Ok((key, self.batch.spec.partition_of(&row.values)?, row))
         });
 
-        let (key, partition, row) = match prepared {
+        let (key, partition, mut row) = match prepared {
             Ok(prepared) => prepared,
             Err(reason) => return Ok(Some(reason)),
         };
+        if plan.has_upserts
+            && let Some(update) = PartialUpdate::of(event.record)
+        {
+            row.keep_others(&self.batch.layout.schema, &update.removed, plan.rules);
+            self.has_missed_nested_change |= update.has_nested_changes;
+        }
+
         self.has_shifted_times |= row.has_shifted_time;
         if let (None, Some(value)) = (&self.altered, &row.altered) {
             self.altered = Some(value.clone());
@@ -192,7 +205,7 @@ impl Writer {
             .filter(|_| event.source.is_none() && plan.applies_tombstones())
             && let Some(form) = self.key_form(event.record.key.view(), id, plan)
         {
-            self.key_forms.observe(&at.topic, &self.table, form);
+            self.key_forms.observe(&at.topic, &self.table, id, form);
         }
 
         match self.upserts.as_mut().zip(key) {
@@ -247,20 +260,8 @@ impl Writer {
         plan: &Plan,
     ) -> Rejection {
         let key = event.record.key.view();
-        let evidence = *self.key_forms.of(&at.topic, &self.table);
-        if evidence.form == KeyForm::Other && plan.tombstones == TombstoneMode::Auto {
-            // The delete event before it has done its work.
-            if self.cursors[at].follows_delete && !evidence.is_mostly_ids() {
-                return None;
-            }
-            self.tombstone_warning = Some(tombstones::warning(&at.topic, evidence.is_mostly_ids()));
-            if !evidence.is_mostly_ids() {
-                self.dropped_tombstones += 1;
-                return None;
-            }
-        }
-
-        let spelled = match evidence.form {
+        let form = self.key_forms.of(&at.topic, &self.table).form;
+        let spelled = match form {
             KeyForm::Id => None,
             KeyForm::Other if plan.tombstones == TombstoneMode::Check => {
                 return Some(format!(
@@ -275,6 +276,19 @@ impl Writer {
         };
 
         let id = spelled.map_or_else(|| self.key_of(key, plan), Ok);
+        if form == KeyForm::Other && plan.tombstones == TombstoneMode::Auto {
+            let evidence = self.key_forms.of(&at.topic, &self.table);
+            let is_safe = evidence.allows_delete(id.as_ref().ok());
+            // The delete event before it has done its work.
+            if !is_safe && self.cursors[at].follows_delete {
+                return None;
+            }
+            self.tombstone_warning = Some(evidence.warning(&at.topic));
+            if !is_safe {
+                self.dropped_tombstones += 1;
+                return None;
+            }
+        }
         id.map(|id| self.delete(id, event, at)).err()
     }
 

@@ -183,6 +183,13 @@ impl Writers {
             warnings.extend(writer.tombstone_warning.clone());
             warnings.extend(writer.checks.warning(plan));
             warnings.extend(writer.checks.new_column.clone());
+            if writer.has_missed_nested_change {
+                warnings.push(format!(
+                    "an update of a nested value came without its document, so {name} may still \
+                     have the old one; give the source a capture.mode with `update_full`, and take \
+                     a snapshot"
+                ));
+            }
             if writer.has_shifted_times {
                 warnings.push(format!(
                     "times with an offset are converted to UTC for columns of {name} that have no \

@@ -11,6 +11,8 @@ pub(crate) struct Row {
     pub(crate) values: Vec<Value>,
     /// The indexes of columns for which a change event has a placeholder. They keep their values.
     pub(crate) unchanged: Vec<usize>,
+    /// Whether those are the columns that an update has left out. A new row has null in them.
+    pub(crate) is_partial: bool,
     /// The fields that have a value and no column.
     pub(crate) unknown: Vec<Text>,
     /// Describes the first value that its column shows as something else.
@@ -39,10 +41,20 @@ impl Row {
         Ok(Self {
             values,
             unchanged: converter.unchanged,
+            is_partial: false,
             unknown: converter.unknown,
             altered: converter.altered,
             has_shifted_time: converter.has_shifted_time,
         })
+    }
+
+    /// Lets the columns keep their values which a partial update neither sets nor removes.
+    pub(crate) fn keep_others(&mut self, schema: &Type, removed: &[String], rules: Rules) {
+        let column = |name: &String| rules.position(schema.children(), &name.clone().into(), 0);
+        let removed: Vec<_> = removed.iter().filter_map(column).collect();
+        let is_kept = |at: &usize| self.values[*at].is_null() && !removed.contains(at);
+        self.unchanged = (0..self.values.len()).filter(is_kept).collect();
+        self.is_partial = true;
     }
 }
 

@@ -18,7 +18,7 @@ const MAX_PLAIN_MILLIS: u64 = 253_402_300_800_000;
 const MAX_NUMBER_LENGTH: usize = 200;
 pub(super) const VARIABLE_SCALE: &str = "data.VariableScaleDecimal";
 
-pub(super) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
+pub(crate) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
     Some(match (kind, view.value) {
         (Type::String, Value::String(_))
         | (Type::Long, Value::Int64(_))

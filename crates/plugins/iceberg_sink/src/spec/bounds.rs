@@ -80,7 +80,7 @@ impl Bounds {
     }
 }
 
-fn is_less(left: &Value, right: &Value) -> bool {
+pub(super) fn is_less(left: &Value, right: &Value) -> bool {
     match (left, right) {
         (Value::Int64(left), Value::Int64(right)) => left < right,
         (Value::String(left), Value::String(right)) => left.as_utf8() < right.as_utf8(),

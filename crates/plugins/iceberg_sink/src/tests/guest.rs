@@ -38,7 +38,11 @@ async fn the_sink_is_a_good_guest() {
 #[tokio::test]
 async fn odd_keys_stop_no_task() {
     let by_id: Pairs<'_> = &[("iceberg.tables.default-id-columns", "id")];
-    for (keys, left, dropped) in [([1, 2, 9], vec![2, 3], 0), ([9, 1, 1], vec![1, 2, 3], 1)] {
+    for (keys, left, dropped) in [
+        ([1, 2, 9], vec![2, 3], 0),
+        ([9, 2, 3], vec![1, 2, 3], 1),
+        ([9, 1, 1], vec![1, 2, 3], 1),
+    ] {
         let keyed = |(id, key)| Record {
             key: tombstone(key).key,
             ..record(id, &[])
@@ -76,7 +80,7 @@ async fn an_incomplete_index_finds_each_changed_key() {
 }
 
 #[tokio::test]
-async fn a_sorted_table_keeps_its_files() {
+async fn a_table_with_an_unknown_order_keeps_its_files() {
     let mut lake = Lake::new(&[TABLE]).await;
     lake.write(vec![record(0, &[])]).await.unwrap();
     let mut version = load(&lake.settings).version;
