@@ -53,14 +53,19 @@ def statements(number: int) -> list[str]:
     return [statement for statement in " ".join(lines).split(";") if statement.strip()]
 
 
+def column_types(table: str) -> dict[str, str]:
+    prefix, _, columns = TABLES[table]
+    parts = (column.partition(":") for column in columns.split())
+    return {f"{prefix}_{column}": TYPES[letter] for column, _, letter in parts}
+
+
 def generate(scale: float, kind: type[Table]) -> dict[Table, list[Row]]:
     files = folder()
     run(HOME / "python/bin/tpchgen-cli", "-s", scale, "--output-dir", files)
 
     tables = {}
-    for name, (prefix, key, columns) in TABLES.items():
-        parts = (column.partition(":") for column in columns.split())
-        types = {f"{prefix}_{column}": TYPES[letter] for column, _, letter in parts}
+    for name, (prefix, key, _) in TABLES.items():
+        types = column_types(name)
         keys = [f"{prefix}_{column}" for column in key.split()]
         declared = ", ".join(
             f"{column} {types[column]}" for column in dict.fromkeys([*keys, *types])

@@ -9,6 +9,7 @@ use crate::interop::{
     broker, postgres_clients, process,
     provision::{self, Need},
     sql_peers::{self, DUCKDB},
+    views::install_tpch,
 };
 use anyhow::Result;
 
@@ -16,6 +17,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let tools = provision::provision(&[Need::PostgresClients, Need::DuckDb])?;
     let clients = postgres_clients::packages(&tools).join("python");
     let duckdb = sql_peers::duckdb(&tools);
+    install_tpch(&tools)?;
     broker::build()?;
 
     let mut python = postgres_clients::python(&tools);

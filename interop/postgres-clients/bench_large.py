@@ -1,0 +1,105 @@
+"""Measures TPC-H beside DuckDB on the same JSON lines, and queries that exceed their memory."""
+
+import math
+import subprocess
+import time
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+
+import duckdb
+import tpch
+from servers import MAINSTEM, Dev, folder
+
+from suitekit.measurements import cpu_seconds, report
+from suitekit.processes import run
+
+Rows = list[tuple[Any, ...]]
+NO_TIMEOUT = "mainstem.sql.adhoc.timeout.ms=86400000"
+LARGE_QUERIES = {
+    "a sort": "SELECT * FROM events ORDER BY tag OFFSET {count} - 1",
+    "`GROUP BY`": "SELECT id FROM events GROUP BY id HAVING count(*) > 1",
+    "a window": "SELECT max(n) FROM"
+    " (SELECT row_number() OVER (PARTITION BY id ORDER BY shop) n FROM events) numbered",
+    "`count(DISTINCT)`": "SELECT count(DISTINCT id) FROM events",
+    "a median": "SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY price) FROM events",
+}
+
+
+def connect_to_duckdb() -> duckdb.DuckDBPyConnection:
+    return duckdb.connect(config={"threads": 1, "autoinstall_known_extensions": False})
+
+
+def load(dev: Dev, name: str, columns: str, query: str) -> Path:
+    """Writes the result of DuckDB's query to a file of JSON lines, and to a stream."""
+    file = folder() / f"{name}.jsonl"
+    connect_to_duckdb().execute(f"COPY ({query}) TO '{file}' (FORMAT json)")
+    dev.create("STREAM", name, columns, 4)
+    with file.open() as lines:
+        command = [MAINSTEM, "produce", name, "--bootstrap-server", dev.addresses["kafka"]]
+        subprocess.run(command, stdin=lines, check=True)
+    return file
+
+
+def timed(dev: Dev, query: str) -> tuple[Rows, float]:
+    """Returns the rows and the CPU seconds. The broker is in the same process, so it counts."""
+    before = cpu_seconds(dev.process.pid)
+    rows = dev.query(query)
+    return rows, cpu_seconds(dev.process.pid) - before
+
+
+def check_equal(number: int, ours: Rows, theirs: Rows) -> None:
+    for own_row, other_row in zip(ours, theirs, strict=True):
+        for own, other in zip(own_row, other_row, strict=True):
+            # DuckDB divides in floating point.
+            is_quotient = isinstance(own, Decimal) and isinstance(other, float)
+            is_equal = math.isclose(own, other) if is_quotient else own == other
+            assert is_equal, f"query {number} has {own_row}, and in DuckDB {other_row}"
+
+
+def measure_tpch(scale: float) -> None:
+    dev = Dev(NO_TIMEOUT)
+    duck = connect_to_duckdb()
+    files = folder()
+    run(tpch.HOME / "python/bin/tpchgen-cli", "-s", scale, "--output-dir", files)
+    for name in tpch.TABLES:
+        types = tpch.column_types(name)
+        columns = ", ".join(f"{column} {kind}" for column, kind in types.items())
+        source = f"FROM read_csv('{files}/{name}.tbl', delim='|', header=false, columns={types})"
+        file = load(dev, name, columns, source)
+        duck.execute(f"CREATE VIEW {name} AS FROM read_json('{file}', columns={types})")
+
+    totals = {"mainstem": 0.0, "limit": 0.0}
+    for number in range(1, 23):
+        *views, query = tpch.statements(number)
+        for view in views:
+            dev.query(view)
+            duck.execute(view)
+
+        ours, own_seconds = timed(dev, query)
+        before = time.process_time()
+        theirs = duck.execute(query).fetchall()
+        other_seconds = time.process_time() - before
+
+        check_equal(number, ours, theirs)
+        print(f"query {number}: {own_seconds:.2f} CPU seconds, and {other_seconds:.2f} in DuckDB")
+        totals["mainstem"] += own_seconds
+        totals["limit"] += other_seconds
+
+    for side, seconds in totals.items():
+        report(f"CPU of TPC-H's 22 queries at scale {scale}", "s", seconds, side)
+
+
+def measure_large_queries(count: int) -> None:
+    dev = Dev(NO_TIMEOUT)
+    rows = (
+        "SELECT (hash(n) >> 1)::bigint AS id, n % 1000 AS shop, md5(n::text)::uuid AS tag,"
+        f" (hash(n) % 100000 / 100)::decimal(8, 2) AS price FROM range({count}) AS numbers(n)"
+    )
+    load(dev, "events", "id BIGINT, shop INT, tag STRING, price DECIMAL(8, 2)", rows).unlink()
+
+    for name, query in LARGE_QUERIES.items():
+        _, seconds = timed(dev, query.format(count=count))
+        report(
+            f"{name} over {count:,} records", "thousand records per CPU-s", count / seconds / 1e3
+        )
