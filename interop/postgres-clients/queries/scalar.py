@@ -9,9 +9,10 @@ from random import Random
 REFERENCE = Path(__file__).parents[3] / "docs/reference/postgres-functions.md"
 # Parts of the messages for what the manual lists as not supported.
 KNOWN_REFUSALS = ["the numeric value", "arrays of type", "several dimensions", "the template"]
-# Their results differ between runs, or they have a syntax of their own, which TEMPLATES has.
+# Their results differ between runs, or they have a syntax of their own, which TEMPLATES or `languages` has.
 SKIPPED = re.compile(
     r"random|now|current_|(transaction|statement)_timestamp|localtime|\[\]|^_pg|^position|^extract|generate_series|percentile|mode$"
+    r"|^jsonb_path|^@[?@]|to_number"
 )
 
 VALUES = {
@@ -61,7 +62,8 @@ SPECIAL = [
     (r"!?~\*?|regexp_.*|substring", 1, "text", REGEXES),
     ("regexp_replace", 2, "text", r";x;<\1>;\&\&;\\"),
     ("regexp_replace", 3, "text", ";g;gi;z"),
-    ("regexp_.*", 2, "text", ";i;g;z"),
+    *(("regexp_.*", position, "text", ";i;g;z") for position in range(2, 6)),
+    *(("regexp_.*", position, "int4", "0;1;1;2;20") for position in range(2, 7)),
     ("(en|de)code", 1, "text", "hex;base64;escape;rot13"),
     # The manual has these two differences: cube roots are rounded correctly, and an average has no squares that overflow.
     (r"cbrt|\|\|/", 0, "float8", "0;1;-8;NaN;Infinity"),

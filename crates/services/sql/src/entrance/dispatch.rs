@@ -201,7 +201,7 @@ impl Entrance {
         };
 
         // The changes begin before the present rows are read, so that none is missed.
-        let session = ViewSubscription::session_of_grantee();
+        let session = ViewSubscription::session_of_grantee(&engine);
         let changes = self
             .subscribe(&access, &push, &session, warnings.clone())
             .await?;

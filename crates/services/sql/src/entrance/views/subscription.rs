@@ -5,7 +5,7 @@
 //! present rows, and then the changes.
 use crate::{
     adhoc::queries::AdHocQueries,
-    engine::{Session, objects::View},
+    engine::{Engine, Session, objects::View},
     reading::selects::MAX_BUFFERED_ROWS,
     request::{
         failure::Failure,
@@ -18,6 +18,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::{sync::mpsc, time::sleep};
 
 const GRANT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_STALENESS: &str = "mainstem.sql.pull.max.staleness.ms";
 const OFFSET_RESET: &str = "auto.offset.reset";
 
 /// One `SUBSCRIBE`. Its queries have no semicolon.
@@ -55,8 +56,18 @@ impl ViewSubscription {
     }
 
     /// Returns the same for a grantee, whose settings must not choose another start.
-    pub(crate) fn session_of_grantee() -> Session {
-        starting_at("latest", Session::default())
+    pub(crate) fn session_of_grantee(engine: &Engine) -> Session {
+        let mut session = Session::default();
+        if engine
+            .number::<u64>(&session, MAX_STALENESS)
+            .is_some_and(|it| it > 0)
+        {
+            // The changes between stale rows and the present would be lost.
+            session
+                .properties
+                .insert(MAX_STALENESS.to_owned(), "0".to_owned());
+        }
+        starting_at("latest", session)
     }
 
     /// Returns the caller's access with the view's topic, if only a grant lets them read that.
