@@ -53,7 +53,11 @@ class Tpch(Case):
         def compare(server: SqlServer, moment: str) -> None:
             found = [difference(server, view, query) for view, query in queries.items()]
             self.assertEqual([it for it in found if it], [], moment)
-            print(f"{len(found)} views are equal {moment}", flush=True)
+
+            # At a small scale, a few results are empty.
+            filled = sum(bool(server.query(f"TABLE {view} LIMIT 1")) for view in queries)
+            self.assertGreater(filled, len(queries) * 2 / 3, moment)
+            print(f"{len(found)} views are equal {moment}; {filled} have rows", flush=True)
 
         compare(second, "after the backfill")
         tpch.change(tables, 0.1, rng)
@@ -114,6 +118,7 @@ class Faults(Case):
                     self.assertEqual(first.query(f"SELECT sum(size) FROM {view}"), [(3000,)])
                 time.sleep(0.05)
             moves.result()
+        table.write([{"id": n, "n": 0} for n in range(1, 100)])
         self.assertEqual(difference(first, "sizes", query), "")
 
     def test_a_swap_is_finished_after_all_servers_were_killed(self) -> None:
