@@ -429,6 +429,7 @@ def an_outage_and_damage_are_reported_and_pass(folder: Path, s3: S3) -> None:
         mainstem("restore", "-c", new.files[0])
         new.start()
         assert read(new, "t") == [(0, b"before the outage"), (1, b"during the outage")]
+        assert (new.folder / "1/log").read_text().count('action="Restore"') == 1
 
 
 def wrong_buckets_and_mixed_restores_are_refused(folder: Path, s3: S3) -> None:

@@ -135,7 +135,7 @@ impl Options {
     }
 }
 
-fn is_name(text: &str) -> bool {
+pub(crate) fn is_name(text: &str) -> bool {
     (1..=200).contains(&text.len())
         && text
             .bytes()

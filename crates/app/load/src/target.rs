@@ -3,10 +3,10 @@
 use crate::{
     Error, Observer, Plan, Result,
     history::{History, Mark},
-    options::Existing,
+    options::{Existing, is_name},
 };
 use client::{
-    Admin, Cluster, OnUnknownTopic,
+    Admin, Cluster, ErrorCode, OnUnknownTopic,
     admin::{CreateOptions, NewTopic},
 };
 use serde_json::{Value, json};
@@ -44,6 +44,26 @@ pub(crate) struct Contents {
 }
 
 impl Target<'_> {
+    /// Gives a plan the exact name of its file, if the user may not use the default name. That has
+    /// `_` for each `-`, so it lies outside a team's prefix such as `shop-`.
+    pub fn fit_name(&self, plan: &mut Plan) {
+        let stem = plan.source.stem_and_ending().0.to_owned();
+        let is_default = plan.options.name.is_none() && plan.options.sheet.is_none();
+        if !is_default || stem == plan.name || !is_name(&stem) {
+            return;
+        }
+
+        let look_up = self.cluster.fresh_topic(&plan.name, OnUnknownTopic::Fail);
+        let code = self
+            .runtime
+            .block_on(look_up)
+            .err()
+            .and_then(|it| it.code());
+        if code == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) {
+            plan.name = stem;
+        }
+    }
+
     pub(crate) fn prepare(&self, plan: &Plan, observer: &mut dyn Observer) -> Result<Contents> {
         let mut stream = self.describe_stream(plan)?;
         let mut history = self.history(&plan.name)?;

@@ -139,6 +139,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         "TLS, logins, ACLs and the audit log",
         "test_security",
     );
+    check(session, "owners, rights and limits of teams", "test_teams");
     Ok(())
 }
 

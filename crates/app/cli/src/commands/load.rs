@@ -108,6 +108,9 @@ impl Loader<'_> {
             report.end_pass();
 
             // The files of one command never replace each other.
+            if let Some(target) = self.target {
+                target.fit_name(&mut plan);
+            }
             if self.loaded_names.contains(&plan.name) {
                 plan.append();
             }
