@@ -380,7 +380,13 @@ impl Secrets {
         let secret = |(key, value): (&String, &String)| {
             let was_brought = written.get(key).is_some_and(|before| before != value);
             if was_brought || is_secret(definition, key) {
-                let parts = named_secrets(value).chain([value.as_str()]);
+                // These are `USER:PASSWORD`.
+                let is_login = key.ends_with(".credential") || key.ends_with(".user.info");
+                let password = value
+                    .split_once(':')
+                    .filter(|_| is_login)
+                    .map(|login| login.1);
+                let parts = named_secrets(value).chain(password).chain([value.as_str()]);
                 return parts.map(str::to_owned).collect::<Vec<_>>();
             }
             let secrets = in_url(value).into_iter().filter(|hidden| hidden.is_secret);

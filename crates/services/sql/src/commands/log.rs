@@ -83,9 +83,16 @@ impl CommandLog {
     pub(crate) async fn wait_for(&self, offset: i64) -> Result<(), Failure> {
         let mut applied_offset = self.applied_offset.subscribe();
         let is_reached = |done: &Option<i64>| done.is_some_and(|done| done >= offset);
-        let reached = async { applied_offset.wait_for(is_reached).await.is_ok() };
+        let has_failed = || self.command_failure.get().is_some();
+        let reached = async {
+            let done = applied_offset
+                .wait_for(|done| is_reached(done) || has_failed())
+                .await;
+            done.is_ok_and(|done| is_reached(&done))
+        };
         match timeout(COMMAND_TIMEOUT, reached).await {
             Ok(true) => Ok(()),
+            _ if has_failed() => self.check_command_reader(),
             _ if self.applied_offset.borrow().is_none() => Err(Failure::new(
                 FailureKind::NotReady,
                 "The server has not read all commands yet.",
@@ -135,6 +142,8 @@ impl CommandLog {
     /// Notes why the command topic is no longer read. Statements that write fail from now on.
     pub(super) fn mark_reader_failed(&self, message: String) {
         self.command_failure.get_or_init(|| message);
+        // Requests that wait get the reason at once.
+        self.applied_offset.send_modify(|_| {});
     }
 
     /// Notes that the applied commands are no longer those of the topic. All requests fail from now
