@@ -3,6 +3,7 @@ use super::*;
 fn paging(mode: Mode) -> Paging {
     Paging {
         mode,
+        is_newest_first: false,
         initial: "0".to_owned(),
         data_pointer: "/d".to_owned(),
         id_pointer: String::new(),
@@ -44,6 +45,26 @@ fn check(paging: &Paging, responses: &[&str], expected: &str) -> Position {
 
     assert_eq!(found.join(" "), expected);
     position
+}
+
+#[test]
+fn a_list_with_the_newest_first_is_read_up_to_its_known_records() {
+    let paging = Paging {
+        is_newest_first: true,
+        ..cursor()
+    };
+    let responses = [
+        r#"{"d":[4,3],"n":"a"}"#,
+        r#"{"d":[3,2],"n":null}"#,
+        r#"{"d":[4,3],"n":"a"}"#,
+        r#"{"d":[],"n":null}"#,
+        r#"{"d":[7,6],"n":"b"}"#,
+        r#"{"d":[5,4],"n":"c"}"#,
+        // An edit has moved a known record up.
+        r#"{"d":[6,9],"n":"d"}"#,
+        r#"{"d":[8,7],"n":"e"}"#,
+    ];
+    check(&paging, &responses, "43@a 2@0 @0 @0 76@b 5@0 9@d 8@0");
 }
 
 #[test]
