@@ -3,8 +3,9 @@
 use connect_api::{
     config_def::Settings,
     conformance::{
-        Disruption, Moment, Outcome, Relay, SinkSystem, SourceSystem, System, check_sink_as_guest,
-        check_sink_disruption, check_source_as_guest, check_source_disruption,
+        Disruption, Mistake, Moment, Outcome, Relay, SinkSystem, SourceSystem, System,
+        check_sink_advice, check_sink_as_guest, check_sink_disruption, check_source_advice,
+        check_source_as_guest, check_source_disruption,
     },
     plugin::ConnectorPlugin,
     record::Record,
@@ -207,4 +208,27 @@ async fn all_three_are_good_guests() {
     }
     let empty = async |set: &mut ReplicaSet| set.disrupt(Disruption::Recreate).await;
     check_sink_as_guest(&mongodb::sink(), &mut ReplicaSet::start().await, empty).await;
+}
+
+#[tokio::test]
+#[ignore = "needs MongoDB; run by cargo xtask interop mongodb-faults"]
+async fn the_advice_of_their_errors_loses_nothing() {
+    for (plugin, key) in [
+        (mongodb::source(), "pipeline"),
+        (mongodb::debezium_source(), "cursor.pipeline"),
+    ] {
+        let mistake = Mistake {
+            key,
+            value: "[{$project: {_id: 0}}]",
+            advice: "pipeline",
+        };
+        check_source_advice(&plugin, &mut ReplicaSet::start().await, mistake).await;
+    }
+
+    let mistake = Mistake {
+        key: "document.id.strategy",
+        value: "com.mongodb.kafka.connect.sink.processor.id.strategy.ProvidedInValueStrategy",
+        advice: "_id",
+    };
+    check_sink_advice(&mongodb::sink(), &mut ReplicaSet::start().await, mistake).await;
 }

@@ -10,9 +10,10 @@ use connect::{
     config_def::Settings,
     conformance::{
         Disruption::{self, OtherCluster, Recreate, RecreateTopic, Restore, Silence},
+        Mistake,
         Moment::{self, Running, Stopped},
-        Outcome, Relay, SinkSystem, SourceSystem, System, check_sink_as_guest,
-        check_sink_disruption, check_source_as_guest, check_source_disruption,
+        Outcome, Relay, SinkSystem, SourceSystem, System, check_sink_advice, check_sink_as_guest,
+        check_sink_disruption, check_source_advice, check_source_as_guest, check_source_disruption,
     },
     record::Record,
 };
@@ -270,6 +271,29 @@ async fn each_connector_is_a_good_guest(which: Which) {
         &runner::sink_plugin(),
         &mut start(Connector::Sink).await,
         truncate,
+    )
+    .await;
+
+    let mistake = Mistake {
+        key: "incrementing.column.name",
+        value: "absent",
+        advice: "no column `absent`",
+    };
+    check_source_advice(
+        &runner::source_plugin(),
+        &mut start(Connector::Source).await,
+        mistake,
+    )
+    .await;
+    let mistake = Mistake {
+        key: "pk.mode",
+        value: "record_key",
+        advice: "pk.mode",
+    };
+    check_sink_advice(
+        &runner::sink_plugin(),
+        &mut start(Connector::Sink).await,
+        mistake,
     )
     .await;
 }

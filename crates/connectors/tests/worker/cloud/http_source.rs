@@ -7,8 +7,8 @@ use connect::{
     catalogue::TaskPlugin,
     config_def::Settings,
     conformance::{
-        Disruption, Moment, Outcome, Relay, SourceSystem, System, check_source,
-        check_source_as_guest, check_source_disruption,
+        Disruption, Mistake, Moment, Outcome, Relay, SourceSystem, System, check_source,
+        check_source_advice, check_source_as_guest, check_source_disruption,
     },
     record::Record,
 };
@@ -275,5 +275,23 @@ async fn pages_that_cannot_be_followed_are_a_warning() {
 async fn the_source_is_a_good_guest() {
     for mode in MODES {
         check_source_as_guest(&source(), &mut Service::start(mode).await).await;
+    }
+}
+
+#[tokio::test]
+async fn the_advice_of_its_errors_loses_nothing() {
+    for (key, value) in [
+        ("mainstem.response.max.bytes", "5"),
+        ("mainstem.id.json.pointer", "/absent"),
+    ] {
+        let check = async |mode| {
+            let mistake = Mistake {
+                key,
+                value,
+                advice: key,
+            };
+            check_source_advice(&source(), &mut Service::start(mode).await, mistake).await;
+        };
+        futures_util::future::join_all(MODES.map(&check)).await;
     }
 }

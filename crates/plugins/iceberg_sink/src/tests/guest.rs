@@ -6,7 +6,7 @@ use crate::{
     snapshot::{self, Draft},
     table::Table,
 };
-use connect_api::conformance::check_sink_as_guest;
+use connect_api::conformance::{Mistake, check_sink_advice, check_sink_as_guest};
 
 fn load(settings: &Settings) -> Table {
     let plan = Plan::new(&crate::settings::definition().parse(settings).unwrap()).unwrap();
@@ -33,6 +33,20 @@ async fn the_sink_is_a_good_guest() {
         draft.propose(&mut table).unwrap();
     };
     check_sink_as_guest(&plugin(), &mut warehouse, truncate).await;
+}
+
+#[tokio::test]
+async fn the_advice_of_an_error_loses_nothing() {
+    let mut warehouse = Warehouse {
+        live: tempdir().unwrap(),
+        backup: tempdir().unwrap(),
+    };
+    let mistake = Mistake {
+        key: "iceberg.tables.upsert-mode-enabled",
+        value: "true",
+        advice: "upserts need id columns",
+    };
+    check_sink_advice(&plugin(), &mut warehouse, mistake).await;
 }
 
 #[tokio::test]
