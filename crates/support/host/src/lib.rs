@@ -18,6 +18,7 @@ pub mod clock;
 pub mod console;
 pub mod files;
 pub mod fs;
+pub mod gssapi;
 pub mod machine;
 pub mod network;
 pub mod process;
