@@ -200,8 +200,7 @@ pub(crate) const SETTINGS: &[Setting<Config>] = &[
     }),
     setting("client.dns.lookup", &[], |_, v| {
         v.choice(&mut (), &[("use_all_dns_ips", ())]).map_err(|_| {
-            "`use_all_dns_ips`; names are not looked up backwards, as only Kerberos needs it"
-                .to_owned()
+            "`use_all_dns_ips`; for Kerberos, set `rdns` in krb5.conf instead".to_owned()
         })
     }),
 ];

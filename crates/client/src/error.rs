@@ -457,6 +457,10 @@ impl Error {
     pub fn is_authentication(&self) -> bool {
         match self {
             Self::Tls(_) | Self::Sasl(_) => true,
+            Self::Refused { code, .. } => matches!(
+                *code,
+                ErrorCode::SASL_AUTHENTICATION_FAILED | ErrorCode::UNSUPPORTED_SASL_MECHANISM
+            ),
             Self::GaveUp { last, .. } => last.is_authentication(),
             Self::DeliveryTimeout { last, .. } => {
                 last.as_ref().is_some_and(|last| last.is_authentication())

@@ -273,6 +273,7 @@ impl Chain {
                 own.entry(connector::REGISTRY_ISSUERS.to_owned())
                     .or_insert_with(|| issuers.to_owned());
             }
+            connector::inherit_registry_password(worker, &mut own);
 
             Ok::<_, crate::Error>(PluginInstance {
                 class: plugin.class.clone(),

@@ -1,4 +1,4 @@
-//! Pure: decides from where the Kafka clients of a connector may get their tokens.
+//! Pure: decides from where the Kafka clients of a connector may get their credentials.
 //!
 //! Whoever may create a connector also chooses its brokers. With a token endpoint of their choice,
 //! they could have any file of the worker sent there as a token, or the worker's client secret to
@@ -8,6 +8,7 @@ use crate::{
     config_def::{Config, Settings},
 };
 use client::properties::oauth_locations;
+use transport::settings::local_secrets;
 
 /// Fails if the resolved settings of a connector or a task name a URL or a file that the worker
 /// does not list.
@@ -24,6 +25,15 @@ pub(crate) fn check(worker: &Config, settings: &Settings) -> Result<()> {
     let mut active = settings
         .iter()
         .filter(|(key, _)| !key.starts_with(['_', '#', '/']));
+    for (key, value) in active.clone() {
+        if !local_secrets(key, value).iter().all(is_allowed) {
+            return Err(Error::new(format!(
+                "`{key}` would use a secret of the worker; to allow that, add the file to the \
+                 worker's `{KEY}`, or `kerberos` for the worker's own tickets"
+            )));
+        }
+    }
+
     match active.find(|(key, value)| !oauth_locations(key, value).iter().all(is_allowed)) {
         Some((key, value)) if transport::settings::selects_msk_login(key, value) => {
             Err(Error::new(format!(

@@ -64,6 +64,23 @@ pub(crate) fn is_same_registry(left: &str, right: &str) -> bool {
         .eq(right.split(',').map(without_login))
 }
 
+/// Gives the worker's password file to a converter that has the worker's URL, which names the user,
+/// and no login of its own.
+pub(crate) fn inherit_registry_password(worker: &crate::config_def::Config, own: &mut Settings) {
+    const FILE: &str = "schema.registry.basic.auth.password.file";
+    let has_login =
+        |key: &String| key.ends_with("basic.auth.user.info") || key.contains("bearer.auth.");
+
+    if let Some((url, file)) = worker
+        .optional_string(REGISTRY_URL)
+        .zip(worker.optional_string(FILE))
+        && own.get(REGISTRY_URL).is_some_and(|own| own == url)
+        && !own.keys().any(has_login)
+    {
+        own.insert(FILE.to_owned(), file.to_owned());
+    }
+}
+
 /// What the worker decides for connectors that do not say otherwise.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Defaults {

@@ -54,6 +54,10 @@ fn standalone() -> ConfigDef {
             "schema.registry.ssl.truststore.location",
             "Issuers of that registry's certificate.",
         ),
+        keys::optional(
+            "schema.registry.basic.auth.password.file",
+            "File with the password of the user in that registry's URL.",
+        ),
         keys::list(
             "listeners",
             "http://127.0.0.1:8083",

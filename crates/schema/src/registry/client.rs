@@ -235,6 +235,35 @@ impl Client {
         body: Option<&Json>,
         what: &dyn Fn() -> String,
     ) -> Result<Json, Error> {
+        let Some((user, file)) = &self.config.password_file else {
+            return parse_response(url, &self.exchange(method, url, path, body, &[])?, what);
+        };
+
+        let mut attempts = file.attempts();
+        loop {
+            let password = attempts.remove(0);
+            let login = super::config::basic(&format!("{user}:{password}"));
+            let response = self.exchange(method.clone(), url, path, body, &login)?;
+            if response.status.is_success() {
+                file.note_accepted(password);
+            }
+
+            // After several wrong passwords, a registry responds with 429.
+            if attempts.is_empty() || !matches!(response.status.as_u16(), 401 | 429) {
+                return parse_response(url, &response, what);
+            }
+        }
+    }
+
+    /// The headers of `login` replace those of the settings.
+    fn exchange(
+        &self,
+        method: Method,
+        url: &Url,
+        path: &str,
+        body: Option<&Json>,
+        login: &[(String, String)],
+    ) -> Result<Response, Error> {
         let mut request = self
             .config
             .http
@@ -249,22 +278,19 @@ impl Client {
         if let Some(tokens) = &self.config.tokens {
             request = request.header("Authorization", &format!("Bearer {}", token(tokens, url)?));
         }
-        for (name, value) in &self.config.headers {
+        for (name, value) in self.config.headers.iter().chain(login) {
             request = request.header(name, value);
         }
 
-        let response = request
-            .send_blocking()
-            .map_err(|error| match error.kind() {
-                ErrorKind::InvalidRequest | ErrorKind::Redirect => {
-                    Error::Setting(format!("the schema registry at {error}"))
-                }
-                _ => Error::Unreachable {
-                    url: url.to_string(),
-                    reason: error.reason().to_owned(),
-                },
-            })?;
-        parse_response(url, &response, what)
+        request.send_blocking().map_err(|error| match error.kind() {
+            ErrorKind::InvalidRequest | ErrorKind::Redirect => {
+                Error::Setting(format!("the schema registry at {error}"))
+            }
+            _ => Error::Unreachable {
+                url: url.to_string(),
+                reason: error.reason().to_owned(),
+            },
+        })
     }
 }
 

@@ -9,9 +9,11 @@ use transport::{
     Tls,
     http::Proxy,
     oauth::{self, TokenSource},
+    sasl::PasswordFile,
 };
 
 const PREFIX: &str = "schema.registry.";
+const PASSWORD_FILE: &str = "basic.auth.password.file";
 const ISSUER_URL: &str = "bearer.auth.issuer.endpoint.url";
 
 /// How to reach a registry.
@@ -22,6 +24,8 @@ pub struct Config {
     pub(super) headers: Vec<(String, String)>,
     /// Provides the bearer tokens, if they come from an identity provider.
     pub(super) tokens: Option<Arc<TokenSource>>,
+    /// The user, if its password is read for each request.
+    pub(super) password_file: Option<(String, PasswordFile)>,
     pub(super) http: http::Client,
     /// How often all URLs are tried again when none responds.
     pub(super) max_retries: u32,
@@ -53,6 +57,7 @@ fn common_policy() -> Policy {
             "url",
             "basic.auth.credentials.source",
             "basic.auth.user.info",
+            PASSWORD_FILE,
             "bearer.auth.credentials.source",
             "bearer.auth.token",
             "bearer.auth.logical.cluster",
@@ -189,6 +194,7 @@ impl<'a> Settings<'a> {
             tokens = Some(Arc::new(self.token_source(url)?));
             other_urls.push(url.to_owned());
         }
+        let password_file = self.password_file(&urls)?;
         let mut headers = self.authentication(&urls)?;
         let custom = |(name, (_, value)): (&&str, &(&str, &str))| {
             Some((
@@ -224,6 +230,7 @@ impl<'a> Settings<'a> {
             urls,
             headers,
             tokens,
+            password_file,
             http,
             other_urls,
             max_retries: self.number("max.retries", 2)?,
@@ -259,6 +266,26 @@ impl<'a> Settings<'a> {
             (None, Some("URL"), None) => Ok(Vec::new()),
             (None, Some(other), _) => Err(Error::Setting(format!(
                 "`basic.auth.credentials.source` can be URL or USER_INFO, not {other}"
+            ))),
+        }
+    }
+
+    /// The file has the password of the user whom the other settings name without one.
+    fn password_file(&mut self, urls: &[Url]) -> Result<Option<(String, PasswordFile)>, Error> {
+        let Some(path) = self.take(PASSWORD_FILE) else {
+            return Ok(None);
+        };
+        let file = PasswordFile::open(path)
+            .map_err(|error| Error::Setting(format!("`{PASSWORD_FILE}` is `{path}`: {error}")))?;
+
+        let user = self
+            .get("basic.auth.user.info")
+            .or_else(|| urls.iter().find_map(Url::credentials));
+        match user.map(|user| user.trim_end_matches(':')) {
+            Some(user) if !user.contains(':') => Ok(Some((user.to_owned(), file))),
+            _ => Err(Error::Setting(format!(
+                "`{PASSWORD_FILE}` needs a user without a password, in `basic.auth.user.info` or \
+                 in the URL"
             ))),
         }
     }
@@ -413,7 +440,7 @@ fn parse_url(text: &str) -> Result<Url, Error> {
     })
 }
 
-fn basic(credentials: &str) -> Vec<(String, String)> {
+pub(super) fn basic(credentials: &str) -> Vec<(String, String)> {
     vec![(
         "Authorization".to_owned(),
         format!("Basic {}", BASE64.encode(credentials)),

@@ -47,12 +47,16 @@ pub(crate) fn add_routes(routes: Routes<Shared>) -> Routes<Shared> {
 /// Says what the login page offers.
 async fn methods(State(console): State<Shared>) -> Reply {
     let settings = &console.settings;
-    let mechanism = settings.client.sasl.as_ref().map(client::Sasl::mechanism);
+    let mechanism = settings
+        .client
+        .sasl
+        .as_ref()
+        .map(client::Sasl::mechanism_name);
     let provider = settings.provider.as_ref();
     Ok(Json(json!({
         "cluster": settings.name,
         "clusters": console.cluster_names,
-        "hasPasswords": provider.is_none() || mechanism != Some(Mechanism::OauthBearer),
+        "hasPasswords": provider.is_none() || mechanism != Some(Mechanism::OauthBearer.name()),
         "singleSignOn": provider.map(|provider| format!("{}/oidc-start", provider.console_url())),
     })))
 }

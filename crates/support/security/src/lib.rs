@@ -34,7 +34,7 @@ use std::{fmt, str::FromStr};
 /// The longest message that either side accepts, including a token, in bytes.
 pub const MAX_MESSAGE: usize = 128 << 10;
 
-/// A way to authenticate.
+/// A way to authenticate. GSSAPI is not among them, because a library of the system does its work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mechanism {
     /// A user name and a password in plain text (RFC 4616).
@@ -75,7 +75,7 @@ impl fmt::Display for Mechanism {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{0}` is not a supported mechanism; use one of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, \
-     OAUTHBEARER"
+     OAUTHBEARER, GSSAPI"
 )]
 pub struct UnknownMechanism(pub String);
 

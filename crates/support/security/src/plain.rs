@@ -62,6 +62,11 @@ impl Credentials {
         })
     }
 
+    /// Returns the password, for a server that has it checked elsewhere. It is never empty.
+    pub fn reveal_password(&self) -> &str {
+        &self.password
+    }
+
     /// Checks the password. `expected` is `None` for an unknown user. That takes as long and gives
     /// the same error.
     pub fn check(&self, expected: Option<&str>) -> Result<(), Error> {

@@ -1,10 +1,10 @@
 //! Opens connections: looks the host up, connects, encrypts, asks for the broker's versions, and
 //! authenticates.
 use crate::{
-    Address, Config, Connection, Credentials, Error, FOREVER,
+    Address, Config, Connection, Credentials, Error, FOREVER, Sasl,
     identity::{self, Identity},
     login,
-    tls::{self, Connector, Tls},
+    tls::{self, Connector, Tls, WatchedFiles},
 };
 use host::network::Stream;
 use protocol::ErrorCode;
@@ -21,11 +21,14 @@ use tokio_rustls::client::TlsStream;
 pub struct Dialer {
     config: Config,
     credentials: Credentials,
+    /// `None` without TLS, or if the owner of the credentials replaces them.
+    files: Option<Arc<WatchedFiles>>,
 }
 
 impl Dialer {
-    /// Reads the files that the TLS configuration names.
+    /// Reads the files that the TLS configuration names, and again when they have changed.
     pub fn new(config: Config) -> Result<Self, Error> {
+        let files = config.tls.clone().map(WatchedFiles::new).map(Arc::new);
         let credentials = Credentials::default();
         credentials.replace(
             config.tls.as_ref().map(Tls::client_config).transpose()?,
@@ -34,6 +37,7 @@ impl Dialer {
         Ok(Self {
             config,
             credentials,
+            files,
         })
     }
 
@@ -42,6 +46,7 @@ impl Dialer {
         Self {
             config,
             credentials,
+            files: None,
         }
     }
 
@@ -65,6 +70,8 @@ impl Dialer {
             if let (_, Some(sasl)) = self.credentials.current() {
                 sasl.prefetch_token(&name).await?;
             }
+
+            self.reload_changed_files().await;
 
             let limit = self.config.connect_timeout;
             let deadline = Instant::now() + limit.min(FOREVER);
@@ -97,8 +104,51 @@ impl Dialer {
         })
     }
 
+    async fn reload_changed_files(&self) {
+        if let Some(files) = self.files.clone().filter(|files| files.is_check_due()) {
+            let credentials = self.credentials.clone();
+            let sasl = self.config.sasl.clone();
+            let reload = move || files.reload(|tls| credentials.replace(Some(tls), sasl));
+            // It fails only when the runtime stops.
+            let _ = tokio::task::spawn_blocking(reload).await;
+        }
+    }
+
+    /// Tries each password of a file on a connection of its own, because a refusal closes it.
     async fn open_at(
         &self,
+        at: SocketAddr,
+        host: &str,
+        name: &Arc<str>,
+        recipient: Option<&Identity>,
+    ) -> Result<Connection, Error> {
+        let (_, sasl) = self.credentials.current();
+        let Some((login, file)) = sasl.as_ref().and_then(|it| Some((it, it.password_file()?)))
+        else {
+            return self.open_as(sasl.as_ref(), at, host, name, recipient).await;
+        };
+
+        let mut refusal = Error::Disconnected {
+            address: name.clone(),
+        };
+        for password in file.attempts() {
+            let attempt = login.with_password(&password);
+            match self
+                .open_as(Some(&attempt), at, host, name, recipient)
+                .await
+            {
+                Err(error) if error.code() == Some(ErrorCode::SASL_AUTHENTICATION_FAILED) => {
+                    refusal = error
+                }
+                opened => return opened.inspect(|_| file.note_accepted(password)),
+            }
+        }
+        Err(refusal)
+    }
+
+    async fn open_as(
+        &self,
+        sasl: Option<&Sasl>,
         at: SocketAddr,
         host: &str,
         name: &Arc<str>,
@@ -112,7 +162,7 @@ impl Dialer {
         stream.set_nodelay(true).map_err(failed)?;
         forget_late_requests(&stream, self.config.request_timeout).map_err(failed)?;
 
-        let (connector, sasl) = self.credentials.current();
+        let (connector, _) = self.credentials.current();
         let connection = match (&connector, stream) {
             // Its halves need no lock.
             (None, Stream::Tcp(stream)) => Connection::over(
@@ -155,7 +205,7 @@ impl Dialer {
             (negotiated, _) => negotiated?,
         }
 
-        if let Some(sasl) = &sasl {
+        if let Some(sasl) = sasl {
             login::authenticate_connection(&connection, sasl).await?;
         }
         connection.trust(self.config.max_response_size);

@@ -166,7 +166,14 @@ impl Error {
 
     /// Whether TLS or the authentication failed.
     pub fn is_authentication(&self) -> bool {
-        matches!(self, Self::Tls(_) | Self::Sasl(_))
+        match self {
+            Self::Tls(_) | Self::Sasl(_) => true,
+            Self::Refused { code, .. } => matches!(
+                *code,
+                ErrorCode::SASL_AUTHENTICATION_FAILED | ErrorCode::UNSUPPORTED_SASL_MECHANISM
+            ),
+            _ => false,
+        }
     }
 
     /// Whether the same call can succeed later.

@@ -4,6 +4,8 @@
 //! Before the authentication, a connection accepts only short responses. Connecting and
 //! authenticating have one time limit. If the broker limits how long an authentication lasts, the
 //! connection authenticates again before that (KIP-368). If that fails, the connection is closed.
+mod gssapi;
+
 use crate::{
     Error,
     chain::Chain,
@@ -57,8 +59,13 @@ async fn renew(connection: WeakConnection, sasl: Sasl, mut lifetime: Duration) {
 /// Holds other requests back, but not while a token is fetched.
 async fn reauthenticate(connection: &Connection, sasl: &Sasl) -> Result<Option<Duration>, Error> {
     sasl.prefetch_token(connection.address()).await?;
+    // If the broker refuses this password, the next connection tries the file's other one.
+    let current = sasl
+        .password_file()
+        .map(|file| sasl.with_password(&file.attempts()[0]));
+
     connection.hold().await;
-    authenticate(connection, sasl).await
+    authenticate(connection, current.as_ref().unwrap_or(sasl)).await
 }
 
 /// Returns when to authenticate again: shortly before the end, but not for all connections at the
@@ -73,16 +80,13 @@ fn renew_after(lifetime: Duration, random_fraction: f64) -> Duration {
 async fn authenticate(connection: &Connection, sasl: &Sasl) -> Result<Option<Duration>, Error> {
     let address = connection.address();
     agree(connection, sasl).await?;
-    let version = connection.version_of::<SaslAuthenticateRequest>(i16::MAX)?;
+    if let Some(kerberos) = sasl.kerberos() {
+        return gssapi::authenticate(connection, sasl, kerberos.clone()).await;
+    }
+
     let (mut message, mut client) = sasl.start(address).await?;
     loop {
-        let request = SaslAuthenticateRequest {
-            auth_bytes: message.into(),
-        };
-        let response = connection
-            .request_as(&request, version, RequestClass::Session)
-            .await?;
-        check(address, sasl, &response)?;
+        let response = exchange(connection, sasl, message).await?;
 
         // The server decides how many iterations SCRAM takes, so this can be slow.
         let responded = tokio::task::spawn_blocking(move || {
@@ -96,12 +100,30 @@ async fn authenticate(connection: &Connection, sasl: &Sasl) -> Result<Option<Dur
 
         match result.map_err(|source| sasl.failed(address, source))? {
             Some(result) => (message, client) = (result, next),
-            None => {
-                let lifetime_ms = u64::try_from(lifetime_ms).unwrap_or_default();
-                return Ok((lifetime_ms > 0).then(|| Duration::from_millis(lifetime_ms)));
-            }
+            None => return Ok(lifetime(lifetime_ms)),
         }
     }
+}
+
+/// Sends one message of the mechanism.
+async fn exchange(
+    connection: &Connection,
+    sasl: &Sasl,
+    message: Vec<u8>,
+) -> Result<SaslAuthenticateResponse, Error> {
+    let version = connection.version_of::<SaslAuthenticateRequest>(i16::MAX)?;
+    let request = SaslAuthenticateRequest {
+        auth_bytes: message.into(),
+    };
+    let response = connection
+        .request_as(&request, version, RequestClass::Session)
+        .await?;
+    check(connection.address(), sasl, &response)?;
+    Ok(response)
+}
+
+fn lifetime(session_lifetime_ms: i64) -> Option<Duration> {
+    (session_lifetime_ms > 0).then(|| Duration::from_millis(session_lifetime_ms.unsigned_abs()))
 }
 
 /// Agrees on the mechanism, in the first version of SaslHandshake that puts the exchange into
@@ -114,7 +136,7 @@ async fn agree(connection: &Connection, sasl: &Sasl) -> Result<(), Error> {
     }
 
     let request = SaslHandshakeRequest {
-        mechanism: mechanism.name().into(),
+        mechanism: sasl.mechanism_name().into(),
     };
     let version = connection.version_of::<SaslHandshakeRequest>(1)?;
     let response = connection
@@ -123,13 +145,17 @@ async fn agree(connection: &Connection, sasl: &Sasl) -> Result<(), Error> {
 
     match ErrorCode(response.error_code) {
         ErrorCode::NONE => Ok(()),
-        ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
-            let offered = response
+        code @ ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
+            let offered: Vec<_> = response
                 .mechanisms
                 .iter()
                 .take(20)
                 .map(|name| excerpt(name))
                 .collect();
+            if sasl.kerberos().is_some() {
+                let reason = format!("set `sasl.mechanism` to one of {}", offered.join(", "));
+                return Err(gssapi::refusal(&address, code, &reason));
+            }
             Err(sasl::Error::UnsupportedMechanism {
                 address,
                 mechanism,
@@ -153,13 +179,16 @@ fn check(
 ) -> Result<(), Error> {
     match ErrorCode(response.error_code) {
         ErrorCode::NONE => Ok(()),
-        ErrorCode::SASL_AUTHENTICATION_FAILED => {
+        code @ ErrorCode::SASL_AUTHENTICATION_FAILED => {
             let message = response
                 .error_message
                 .as_deref()
                 .filter(|text| !text.is_empty());
             let message =
                 excerpt(message.unwrap_or(ErrorCode::SASL_AUTHENTICATION_FAILED.message()));
+            if sasl.kerberos().is_some() {
+                return Err(gssapi::refusal(address, code, &message));
+            }
             let mechanism = sasl.mechanism();
             Err(sasl::Error::Refused {
                 address: address.clone(),

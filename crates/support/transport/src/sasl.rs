@@ -2,10 +2,14 @@
 //! requests.
 mod jaas;
 mod java_options;
+pub(crate) mod kerberos;
+mod password_file;
 
 use crate::Chain;
 pub use jaas::Jaas;
 pub use java_options::JavaOptions;
+pub use kerberos::Kerberos;
+pub use password_file::PasswordFile;
 use protocol::ErrorCode;
 use security::Client;
 pub use security::{
@@ -36,7 +40,7 @@ pub enum Sasl {
     ScramSha256(Scram),
     /// SCRAM with SHA-512.
     ScramSha512(Scram),
-    /// Sends a bearer token from this provider.
+    /// Sends a bearer token from this provider. It also holds the login of [`Sasl::gssapi`].
     OauthBearer(Arc<dyn TokenProvider>),
 }
 
@@ -53,18 +57,32 @@ pub struct Scram {
 
 /// A password. `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Password(String);
+pub struct Password {
+    text: String,
+    file: Option<PasswordFile>,
+}
 
 impl Password {
+    /// Returns a password that is read from this file for each login.
+    pub fn in_file(file: PasswordFile) -> Self {
+        Self {
+            text: file.attempts().swap_remove(0),
+            file: Some(file),
+        }
+    }
+
     /// Returns the text, which must not be logged.
     pub fn reveal(&self) -> &str {
-        &self.0
+        &self.text
     }
 }
 
 impl<T: Into<String>> From<T> for Password {
     fn from(text: T) -> Self {
-        Self(text.into())
+        Self {
+            text: text.into(),
+            file: None,
+        }
     }
 }
 
@@ -117,6 +135,26 @@ pub trait TokenProvider: fmt::Debug + Send + Sync {
     /// timeout for connecting.
     fn has_own_timeout(&self) -> bool {
         false
+    }
+
+    /// Returns the credentials if this stands for Kerberos. [`Sasl`] has no variant for it, because
+    /// programs match on all of its variants.
+    #[doc(hidden)]
+    fn kerberos(&self) -> Option<&Kerberos> {
+        None
+    }
+}
+
+#[derive(Debug)]
+struct Gssapi(Kerberos);
+
+impl TokenProvider for Gssapi {
+    fn token(&self) -> TokenFuture<'_> {
+        Box::pin(async { Err("a login with Kerberos has no bearer token".into()) })
+    }
+
+    fn kerberos(&self) -> Option<&Kerberos> {
+        Some(&self.0)
     }
 }
 
@@ -238,7 +276,28 @@ impl Error {
 }
 
 impl Sasl {
-    /// Returns the mechanism.
+    /// Authenticates with Kerberos.
+    pub fn gssapi(kerberos: Kerberos) -> Self {
+        Self::OauthBearer(Arc::new(Gssapi(kerberos)))
+    }
+
+    /// Returns the credentials of [`Sasl::gssapi`].
+    pub fn kerberos(&self) -> Option<&Kerberos> {
+        match self {
+            Self::OauthBearer(provider) => provider.kerberos(),
+            _ => None,
+        }
+    }
+
+    /// Returns the name of the mechanism, as in `sasl.mechanism`.
+    pub fn mechanism_name(&self) -> &'static str {
+        match self.kerberos() {
+            Some(_) => Kerberos::MECHANISM,
+            None => self.mechanism().name(),
+        }
+    }
+
+    /// Returns the mechanism of the variant. Only [`Sasl::mechanism_name`] tells Kerberos apart.
     pub fn mechanism(&self) -> Mechanism {
         match self {
             Self::Plain { .. } => Mechanism::Plain,
@@ -246,6 +305,26 @@ impl Sasl {
             Self::ScramSha512(_) => Mechanism::Scram(Hash::Sha512),
             Self::OauthBearer(_) => Mechanism::OauthBearer,
         }
+    }
+
+    pub(crate) fn password_file(&self) -> Option<&PasswordFile> {
+        match self {
+            Self::Plain { password, .. } => password.file.as_ref(),
+            Self::ScramSha256(scram) | Self::ScramSha512(scram) => scram.password.file.as_ref(),
+            Self::OauthBearer(_) => None,
+        }
+    }
+
+    /// Returns the same login with one of the passwords of its file.
+    pub(crate) fn with_password(&self, text: &str) -> Self {
+        let mut changed = self.clone();
+        if let Self::Plain { password, .. }
+        | Self::ScramSha256(Scram { password, .. })
+        | Self::ScramSha512(Scram { password, .. }) = &mut changed
+        {
+            text.clone_into(&mut password.text);
+        }
+        changed
     }
 
     /// Lets a provider [with its own timeout](TokenProvider::has_own_timeout) fill its cache.
@@ -268,19 +347,19 @@ impl Sasl {
             Client::scram(
                 hash,
                 &scram.username,
-                &scram.password.0,
+                &scram.password.text,
                 nonce,
                 scram.is_delegation_token,
             )
         };
 
         let started = match self {
-            Self::Plain { username, password } => Client::plain(username, &password.0),
+            Self::Plain { username, password } => Client::plain(username, &password.text),
             Self::ScramSha256(given) => scram(Hash::Sha256, given),
             Self::ScramSha512(given) => scram(Hash::Sha512, given),
             Self::OauthBearer(provider) => {
                 let token = fetch_token(provider.as_ref(), address).await?;
-                Client::oauthbearer(&token.value.0, &token.extensions)
+                Client::oauthbearer(&token.value.text, &token.extensions)
             }
         };
         started.map_err(|source| self.failed(address, source).into())

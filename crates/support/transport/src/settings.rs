@@ -5,6 +5,8 @@
 //! settings are obeyed, have no effect, or are refused.
 //!
 //! [`table`] has what other settings of a client are declared with.
+mod kerberos;
+mod local_secrets;
 mod msk;
 #[cfg(feature = "http")]
 mod oauth;
@@ -14,6 +16,8 @@ pub mod table;
 use crate::{Sasl, Tls};
 use ::config::policy::{Notice, Policy, Refusals, nearest};
 use base::CollectOrdered;
+use kerberos::KERBEROS_SETTINGS;
+pub use local_secrets::local_secrets;
 pub use msk::selects_msk_login;
 #[cfg(feature = "http")]
 use oauth::OAUTH_SETTINGS;
@@ -165,6 +169,7 @@ pub fn policy() -> &'static Policy {
         tls_policy()
             .clone()
             .obey(keys(SASL_SETTINGS))
+            .obey(keys(KERBEROS_SETTINGS))
             .obey(keys(OAUTH_SETTINGS))
             .refuse_unless(
                 "sasl.client.callback.handler.class",
@@ -187,8 +192,11 @@ pub fn policy() -> &'static Policy {
                 VALIDATORS,
                 JAVA_CLASS,
             )
-            // These count only beside a mechanism or a grant that is refused.
-            .without_effect(["sasl.kerberos.*"], "GSSAPI is not supported")
+            .without_effect(
+                ["sasl.kerberos.*"],
+                "the Kerberos library fetches a ticket when a login with GSSAPI needs one",
+            )
+            // These count only beside a grant that is refused.
             .without_effect(
                 [
                     "sasl.oauthbearer.assertion.*",
@@ -229,6 +237,7 @@ pub fn known_keys() -> impl Iterator<Item = &'static str> {
         .chain(TLS_SETTINGS)
         .map(|setting| setting.key)
         .chain(of_oauth)
+        .chain(keys(KERBEROS_SETTINGS))
 }
 
 /// Judges settings by a policy, and returns those without effect.
@@ -269,6 +278,7 @@ pub fn apply(
 ) -> Result<Vec<Notice>, Error> {
     let mut draft = Draft::default();
     fill(SASL_SETTINGS, settings, &mut draft)?;
+    fill(KERBEROS_SETTINGS, settings, &mut draft.kerberos)?;
     fill(TLS_SETTINGS, settings, &mut draft)?;
     if settings
         .get(ENDPOINT_URL)
@@ -306,7 +316,15 @@ pub fn apply(
         );
     }
 
-    if !matches!(sasl, Some(Sasl::OauthBearer(_))) {
+    let has_kerberos = sasl.as_ref().and_then(Sasl::kerberos).is_some();
+    if !has_kerberos {
+        name_unused(
+            &mut keys(KERBEROS_SETTINGS),
+            "the client does not authenticate with GSSAPI",
+        );
+    }
+
+    if has_kerberos || !matches!(sasl, Some(Sasl::OauthBearer(_))) {
         name_unused(
             &mut keys(OAUTH_SETTINGS),
             "the client does not authenticate with OAUTHBEARER",

@@ -1,7 +1,7 @@
 //! Encryption with TLS.
 //!
 //! - Certificates and keys can be in PEM files or in Java's key stores (JKS, PKCS#12). They are
-//!   read once, when the client connects to a cluster.
+//!   read when the client connects to a cluster, and for a new connection if they have changed.
 //! - The client always checks the issuer and the validity of a broker's certificate. Only the check
 //!   of the host name can be turned off.
 //! - Keys that are encrypted in OpenSSL's old format (`Proc-Type: 4,ENCRYPTED`), the stores JCEKS
@@ -11,12 +11,15 @@ mod certificate;
 mod constraints;
 mod der;
 mod error;
+#[doc(hidden)]
+pub mod fuzz;
 mod pem;
 mod server;
 #[cfg(feature = "extra-signatures")]
 mod signatures;
 mod store;
 mod trust;
+mod watched_files;
 
 pub use crate::settings::tls_policy as policy;
 pub use algorithms::{Algorithms, NoAlgorithm};
@@ -34,6 +37,7 @@ use std::{fmt, fs, io, path::PathBuf, sync::Arc};
 pub use store::{Error as StoreError, Kind};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use trust::{ServerVerifier, TrustAnchors};
+pub(crate) use watched_files::WatchedFiles;
 
 // Earlier names, which programs still use.
 #[doc(hidden)]
@@ -167,7 +171,7 @@ impl Tls {
             .with_protocol_versions(&algorithms.versions)
             .expect("`Algorithms` has a cipher suite for one of its versions");
         let verifier = ServerVerifier {
-            trusted: self.roots.read(&self.roots_opening, provider)?,
+            trusted: self.roots.read(&self.roots_opening, algorithms)?,
             check_host_name: self.check_host_name,
         };
         let builder = builder
@@ -271,11 +275,8 @@ pub(crate) fn server_name(host: &str) -> Result<ServerName<'static>, Error> {
 }
 
 impl Roots {
-    fn read(
-        &self,
-        opening: &StoreOptions,
-        provider: &CryptoProvider,
-    ) -> Result<TrustAnchors, Error> {
+    fn read(&self, opening: &StoreOptions, algorithms: &Algorithms) -> Result<TrustAnchors, Error> {
+        let is_strict = algorithms.is_strict;
         let mut issuers = RootCertStore::empty();
         let certificates = match self {
             Self::System => {
@@ -298,12 +299,12 @@ impl Roots {
             }),
             _ => Ok(TrustAnchors {
                 issuers: Arc::new(issuers),
-                certificates,
-                is_private: matches!(self, Self::Pem(_)),
+                certificates: if is_strict { Vec::new() } else { certificates },
+                allows_exceptions: !is_strict && matches!(self, Self::Pem(_)),
                 algorithms: match self {
                     #[cfg(feature = "extra-signatures")]
-                    Self::Pem(_) => *signatures::EXTENDED,
-                    _ => provider.signature_verification_algorithms,
+                    Self::Pem(_) if !is_strict => *signatures::EXTENDED,
+                    _ => algorithms.provider.signature_verification_algorithms,
                 },
             }),
         }

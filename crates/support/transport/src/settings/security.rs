@@ -2,12 +2,16 @@
 //! checked together.
 use super::{
     Error,
+    kerberos::KerberosDraft,
     table::{Setting, Value, secret, setting},
 };
 #[cfg(feature = "http")]
 use crate::oauth::{self, TokenSource};
 use crate::{
-    sasl::{Claim, Extensions, Jaas, Sasl, Scram, TokenProvider, UnsecuredTokens},
+    sasl::{
+        Claim, Extensions, Jaas, Kerberos, Password, PasswordFile, Sasl, Scram, TokenProvider,
+        UnsecuredTokens,
+    },
     tls::{Form, Identity, Pem, Roots, StoreOptions, Tls},
 };
 use ::config::policy::Notice;
@@ -19,7 +23,8 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 #[derive(Default)]
 pub(super) struct Draft {
     protocol: Option<Protocol>,
-    mechanism: Option<Mechanism>,
+    mechanism: Option<&'static str>,
+    pub(super) kerberos: KerberosDraft,
     username: Option<String>,
     password: Option<String>,
     jaas: Option<Jaas>,
@@ -60,10 +65,12 @@ pub(super) const SASL_SETTINGS: &[Setting<Draft>] = &[
         v.choice(&mut d.protocol, &words)
     }),
     setting("sasl.mechanism", &["sasl.mechanisms"], |d, v| {
-        v.choice(
-            &mut d.mechanism,
-            &Mechanism::ALL.map(|mechanism| (mechanism.name(), Some(mechanism))),
-        )
+        let names = Mechanism::ALL
+            .map(Mechanism::name)
+            .into_iter()
+            .chain([Kerberos::MECHANISM]);
+        let words: Vec<_> = names.map(|name| (name, Some(name))).collect();
+        v.choice(&mut d.mechanism, &words)
     }),
     setting("sasl.username", &[], |d, v| {
         v.optional_text(&mut d.username)
@@ -337,9 +344,17 @@ impl Draft {
     }
 
     fn sasl(&self, in_code: Option<Sasl>) -> Result<Sasl, Error> {
-        let Some(mechanism) = self.mechanism.or(in_code.as_ref().map(Sasl::mechanism)) else {
-            let because = ", because its default GSSAPI is not supported; set it to `PLAIN`, \
-                 `SCRAM-SHA-256`, `SCRAM-SHA-512` or `OAUTHBEARER`"
+        let named = self
+            .mechanism
+            .or(in_code.as_ref().map(Sasl::mechanism_name));
+        let by_default = || {
+            self.kerberos
+                .has_credentials(self.jaas.as_ref())
+                .then_some(Kerberos::MECHANISM)
+        };
+        let Some(name) = named.or_else(by_default) else {
+            let because = ", because there are no credentials for its default; set it to `PLAIN`, \
+                 `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER` or `GSSAPI`"
                 .to_owned();
             return Err(Error::Missing {
                 key: "sasl.mechanism",
@@ -347,7 +362,13 @@ impl Draft {
             });
         };
 
-        let in_code = in_code.filter(|sasl| sasl.mechanism() == mechanism);
+        let in_code = in_code.filter(|sasl| sasl.mechanism_name() == name);
+        let Ok(mechanism) = name.parse::<Mechanism>() else {
+            let jaas = self.jaas_of("Krb5LoginModule")?;
+            let in_code = in_code.as_ref().and_then(Sasl::kerberos);
+            return self.kerberos.finish(jaas, in_code).map(Sasl::gssapi);
+        };
+
         match mechanism {
             Mechanism::OauthBearer => self
                 .token_provider()?
@@ -370,10 +391,7 @@ impl Draft {
                         in_code.expect("the user can be missing only if the program has set one")
                     );
                 };
-                Ok(Sasl::Plain {
-                    username,
-                    password: password.into(),
-                })
+                Ok(Sasl::Plain { username, password })
             }
             Mechanism::Scram(hash) => {
                 let Some((username, password, is_token)) =
@@ -386,7 +404,7 @@ impl Draft {
 
                 let scram = Scram {
                     username,
-                    password: password.into(),
+                    password,
                     is_delegation_token: is_token,
                 };
                 Ok(match hash {
@@ -403,11 +421,15 @@ impl Draft {
         &self,
         module: &'static str,
         may_miss: bool,
-    ) -> Result<Option<(String, String, bool)>, Error> {
+    ) -> Result<Option<(String, Password, bool)>, Error> {
         let jaas = self.jaas_of(module)?;
         let of_jaas = |name: &str| jaas.and_then(|jaas| jaas.options.get(name).cloned());
         let username = self.username.clone().or_else(|| of_jaas("username"));
         let password = self.password.clone().or_else(|| of_jaas("password"));
+        let password = match (password, of_jaas("passwordFile")) {
+            (None, Some(path)) => Some(password_in(&path)?),
+            (given, _) => given.map(Password::from),
+        };
         let is_token = of_jaas("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let because = || ", or a user name and password in `sasl.jaas.config`".to_owned();
 
@@ -474,6 +496,15 @@ impl Draft {
         tokens.extensions.extend(self.extensions.clone());
         Ok(Some(Arc::new(tokens)))
     }
+}
+
+fn password_in(path: &str) -> Result<Password, Error> {
+    let file = PasswordFile::open(path).map_err(|error| Error::BadValue {
+        key: "sasl.jaas.config".to_owned(),
+        value: format!("passwordFile={path}"),
+        expected: format!("a file with a password: {error}"),
+    })?;
+    Ok(Password::in_file(file))
 }
 
 /// Reads the options of Java's unsecured login. `None` if there are none.
@@ -761,11 +792,11 @@ mod tests {
             ),
             (
                 sasl.to_owned(),
-                "`sasl.mechanism` is required, because its default GSSAPI is not supported",
+                "`sasl.mechanism` is required, because there are no credentials for its default",
             ),
             (
-                format!("{sasl}sasl.mechanism=GSSAPI"),
-                "`sasl.mechanism` cannot be `GSSAPI`: expected one of PLAIN, SCRAM-SHA-256",
+                format!("{sasl}sasl.mechanism=NTLM"),
+                "`sasl.mechanism` cannot be `NTLM`: expected one of PLAIN, SCRAM-SHA-256",
             ),
             (
                 format!("{sasl}sasl.mechanism=PLAIN"),

@@ -4,13 +4,14 @@ use rustls::{
     crypto::{CryptoProvider, ring},
     version::{TLS12, TLS13},
 };
-use std::sync::Arc;
+use std::{env, sync::Arc};
 
 /// TLS versions and cipher suites. The default has TLS 1.2 and 1.3 with AES-GCM and ChaCha20.
 #[derive(Clone, Debug)]
 pub struct Algorithms {
     pub(super) provider: Arc<CryptoProvider>,
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
+    pub(super) is_strict: bool,
 }
 
 /// Settings leave no version or cipher suite that can be used.
@@ -35,6 +36,7 @@ impl Default for Algorithms {
         Self {
             provider: Arc::new(ring::default_provider()),
             versions: vec![&TLS13, &TLS12],
+            is_strict: is_process_strict(),
         }
     }
 }
@@ -79,8 +81,28 @@ impl Algorithms {
         Ok(Self {
             provider: Arc::new(provider),
             versions,
+            is_strict: is_process_strict(),
         })
     }
+
+    /// Accepts only the certificates that rustls accepts, without the exceptions that Java makes.
+    /// The variable `MAINSTEM_TLS_STRICT=true` does this for a whole process.
+    #[must_use]
+    pub fn strict(self) -> Self {
+        Self {
+            is_strict: true,
+            ..self
+        }
+    }
+}
+
+/// A mistyped value must not leave the exceptions on.
+fn is_process_strict() -> bool {
+    env::var_os("MAINSTEM_TLS_STRICT").is_some_and(|value| {
+        !["", "0", "false"]
+            .iter()
+            .any(|off| value.eq_ignore_ascii_case(off))
+    })
 }
 
 fn iana_name(suite: &SupportedCipherSuite) -> String {

@@ -11,6 +11,8 @@ const KEY_USAGE: &[u8] = oid!("2.5.29.15");
 const BASIC_CONSTRAINTS: &[u8] = oid!("2.5.29.19");
 const NAME_CONSTRAINTS: &[u8] = oid!("2.5.29.30");
 const EXTENDED_KEY_USAGE: &[u8] = oid!("2.5.29.37");
+const ANY_PURPOSE: &[u8] = oid!("2.5.29.37.0");
+const CERTIFICATE_POLICIES: &[u8] = oid!("2.5.29.32");
 /// Bits in the first byte of `keyUsage`.
 const DIGITAL_SIGNATURE: u8 = 0x80;
 const KEY_CERT_SIGN: u8 = 0x04;
@@ -22,6 +24,7 @@ pub(super) struct Constraints<'a> {
     max_path_length: Option<u32>,
     key_usage: Option<u8>,
     purposes: Option<Der<'a>>,
+    has_critical_policies: bool,
     /// Whether it has name constraints or an unknown critical extension, which nothing here
     /// enforces.
     pub has_others: bool,
@@ -51,6 +54,8 @@ impl<'a> Constraints<'a> {
                 KEY_USAGE => read.key_usage = Some(value.take(BITS)?.get(1).copied().unwrap_or(0)),
                 EXTENDED_KEY_USAGE => read.purposes = Some(value.enter(SEQUENCE)?),
                 SUBJECT_ALTERNATIVE_NAME => {}
+                // No setting asks for a policy, so each one is accepted.
+                CERTIFICATE_POLICIES => read.has_critical_policies = is_critical,
                 _ => read.has_others |= is_critical || id == NAME_CONSTRAINTS,
             }
         }
@@ -74,9 +79,18 @@ impl<'a> Constraints<'a> {
 
     /// Whether it may be in a chain for [`SERVER_AUTH`] or [`CLIENT_AUTH`].
     pub(super) fn allows(&self, purpose: &[u8]) -> bool {
-        let lists = |mut list: Der<'_>| {
+        !self.has_others
+            && (self.purposes.is_none() || self.lists(purpose) || self.lists(ANY_PURPOSE))
+    }
+
+    /// Whether it has an extension that Java understands and rustls does not.
+    pub(super) fn is_only_for_java(&self) -> bool {
+        self.has_critical_policies || self.lists(ANY_PURPOSE)
+    }
+
+    fn lists(&self, purpose: &[u8]) -> bool {
+        self.purposes.is_some_and(|mut list| {
             std::iter::from_fn(|| list.take(OID).ok()).any(|listed| listed == purpose)
-        };
-        !self.has_others && self.purposes.is_none_or(lists)
+        })
     }
 }

@@ -45,7 +45,7 @@ impl Tls {
         let builder = match client_auth {
             ClientAuth::None => builder.with_no_client_auth(),
             ClientAuth::Requested | ClientAuth::Required => {
-                let trusted = self.roots.read(&self.roots_opening, provider)?;
+                let trusted = self.roots.read(&self.roots_opening, algorithms)?;
                 let verifier = ClientVerifier::new(trusted, client_auth, provider);
                 builder.with_client_cert_verifier(Arc::new(verifier))
             }

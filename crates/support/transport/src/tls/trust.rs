@@ -2,11 +2,12 @@
 //!
 //! rustls decides, except for some things that Java accepts and that Kafka clusters therefore have.
 //! They count only with a trust store of the user's own, never with the issuers of the operating
-//! system:
+//! system, and never in strict mode:
 //!
 //! - a certificate that is in the trust store itself
 //! - a certificate of X.509 version 1, as `openssl x509 -req` made them before OpenSSL 3.2
 //! - a certificate with `CA:TRUE`, as `openssl req -x509` makes them
+//! - a chain with `anyExtendedKeyUsage`, or with critical `certificatePolicies`
 //! - the algorithms of `signatures`
 //! - a host name in the `CN` of a certificate without DNS names
 use super::{
@@ -38,10 +39,10 @@ const MAX_INTERMEDIATES: usize = 6;
 #[derive(Debug)]
 pub(super) struct TrustAnchors {
     pub issuers: Arc<RootCertStore>,
-    /// The same, whole.
+    /// The same, whole. It is empty in strict mode.
     pub certificates: Vec<CertificateDer<'static>>,
-    /// Whether they are the user's own, and not those of the operating system.
-    pub is_private: bool,
+    /// Whether they are the user's own, and the mode is not strict.
+    pub allows_exceptions: bool,
     pub algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -64,9 +65,15 @@ impl TrustAnchors {
             return Ok(fields.check_validity(chain.now)?);
         }
 
+        let is_only_for_java = std::iter::once(chain.certificate)
+            .chain(chain.intermediates.iter().take(MAX_INTERMEDIATES))
+            .filter_map(|der| CertificateFields::parse(der)?.constraints())
+            .any(|constraints| constraints.is_only_for_java());
+        let is_exception = fields.is_version_1 || is_only_for_java;
+
         match fields
             .constraints()
-            .filter(|own| self.is_private && (fields.is_version_1 || own.is_issuer))
+            .filter(|own| self.allows_exceptions && (is_exception || own.is_issuer))
         {
             Some(own) if own.allows(chain.purpose) && own.may_sign() => {
                 Ok(self.verify_path(fields, chain)?)
@@ -179,7 +186,8 @@ impl ServerVerifier {
             Err(_) => CertificateError::NotValidForName.into(),
         };
         let described = super::Certificate::parse(certificate);
-        let described = described.filter(|own| self.trusted.is_private && own.dns_names.is_empty());
+        let described =
+            described.filter(|own| self.trusted.allows_exceptions && own.dns_names.is_empty());
         match (described.and_then(|own| own.common_name), name) {
             (Some(own), ServerName::DnsName(host)) if is_name_of(&own, host.as_ref()) => Ok(()),
             _ => Err(refusal),

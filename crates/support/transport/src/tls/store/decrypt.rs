@@ -55,6 +55,14 @@ impl<'a> Decryptor<'a> {
         }
     }
 
+    /// Lowers the limit for key derivations, so that a fuzzer spends its time in the parsers.
+    pub(in super::super) fn within(self, iterations: u32) -> Self {
+        Self {
+            iterations_left: iterations,
+            ..self
+        }
+    }
+
     pub(super) fn password(&self) -> Option<&'a str> {
         self.password
     }
