@@ -8,6 +8,7 @@ mod backup;
 mod cleaner;
 mod group;
 mod http;
+mod ldap;
 mod log;
 mod log_defaults;
 mod metrics;
@@ -31,6 +32,7 @@ pub use access::{AuthorizerConfig, DelegationTokenConfig};
 pub use backup::BackupConfig;
 pub use cleaner::CleanerConfig;
 pub use group::GroupConfig;
+pub use ldap::LdapConfig;
 pub use log::LogConfig;
 pub use missing::{MissingFeature, WithoutEffect};
 pub use modern_groups::ModernGroupConfig;
@@ -121,6 +123,7 @@ pub(crate) static SECTIONS: LazyLock<Vec<(&'static str, Vec<Setting>)>> = LazyLo
             ]
             .concat(),
         ),
+        ("LDAP", LdapConfig::settings().to_vec()),
         (
             "Access control",
             [

@@ -44,9 +44,9 @@ mod value;
 pub use alter::{Target, check_all, check_changes};
 pub use broker::{
     AuthorizerConfig, BackupConfig, CleanerConfig, ClientQuotaConfig, DelegationTokenConfig,
-    GroupConfig, LogConfig, MissingFeature, ModernGroupConfig, NetworkConfig, NodeConfig,
-    OAuthBearerConfig, QuorumConfig, QuotaConfig, ReplicaSelector, ReplicationConfig, SaslConfig,
-    ServerConfig, ShareCoordinatorConfig, SilenceConfig, SslConfig, TransactionConfig,
+    GroupConfig, LdapConfig, LogConfig, MissingFeature, ModernGroupConfig, NetworkConfig,
+    NodeConfig, OAuthBearerConfig, QuorumConfig, QuotaConfig, ReplicaSelector, ReplicationConfig,
+    SaslConfig, ServerConfig, ShareCoordinatorConfig, SilenceConfig, SslConfig, TransactionConfig,
     WithoutEffect,
 };
 pub use error::Error;

@@ -33,6 +33,8 @@ const REFUSED: [(&[&str], &str); 2] = [
     ),
 ];
 
+const NO_FIPS: &str = "Mainstem's cryptography is not validated for FIPS; remove the setting";
+
 /// Throttles. Kafka takes a rate of 0, with which a move never ends.
 const THROTTLED_RATES: [&str; 3] = [
     "follower.replication.throttled.rate",
@@ -137,6 +139,7 @@ impl ServerConfig {
     pub(crate) fn refusals(&self) -> Vec<Refusal> {
         let judge = |(key, value): (&String, &String)| match lookup(Scope::Broker, key) {
             Ok(setting) => self.refusal(setting, key, value),
+            Err(_) if self.asks_for_fips(key, value) => Some(Refusal::new(key, value, NO_FIPS)),
             Err(_) if self.is_setting_of_clients(key, value) => None,
             Err(error) => self
                 .unknown
@@ -144,6 +147,14 @@ impl ServerConfig {
                 .then(|| refusal_of_unknown(key, value, &error))?,
         };
         self.properties.iter().filter_map(judge).collect()
+    }
+
+    /// Only strict mode refuses Confluent's setting, so that servers that have it keep starting.
+    fn asks_for_fips(&self, key: &str, value: &str) -> bool {
+        let is_strict = |it: &crate::Listener| self.ssl(&it.name).mainstem_certificate_strict;
+        key == "enable.fips"
+            && value.trim().eq_ignore_ascii_case("true")
+            && self.listeners.iter().any(is_strict)
     }
 
     /// Whether an unknown key is the `security.protocol` of a client, such as a metrics reporter,
@@ -182,8 +193,8 @@ impl ServerConfig {
                 && !takes_placeholders(setting)
                 && placeholders.any(|placeholder| value.contains(&placeholder)) =>
             {
-                "config providers fill in only the settings `ssl.*` and `sasl.*`, so this text \
-                 would be taken as it is; write the value itself"
+                "config providers fill in only the settings `ssl.*` and `sasl.*`, and those of \
+                 LDAP, so this text would be taken as it is; write the value itself"
             }
             None => return None,
         };
@@ -193,7 +204,9 @@ impl ServerConfig {
 
 /// Whether `${provider:path:key}` in a value is filled in, each time that a listener reads it.
 fn takes_placeholders(setting: &Setting) -> bool {
-    setting.key.starts_with("ssl.") || setting.key.starts_with("sasl.")
+    ["ssl.", "sasl.", "ldap."]
+        .iter()
+        .any(|prefix| setting.key.starts_with(prefix))
 }
 
 fn names_unknown_assignor(setting: &Setting, value: &str) -> bool {

@@ -331,7 +331,7 @@ fn settings_that_cannot_work_stop_the_start() {
     const BETWEEN: (&str, &str) = ("inter.broker.listener.name", "SECURE");
     let unfinished = format!("{PLAIN_MODULE} user_ann=\"secret-a;");
     for (settings, expected) in [
-        (&[][..], "Kerberos is not supported"),
+        (&[][..], "GSSAPI has no keytab"),
         (
             &[("sasl.enabled.mechanisms", "AWS_MSK_IAM")],
             "is not a supported mechanism",
@@ -354,7 +354,7 @@ fn settings_that_cannot_work_stop_the_start() {
         ),
         (
             &[SCRAM, BETWEEN],
-            "`sasl.mechanism.inter.broker.protocol`: `GSSAPI` is not a supported",
+            "`sasl.mechanism.inter.broker.protocol` is GSSAPI; add that to",
         ),
         (
             &[

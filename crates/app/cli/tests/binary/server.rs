@@ -107,7 +107,7 @@ fn what_would_be_missed_too_late_prevents_the_start() {
         ),
         (
             "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\ninter.broker.listener.name=PLAINTEXT",
-            "Kerberos is not supported",
+            "GSSAPI has no keytab",
         ),
         (
             "listeners=PLAINTEXT://:0,CONTROLLER://:0\ncontroller.quorum.bootstrap.servers=127.0.0.1:1",

@@ -5,7 +5,9 @@
 //! keeps the old ones, and says so in the log and in a metric. Open connections are never touched.
 //!
 //! Not here: sockets (`server::network`), and ACLs.
+mod directory;
 pub(crate) mod exchange;
+mod kerberos;
 mod key_source;
 mod listener;
 mod login_modules;

@@ -111,7 +111,7 @@ impl AdminPort {
         })?;
         let security = security(config, &status, address).map_err(|reason| StartError::Bind {
             address: name.clone(),
-            source: io::Error::new(io::ErrorKind::InvalidInput, reason),
+            source: io::Error::new(io::ErrorKind::InvalidData, reason),
         })?;
         let thread = host
             .threads

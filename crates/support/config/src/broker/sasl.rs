@@ -20,11 +20,15 @@ config! {
         /// JAAS file with the section `KafkaServer`, for mechanisms without `sasl.jaas.config`. Without this setting,
         /// it is the file that `-Djava.security.auth.login.config` names in `KAFKA_OPTS`.
         "mainstem.jaas.file" => mainstem_jaas_file: Option<String> = None;
-        /// SASL mechanisms that clients can use: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512` and `OAUTHBEARER`. A
-        /// listener with SASL does not start with `GSSAPI`.
+        /// SASL mechanisms that clients can use: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER` and `GSSAPI`.
         "sasl.enabled.mechanisms" => sasl_enabled_mechanisms: Vec<String> = vec!["GSSAPI".to_owned()], PER_BROKER;
         /// Login module of a SASL mechanism in JAAS format. Its key begins with `listener.name.NAME.MECHANISM.`.
         "sasl.jaas.config" => sasl_jaas_config: Option<String> = None, PASSWORD, PER_BROKER;
+        /// Rules that turn Kerberos principals into short names. The first rule that matches counts.
+        "sasl.kerberos.principal.to.local.rules" => sasl_kerberos_principal_to_local_rules: Vec<String> =
+            vec!["DEFAULT".to_owned()], PER_BROKER;
+        /// First part of the Kerberos principals of the other nodes. Without it, that is `kafka`.
+        "sasl.kerberos.service.name" => sasl_kerberos_service_name: Option<String> = None, PER_BROKER;
         /// SASL mechanism with which nodes authenticate to controllers.
         "sasl.mechanism.controller.protocol" => sasl_mechanism_controller_protocol: String =
             "GSSAPI".to_owned(), HIGH;
@@ -85,18 +89,14 @@ known! {
             "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder", PER_BROKER, MEANINGLESS;
         /// Java class that supplies SASL credentials. Mainstem loads no Java classes.
         "sasl.client.callback.handler.class": CLASS, MEANINGLESS;
-        /// Path of the program `kinit`.
-        "sasl.kerberos.kinit.cmd": STRING = "/usr/bin/kinit", PER_BROKER;
-        /// Shortest time between two Kerberos logins, in milliseconds.
-        "sasl.kerberos.min.time.before.relogin": LONG = "60000", PER_BROKER;
-        /// Rules that turn Kerberos principals into short names. The first rule that matches counts.
-        "sasl.kerberos.principal.to.local.rules": LIST = "DEFAULT", PER_BROKER;
-        /// Name of the Kerberos service.
-        "sasl.kerberos.service.name": STRING, PER_BROKER;
-        /// Random part of the time until a ticket is renewed, from 0 to 1 of it.
-        "sasl.kerberos.ticket.renew.jitter": DOUBLE = "0.05", PER_BROKER;
-        /// Share of a ticket's lifetime after which it is renewed, from 0 to 1.
-        "sasl.kerberos.ticket.renew.window.factor": DOUBLE = "0.8", PER_BROKER;
+        /// Path of the program `kinit`. Mainstem runs no program for its tickets.
+        "sasl.kerberos.kinit.cmd": STRING = "/usr/bin/kinit", PER_BROKER, MEANINGLESS;
+        /// Shortest time between two Kerberos logins. The Kerberos library decides that.
+        "sasl.kerberos.min.time.before.relogin": LONG = "60000", PER_BROKER, MEANINGLESS;
+        /// Random part of the time until a ticket is renewed. The Kerberos library decides that.
+        "sasl.kerberos.ticket.renew.jitter": DOUBLE = "0.05", PER_BROKER, MEANINGLESS;
+        /// Share of a ticket's lifetime after which it is renewed. The Kerberos library takes half.
+        "sasl.kerberos.ticket.renew.window.factor": DOUBLE = "0.8", PER_BROKER, MEANINGLESS;
         /// Java class that supplies data for a login. Only Kafka's `OAuthBearerLoginCallbackHandler` is accepted.
         "sasl.login.callback.handler.class": CLASS, ACTED_ON;
         /// Java class that logs in. Mainstem loads no Java classes.
@@ -148,7 +148,8 @@ known! {
             "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator", MEANINGLESS;
         /// Name of the claim that has a token's scope. ACLs do not look at scopes.
         "sasl.oauthbearer.scope.claim.name": STRING = "scope", LOW, MEANINGLESS;
-        /// Java class that checks SASL credentials. Only Kafka's own for PLAIN, SCRAM and signed tokens are accepted.
+        /// Java class that checks SASL credentials. Only Kafka's own for PLAIN, SCRAM and signed tokens are accepted,
+        /// and Confluent's for LDAP.
         "sasl.server.callback.handler.class": CLASS, ACTED_ON;
     }
 }

@@ -3,14 +3,16 @@
 //! As in Kafka, `listener.name.NAME.MECHANISM.KEY` is stronger than `listener.name.NAME.KEY`, and
 //! that is stronger than `KEY`.
 use super::{
-    AuthorizerConfig, DelegationTokenConfig, MissingFeature, OAuthBearerConfig, SaslConfig,
-    ServerConfig, SslConfig, access::STANDARD_AUTHORIZER,
+    AuthorizerConfig, DelegationTokenConfig, LdapConfig, MissingFeature, OAuthBearerConfig,
+    SaslConfig, ServerConfig, SslConfig, access::STANDARD_AUTHORIZER,
 };
 use crate::{Error, Scope, SecurityProtocol, Setting, lookup};
 
 const KAFKA: &str = "org.apache.kafka.common.security.";
-const NO_JAVA: &str =
-    "remove the setting; Mainstem has TLS, PLAIN, SCRAM, OAUTHBEARER and ACLs built in";
+const NO_JAVA: &str = "remove the setting; Mainstem has TLS, PLAIN, SCRAM, OAUTHBEARER, Kerberos, LDAP and ACLs \
+     built in";
+const LDAP_HANDLER: &str =
+    "io.confluent.security.auth.provider.ldap.LdapAuthenticateCallbackHandler";
 
 /// Settings that name Java code, and the classes below [`KAFKA`] or the algorithms whose work is
 /// built in.
@@ -46,6 +48,7 @@ const JAVA_CODE: [(&str, &[&str]); 12] = [
             "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
             "plain.internals.PlainServerCallbackHandler",
             "scram.internals.ScramServerCallbackHandler",
+            LDAP_HANDLER,
         ],
     ),
     ("security.providers", &[]),
@@ -130,6 +133,28 @@ impl ServerConfig {
         )
     }
 
+    /// Returns the LDAP settings of a listener. Confluent's handler class turns them on for PLAIN.
+    pub fn ldap(&self, listener: &str) -> LdapConfig {
+        let mut ldap = self.of_listener(
+            listener,
+            None,
+            LdapConfig::settings(),
+            LdapConfig::apply_unchecked,
+        );
+
+        let own = format!("listener.name.{listener}.").to_ascii_lowercase();
+        let handler = [format!("{own}plain."), own, String::new()]
+            .into_iter()
+            .find_map(|prefix| {
+                self.properties
+                    .get(&format!("{prefix}sasl.server.callback.handler.class"))
+            });
+        if handler.is_some_and(|class| class.trim() == LDAP_HANDLER) {
+            ldap.mainstem_ldap_mechanisms.push("PLAIN".to_owned());
+        }
+        ldap
+    }
+
     fn of_listener<T: Default>(
         &self,
         listener: &str,
@@ -169,8 +194,7 @@ impl ServerConfig {
         )
     }
 
-    /// Finds Kerberos and Java classes. Without a secure listener or an authorizer they do nothing,
-    /// as in Kafka.
+    /// Finds Java classes. Without a secure listener or an authorizer they do nothing, as in Kafka.
     pub(super) fn missing_security(&self) -> Option<MissingFeature> {
         let missing = |what: String, instead| Some(MissingFeature { what, instead });
         let authorizer = self.authorizer();
@@ -191,18 +215,6 @@ impl ServerConfig {
                 .protocol_of(listener)
                 .unwrap_or(SecurityProtocol::Plaintext);
             is_secure |= protocol != SecurityProtocol::Plaintext;
-            let is_served = self.listeners.iter().any(|served| served.name == listener);
-            let mechanisms = self.sasl(listener, None).sasl_enabled_mechanisms;
-            if is_served && protocol.has_sasl() && mechanisms.iter().any(|name| name == "GSSAPI") {
-                return missing(
-                    format!(
-                        "`sasl.enabled.mechanisms` has GSSAPI for the listener {listener}, but \
-                         Kerberos is not supported"
-                    ),
-                    "set it to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER, and move the \
-                     clients to these",
-                );
-            }
         }
 
         let (key, value) = self
@@ -238,6 +250,7 @@ pub(crate) fn names_java_code(key: &str, value: &str) -> bool {
 pub(crate) fn is_for_listeners(key: &str) -> bool {
     SslConfig::has(key)
         || SaslConfig::has(key)
+        || LdapConfig::has(key)
         || OAuthBearerConfig::has(key)
         || key.starts_with("sasl.")
 }

@@ -8,6 +8,8 @@ config! {
     pub struct SslConfig: Scope::Broker {
         /// Whether a client is refused, as in Kafka, if the `keyUsage` of its certificate lacks `digitalSignature`.
         "mainstem.certificate.check.key.usage" => mainstem_certificate_check_key_usage: bool = false;
+        /// Whether only the certificates that rustls accepts are accepted, without the exceptions that Java makes.
+        "mainstem.certificate.strict" => mainstem_certificate_strict: bool = false;
         /// Attribute of the name in a client's certificate whose values are the client's groups: `OU`, `O` or `DC`.
         "mainstem.certificate.groups.attribute" => mainstem_certificate_groups_attribute: Option<String> = None;
         /// Principals that may speak for any user on a listener with SSL, as the console does, with `;` between them.

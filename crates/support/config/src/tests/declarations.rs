@@ -8,7 +8,11 @@ use std::{collections::BTreeSet, path::Path};
 #[test]
 fn every_setting_of_kafka_is_there() {
     // Kafka leaves the settings `rsm.config.*` to a plug-in.
-    let is_of_kafka = |key: &str| !key.starts_with("mainstem.") && !key.starts_with("rsm.config.");
+    let is_of_kafka = |key: &str| {
+        !["mainstem.", "rsm.config.", "ldap."]
+            .iter()
+            .any(|it| key.starts_with(it))
+    };
     let count = |scope| {
         settings(scope)
             .iter()

@@ -257,14 +257,8 @@ fn a_server_does_not_start_without_what_matters() {
             )],
             "",
         ),
-        (
-            &[SASL],
-            "has GSSAPI for the listener SASL_SSL, but Kerberos",
-        ),
-        (
-            &[SASL, ("sasl.enabled.mechanisms", "PLAIN,GSSAPI")],
-            "Kerberos is not supported",
-        ),
+        (&[SASL], ""),
+        (&[SASL, ("sasl.enabled.mechanisms", "PLAIN,GSSAPI")], ""),
         (
             &[
                 SASL,

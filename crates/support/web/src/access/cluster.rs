@@ -77,10 +77,14 @@ impl ClusterUsers {
         &self,
         brokers: Brokers,
         credentials: &Credentials,
+        mechanism: Mechanism,
     ) -> Result<ClusterAccount, LoginError> {
         let user = |name: &str| Identity::new(format!("User:{name}"), &[]);
         let mut identity = match credentials {
-            Credentials::Password { user: name, .. } => Some(user(name)),
+            // With PLAIN, a directory can give the user groups, and spell the name in its own way.
+            Credentials::Password { user: name, .. } if mechanism != Mechanism::Plain => {
+                Some(user(name))
+            }
             _ => {
                 let told = async { identify(&brokers.any_broker().await?).await };
                 told.await
@@ -88,6 +92,10 @@ impl ClusterUsers {
                     .map(|(identity, _)| identity)
             }
         };
+
+        if let (None, Credentials::Password { user: name, .. }) = (&identity, credentials) {
+            identity = Some(user(name));
+        }
 
         // The broker has verified the token. A console need not have a login of its own, and then
         // cannot read the rules.
@@ -126,6 +134,7 @@ impl Authenticator for ClusterUsers {
             }
 
             for sasl in credentials.sasl_logins(Some(self.preferred.ok_or(LoginError::Refused)?)) {
+                let mechanism = sasl.mechanism();
                 match self
                     .owners
                     .bootstrap()
@@ -135,7 +144,8 @@ impl Authenticator for ClusterUsers {
                 {
                     Ok(brokers) => {
                         return Ok(
-                            Arc::new(self.account(brokers, credentials).await?) as Arc<dyn Account>
+                            Arc::new(self.account(brokers, credentials, mechanism).await?)
+                                as Arc<dyn Account>,
                         );
                     }
                     Err(LoginError::Refused) => {}

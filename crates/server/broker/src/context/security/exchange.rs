@@ -3,10 +3,14 @@
 //!
 //! An unknown user gets the same responses as one with a wrong password. Only the broker's own log
 //! tells them apart.
+mod external;
+
+use super::kerberos::Acceptor;
 use super::mechanisms::{EnabledMechanism, ITERATIONS, ScramVerifier, TokenVerifier, Verifier};
 use crate::context::{principal::Principal, read_threads::on_read_thread};
 use ::metadata::{MetadataImage, ScramMechanism};
 use security::{
+    Mechanism,
     acl::{FORWARDED_USER_PREFIX, Identity},
     oauthbearer, plain,
     scram::{AwaitsProof, ClientFirst, Credential, Hash},
@@ -24,8 +28,14 @@ static DECOY_SECRET: LazyLock<[u8; 32]> = LazyLock::new(rand::random);
 /// An authentication that waits for the client's next message.
 pub(crate) struct Exchange {
     pub enabled: Arc<EnabledMechanism>,
+    /// `None` before the first message.
+    pending: Option<Pending>,
+}
+
+enum Pending {
     /// After SCRAM's challenge: the claimed name, and who the client is if it proves the password.
-    scram: Option<(AwaitsProof, String, Result<Login, &'static str>)>,
+    Scram(Box<AwaitsProof>, String, Result<Login, &'static str>),
+    Gssapi(Acceptor),
 }
 
 pub(crate) enum ExchangeOutcome {
@@ -48,6 +58,18 @@ pub(crate) struct Failure {
     pub message: String,
     /// For the log.
     pub reason: String,
+    pub kind: FailureKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FailureKind {
+    Refusal,
+    /// A user of the directory has tried SCRAM, as the HTTP ports do before PLAIN. No password can
+    /// be guessed that way, so it is refused without an entry in the audit log.
+    WrongMechanism,
+    /// The credentials could not be checked. Clients give up after a refusal, so the connection is
+    /// closed without a response.
+    Outage,
 }
 
 impl Failure {
@@ -57,6 +79,25 @@ impl Failure {
             name: String::new(),
             message: format!("Authentication failed: {reason}"),
             reason: reason.to_string(),
+            kind: FailureKind::Refusal,
+        }
+    }
+
+    /// A failure whose reason only the log has. Clients and scripts look for Kafka's texts.
+    fn invalid_credentials(mechanism: &str, name: String, reason: String) -> Self {
+        let message = if mechanism == Mechanism::Plain.name() {
+            "Authentication failed: Invalid username or password".to_owned()
+        } else {
+            format!(
+                "Authentication failed during authentication due to invalid credentials with \
+                 SASL mechanism {mechanism}"
+            )
+        };
+        Self {
+            name,
+            message,
+            reason,
+            kind: FailureKind::Refusal,
         }
     }
 }
@@ -65,7 +106,7 @@ impl Exchange {
     pub(crate) fn new(enabled: Arc<EnabledMechanism>) -> Self {
         Self {
             enabled,
-            scram: None,
+            pending: None,
         }
     }
 
@@ -75,12 +116,19 @@ impl Exchange {
         image: &MetadataImage,
         now_ms: i64,
     ) -> Result<ExchangeOutcome, Failure> {
-        let Self { enabled, scram } = self;
-        match (&enabled.verifier, scram) {
-            (Verifier::Plain(users), _) => verify_plain(users, message),
+        let Self { enabled, pending } = self;
+        match (&enabled.verifier, pending) {
+            (Verifier::Plain(users), _) => verify_plain(&enabled, users, message, image).await,
+            (Verifier::Gssapi(verifier), pending) => {
+                let earlier = match pending {
+                    Some(Pending::Gssapi(acceptor)) => Some(acceptor),
+                    _ => None,
+                };
+                external::verify_ticket(enabled.clone(), verifier.clone(), earlier, message).await
+            }
             (Verifier::Proxy, _) => forwarded_user(message),
             (Verifier::OauthBearer(verifier), _) => verify_token(verifier, message, now_ms).await,
-            (Verifier::Scram(verifier), None) => {
+            (Verifier::Scram(verifier), None | Some(Pending::Gssapi(_))) => {
                 let first = ClientFirst::read(verifier.hash, message)
                     .map_err(|error| Failure::public(&error))?;
                 let name = first.username.clone();
@@ -94,11 +142,11 @@ impl Exchange {
                     challenge,
                     Box::new(Self {
                         enabled,
-                        scram: Some((awaits, name, login)),
+                        pending: Some(Pending::Scram(Box::new(awaits), name, login)),
                     }),
                 ))
             }
-            (Verifier::Scram(_), Some((awaits, name, login))) => {
+            (Verifier::Scram(_), Some(Pending::Scram(awaits, name, login))) => {
                 let reason = match (awaits.verify(message), login) {
                     (Ok(signature), Ok(login)) => {
                         return Ok(ExchangeOutcome::Done(signature, login));
@@ -113,28 +161,33 @@ impl Exchange {
                     (Err(_), Ok(_)) => "wrong password",
                 };
 
-                // Clients and scripts look for Kafka's text.
-                let message = format!(
-                    "Authentication failed during authentication due to invalid credentials with \
-                     SASL mechanism {}",
-                    enabled.mechanism
-                );
-                Err(Failure {
-                    name,
-                    message,
-                    reason: reason.to_owned(),
-                })
+                let mut failure =
+                    Failure::invalid_credentials(enabled.mechanism, name, reason.to_owned());
+                if let Some(directory) = external::directory_for(&enabled, &failure.name, image)
+                    && directory.look_up(&failure.name, None).await.is_ok()
+                {
+                    failure.kind = FailureKind::WrongMechanism;
+                }
+                Err(failure)
             }
         }
     }
 }
 
-fn verify_plain(
+async fn verify_plain(
+    enabled: &EnabledMechanism,
     users: &BTreeMap<String, String>,
     message: &[u8],
+    image: &MetadataImage,
 ) -> Result<ExchangeOutcome, Failure> {
     let credentials = plain::Credentials::read(message).map_err(|error| Failure::public(&error))?;
     let password = users.get(&credentials.username).map(String::as_str);
+    if password.is_none()
+        && let Some(directory) = external::directory_for(enabled, &credentials.username, image)
+    {
+        return external::verify_password(directory, credentials, users, image).await;
+    }
+
     if credentials.check(password).is_err() {
         let reason = if password.is_some() {
             "wrong password"
@@ -142,12 +195,11 @@ fn verify_plain(
             "unknown user"
         }
         .to_owned();
-        let message = "Authentication failed: Invalid username or password".to_owned();
-        return Err(Failure {
-            name: credentials.username,
-            message,
+        return Err(Failure::invalid_credentials(
+            enabled.mechanism,
+            credentials.username,
             reason,
-        });
+        ));
     }
 
     Ok(ExchangeOutcome::Done(

@@ -7,7 +7,9 @@ use super::{
     tls::{self, ListenerTls},
 };
 use arc_swap::ArcSwap;
-use config::{OAuthBearerConfig, SaslConfig, SecurityProtocol, ServerConfig, SslConfig};
+use config::{
+    LdapConfig, OAuthBearerConfig, SaslConfig, SecurityProtocol, ServerConfig, SslConfig,
+};
 use parking_lot::Mutex;
 use std::{
     sync::{Arc, atomic::AtomicU64},
@@ -55,7 +57,7 @@ struct Loaded {
 #[derive(PartialEq)]
 struct Inputs {
     ssl: Option<(SslConfig, [u8; 32])>,
-    sasl: Option<(SaslConfig, OAuthBearerConfig, LoginModules)>,
+    sasl: Option<(SaslConfig, OAuthBearerConfig, LdapConfig, LoginModules)>,
 }
 
 /// Does not show the passwords.
@@ -81,6 +83,7 @@ impl Inputs {
                 (
                     settings.sasl(name, None),
                     settings.oauthbearer(name),
+                    settings.ldap(name),
                     modules,
                 )
             })
@@ -208,7 +211,7 @@ impl SecureListener {
             tls = Some(Arc::new(new));
         }
 
-        if let Some((_, _, modules)) = inputs
+        if let Some((.., modules)) = inputs
             .sasl
             .as_ref()
             .filter(|_| inputs.sasl != old.inputs.sasl)

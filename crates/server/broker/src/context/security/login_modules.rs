@@ -8,7 +8,7 @@ use super::providers::fill;
 use config::ServerConfig;
 use security::Mechanism;
 use std::{collections::BTreeMap, fs};
-use transport::sasl::{Jaas, JavaOptions};
+use transport::sasl::{Jaas, JavaOptions, Kerberos};
 
 const PACKAGE: &str = "org.apache.kafka.common.security";
 
@@ -17,13 +17,15 @@ pub(super) type Options = BTreeMap<String, String>;
 
 /// The options for each mechanism that has a login module.
 #[derive(PartialEq)]
-pub(super) struct LoginModules(Vec<(Mechanism, Options)>);
+pub(super) struct LoginModules {
+    others: Vec<(Mechanism, Options)>,
+    /// GSSAPI is the default of settings that may not count, so only its users see an error.
+    pub kerberos: Result<Options, String>,
+}
 
 impl LoginModules {
     pub(super) fn read(settings: &ServerConfig, listener: &str) -> Result<Self, String> {
         let general = settings.sasl(listener, None);
-        let java_options = JavaOptions::of_kafka();
-        let mut in_file = None;
         let mut modules = Vec::new();
         let in_use = [
             &general.sasl_mechanism_inter_broker_protocol,
@@ -39,60 +41,72 @@ impl LoginModules {
             .into_iter()
             .filter(|known| in_use.iter().any(|name| *name == known.name()))
         {
-            let key = key(listener, mechanism);
-            let class = class(mechanism);
-            let module = match settings
-                .properties
-                .get(&key)
-                .filter(|text| !text.trim().is_empty())
-            {
-                Some(text) => {
-                    let module = Jaas::parse(text)
-                        .map_err(|expected| format!("`{key}` must be {expected}"))?;
-                    if module.class != class {
-                        return Err(format!(
-                            "`{key}` names {}, but Mainstem loads no Java classes; use {class}",
-                            module.class
-                        ));
-                    }
-                    Some(module)
-                }
-                None => {
-                    if in_file.is_none() {
-                        in_file = Some(section(
-                            general.mainstem_jaas_file.as_deref(),
-                            &java_options,
-                            listener,
-                        )?);
-                    }
-
-                    let last_resort = general
-                        .sasl_jaas_config
-                        .as_deref()
-                        .and_then(|text| Jaas::parse(text).ok());
-                    in_file
-                        .iter()
-                        .flatten()
-                        .chain(&last_resort)
-                        .find(|module| module.class == class)
-                        .cloned()
-                }
-            };
-            modules.extend(module.map(|module| (mechanism, module.options)));
+            let options = find(settings, listener, mechanism.name())?;
+            modules.extend(options.map(|options| (mechanism, options)));
         }
-        Ok(Self(modules))
+
+        let kerberos = find(settings, listener, Kerberos::MECHANISM).and_then(|options| {
+            let example = r#"useKeyTab=true keyTab="FILE" principal="kafka/HOST@REALM""#;
+            let advice = advice(listener, Kerberos::MECHANISM, example);
+            options.ok_or_else(|| {
+                format!("GSSAPI has no keytab; choose another mechanism, or {advice}")
+            })
+        });
+        Ok(Self {
+            others: modules,
+            kerberos,
+        })
     }
 
     pub(super) fn get(&self, mechanism: Mechanism) -> Option<&Options> {
-        self.0
+        self.others
             .iter()
             .find(|(known, _)| *known == mechanism)
             .map(|(_, options)| options)
     }
 }
 
+fn find(
+    settings: &ServerConfig,
+    listener: &str,
+    mechanism: &str,
+) -> Result<Option<Options>, String> {
+    let key = key(listener, mechanism);
+    let class = class(mechanism);
+    if let Some(text) = settings
+        .properties
+        .get(&key)
+        .filter(|text| !text.trim().is_empty())
+    {
+        let module = Jaas::parse(text).map_err(|expected| format!("`{key}` must be {expected}"))?;
+        if module.class != class {
+            return Err(format!(
+                "`{key}` names {}, but Mainstem loads no Java classes; use {class}",
+                module.class
+            ));
+        }
+        return Ok(Some(module.options));
+    }
+
+    let general = settings.sasl(listener, None);
+    let in_file = section(
+        general.mainstem_jaas_file.as_deref(),
+        &JavaOptions::of_kafka(),
+        listener,
+    )?;
+    let last_resort = general
+        .sasl_jaas_config
+        .as_deref()
+        .and_then(|text| Jaas::parse(text).ok());
+    let module = in_file
+        .into_iter()
+        .chain(last_resort)
+        .find(|module| module.class == class);
+    Ok(module.map(|module| module.options))
+}
+
 /// Says how to set a login module with these options.
-pub(super) fn advice(listener: &str, mechanism: Mechanism, options: &str) -> String {
+pub(super) fn advice(listener: &str, mechanism: &str, options: &str) -> String {
     format!(
         "set `{}={} required {options};`, or name a JAAS file in `mainstem.jaas.file`",
         key(listener, mechanism),
@@ -100,11 +114,14 @@ pub(super) fn advice(listener: &str, mechanism: Mechanism, options: &str) -> Str
     )
 }
 
-fn key(listener: &str, mechanism: Mechanism) -> String {
+fn key(listener: &str, mechanism: &str) -> String {
     format!("listener.name.{listener}.{mechanism}.sasl.jaas.config").to_ascii_lowercase()
 }
 
-fn class(mechanism: Mechanism) -> String {
+fn class(name: &str) -> String {
+    let Ok(mechanism) = name.parse::<Mechanism>() else {
+        return Kerberos::LOGIN_MODULE.to_owned();
+    };
     match mechanism {
         Mechanism::Plain => format!("{PACKAGE}.plain.PlainLoginModule"),
         Mechanism::Scram(_) => format!("{PACKAGE}.scram.ScramLoginModule"),

@@ -1,5 +1,7 @@
 //! The SASL mechanisms of one listener, each with what it checks credentials against.
 use super::{
+    directory::Directory,
+    kerberos::KerberosVerifier,
     key_source::{self, KeySource},
     login_modules::{self, LoginModules},
 };
@@ -10,7 +12,7 @@ use security::{
     scram::{Credential, Hash, MIN_ITERATIONS},
 };
 use std::{collections::BTreeMap, fmt, num::NonZeroU32, sync::Arc, time::Duration};
-use transport::jwt::Expectations;
+use transport::{jwt::Expectations, sasl::Kerberos};
 
 pub(super) const ITERATIONS: NonZeroU32 = NonZeroU32::new(MIN_ITERATIONS).expect("it is not zero");
 
@@ -19,13 +21,16 @@ pub(crate) struct SaslMechanisms {
     /// `sasl.server.max.receive.size`
     pub max_request_size: usize,
     pub(super) key_source: Option<Arc<KeySource>>,
+    directory: Option<Arc<Directory>>,
 }
 
 pub(crate) struct EnabledMechanism {
-    pub mechanism: Mechanism,
+    pub mechanism: &'static str,
     /// `connections.max.reauth.ms`
     pub max_session: Option<Duration>,
     pub(super) verifier: Verifier,
+    /// The listener's directory, if it has one.
+    pub(super) directory: Option<Arc<Directory>>,
 }
 
 pub(super) enum Verifier {
@@ -33,6 +38,7 @@ pub(super) enum Verifier {
     Plain(BTreeMap<String, String>),
     Scram(ScramVerifier),
     OauthBearer(TokenVerifier),
+    Gssapi(Arc<KerberosVerifier>),
     /// Believes the name that a trusted proxy sends.
     Proxy,
 }
@@ -76,24 +82,38 @@ impl SaslMechanisms {
         }
 
         let mut key_source = old.and_then(|old| old.key_source.clone());
+        let directory = Directory::load(
+            settings,
+            listener,
+            old.and_then(|old| old.directory.as_ref()),
+        )?;
+        let has_other_users = directory
+            .as_ref()
+            .is_some_and(|it| it.serves(Mechanism::Plain.name()));
+
         let mut enabled = Vec::new();
         for name in &general.sasl_enabled_mechanisms {
-            let mechanism = name
-                .parse()
+            let mechanism = (name != Kerberos::MECHANISM)
+                .then(|| name.parse::<Mechanism>())
+                .transpose()
                 .map_err(|error| format!("`sasl.enabled.mechanisms`: {error}"))?;
-            let options = modules.get(mechanism);
+            let options = mechanism.and_then(|mechanism| modules.get(mechanism));
             let verifier = match mechanism {
-                Mechanism::Plain => {
-                    let advice =
-                        || login_modules::advice(listener, mechanism, "user_NAME=\"PASSWORD\"");
-                    let options =
-                        options.ok_or_else(|| format!("PLAIN has no users; {}", advice()))?;
+                None => KerberosVerifier::load(settings, listener, modules)
+                    .map(|verifier| Verifier::Gssapi(Arc::new(verifier)))
+                    .map_err(|reason| format!("`sasl.enabled.mechanisms`: {reason}"))?,
+                Some(Mechanism::Plain) => {
+                    if options.is_none() && !has_other_users {
+                        let advice =
+                            login_modules::advice(listener, name, "user_NAME=\"PASSWORD\"");
+                        return Err(format!("PLAIN has no users; {advice}"));
+                    }
                     let user = |(option, password): (&String, &String)| {
                         Some((option.strip_prefix("user_")?.to_owned(), password.clone()))
                     };
-                    Verifier::Plain(options.iter().filter_map(user).collect_map())
+                    Verifier::Plain(options.into_iter().flatten().filter_map(user).collect_map())
                 }
-                Mechanism::Scram(hash) => {
+                Some(Mechanism::Scram(hash)) => {
                     let own = options.filter(|_| settings.is_controller_listener(listener));
                     let own_user = own.and_then(|own| own.get("username").zip(own.get("password")));
                     let own_user = own_user.map(|(name, password)| {
@@ -110,7 +130,7 @@ impl SaslMechanisms {
                         token_secret,
                     })
                 }
-                Mechanism::OauthBearer => {
+                Some(Mechanism::OauthBearer) => {
                     let oauth = settings.oauthbearer(listener);
                     let keys = key_source
                         .map_or_else(|| KeySource::open(&oauth, options).map(Arc::new), Ok)?;
@@ -133,9 +153,10 @@ impl SaslMechanisms {
                 .filter(|ms| *ms > 0)
                 .map(Duration::from_millis);
             enabled.push(Arc::new(EnabledMechanism {
-                mechanism,
+                mechanism: mechanism.map_or(Kerberos::MECHANISM, Mechanism::name),
                 max_session,
                 verifier,
+                directory: directory.clone(),
             }));
         }
 
@@ -143,27 +164,35 @@ impl SaslMechanisms {
             enabled,
             max_request_size: general.sasl_server_max_receive_size.as_usize(),
             key_source,
+            directory,
         })
     }
 
     /// What a client in `mainstem.certificate.proxy.principals` may use on a listener without SASL.
     pub(crate) fn for_proxy() -> Self {
         let plain = EnabledMechanism {
-            mechanism: Mechanism::Plain,
+            mechanism: Mechanism::Plain.name(),
             max_session: None,
             verifier: Verifier::Proxy,
+            directory: None,
         };
         Self {
             enabled: vec![Arc::new(plain)],
             max_request_size: security::MAX_MESSAGE,
             key_source: None,
+            directory: None,
         }
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Arc<EnabledMechanism>> {
         self.enabled
             .iter()
-            .find(|enabled| enabled.mechanism.name() == name)
+            .find(|enabled| enabled.mechanism == name)
+    }
+
+    /// Whether the last request to the directory got a response, if the listener has a directory.
+    pub(crate) fn is_directory_available(&self) -> Option<bool> {
+        self.directory.as_deref().map(Directory::is_available)
     }
 
     /// How many keys of the identity provider there are, if OAUTHBEARER is enabled.

@@ -1,5 +1,6 @@
 //! The SASL credentials with which this node authenticates to other nodes.
 use super::{
+    kerberos,
     login_modules::{self, LoginModules, Options},
     mechanisms::SaslMechanisms,
 };
@@ -9,7 +10,7 @@ use std::{sync::Arc, time::Duration};
 use transport::{
     Sasl,
     oauth::{self, TokenSource},
-    sasl::Scram,
+    sasl::{Kerberos, Scram},
 };
 
 /// The nodes that are reached at a listener.
@@ -39,13 +40,20 @@ pub(super) fn sasl(
         ),
     };
 
-    let mechanism: Mechanism = name.parse().map_err(|error| format!("`{key}`: {error}"))?;
     if served.is_some_and(|served| served.get(&name).is_none()) {
         return Err(format!(
             "`{key}` is {name}; add that to `sasl.enabled.mechanisms`"
         ));
     }
 
+    if name == Kerberos::MECHANISM {
+        let own = kerberos::own_credentials(settings, listener, modules);
+        return own
+            .map(Sasl::gssapi)
+            .map_err(|reason| format!("`{key}`: {reason}"));
+    }
+
+    let mechanism: Mechanism = name.parse().map_err(|error| format!("`{key}`: {error}"))?;
     let options = modules.get(mechanism);
     let option = |option: &str| {
         options
@@ -55,7 +63,7 @@ pub(super) fn sasl(
             .ok_or_else(|| {
                 let advice = login_modules::advice(
                     listener,
-                    mechanism,
+                    &name,
                     "username=\"NAME\" password=\"PASSWORD\"",
                 );
                 format!("this node has no {option} for other nodes; {advice}")

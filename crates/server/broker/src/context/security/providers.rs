@@ -8,7 +8,7 @@ use std::{env, fs, path::Path};
 
 /// Whether a key is that of a setting of TLS or SASL, of all listeners or of one.
 pub(super) fn is_security_setting(key: &str) -> bool {
-    let prefixes = ["ssl.", "sasl.", "mainstem.http.ssl."];
+    let prefixes = ["ssl.", "sasl.", "ldap.", "mainstem.http.ssl."];
     config::lookup(Scope::Broker, key).is_ok_and(|setting| {
         prefixes
             .iter()

@@ -37,7 +37,11 @@ impl ListenerTls {
         let text = |error: transport::tls::Error| Chain(&error).to_string();
         let stores = stores(ssl)?;
         let algorithms = Algorithms::only(&ssl.ssl_enabled_protocols, &ssl.ssl_cipher_suites);
-        let algorithms = algorithms.map_err(|error| error.to_string())?;
+        let mut algorithms = algorithms.map_err(|error| error.to_string())?;
+        if ssl.mainstem_certificate_strict {
+            algorithms = algorithms.strict();
+        }
+
         let client_auth = match &*ssl.ssl_client_auth {
             "required" if is_served => ClientAuth::Required,
             "requested" if is_served => ClientAuth::Requested,

@@ -8,7 +8,7 @@ use crate::context::{
     NodeContext,
     principal::Principal,
     security::{
-        exchange::{Exchange, ExchangeOutcome, Login},
+        exchange::{Exchange, ExchangeOutcome, FailureKind, Login},
         mechanisms::EnabledMechanism,
     },
 };
@@ -65,26 +65,32 @@ impl Authenticator for NodeUsers {
                 .filter_map(|listener| listener.mechanisms())
                 .collect();
 
+            let mut failure = LoginError::Refused;
             for enabled in mechanisms.iter().flat_map(|mechanisms| &mechanisms.enabled) {
-                if let Some(Login { principal, .. }) = exchange(node, enabled, credentials).await {
-                    return Ok(Arc::new(NodeAccount {
-                        node: node.clone(),
-                        principal,
-                    }) as Arc<dyn Account>);
+                match exchange(node, enabled, credentials).await {
+                    Some(Ok(Login { principal, .. })) => {
+                        let node = node.clone();
+                        return Ok(Arc::new(NodeAccount { node, principal }) as Arc<dyn Account>);
+                    }
+                    Some(Err(FailureKind::Outage)) => {
+                        failure = LoginError::Unavailable("LDAP is not available".to_owned())
+                    }
+                    _ => {}
                 }
             }
-            Err(LoginError::Refused)
+            Err(failure)
         })
     }
 }
 
+/// Returns `None` if the mechanism cannot send these credentials.
 async fn exchange(
     node: &NodeContext,
     enabled: &Arc<EnabledMechanism>,
     credentials: &Credentials,
-) -> Option<Login> {
+) -> Option<Result<Login, FailureKind>> {
     let nonce = format!("{:032x}", rand::random::<u128>());
-    let started = match (enabled.mechanism, credentials) {
+    let started = match (enabled.mechanism.parse::<Mechanism>().ok()?, credentials) {
         (Mechanism::Plain, Credentials::Password { user, password }) => {
             Client::plain(user, password)
         }
@@ -103,13 +109,10 @@ async fn exchange(
     let (mut message, mut client) = started.ok()?;
     let mut server = Exchange::new(enabled.clone());
     loop {
-        let (challenge, next) = match server
-            .respond(&message, &node.image(), node.now_ms())
-            .await
-            .ok()?
-        {
-            ExchangeOutcome::Done(_, login) => return Some(login),
-            ExchangeOutcome::Challenge(challenge, next) => (challenge, next),
+        let (challenge, next) = match server.respond(&message, &node.image(), node.now_ms()).await {
+            Ok(ExchangeOutcome::Done(_, login)) => return Some(Ok(login)),
+            Ok(ExchangeOutcome::Challenge(challenge, next)) => (challenge, next),
+            Err(failure) => return Some(Err(failure.kind)),
         };
         // The iterations of SCRAM must not hold up the probes.
         let (response, advanced) =

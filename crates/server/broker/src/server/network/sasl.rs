@@ -12,7 +12,7 @@ use crate::context::{
     principal::Principal,
     security::{
         SecureListener,
-        exchange::{Exchange, ExchangeOutcome, Failure, Login},
+        exchange::{Exchange, ExchangeOutcome, Failure, FailureKind, Login},
         mechanisms::SaslMechanisms,
     },
 };
@@ -22,22 +22,23 @@ use protocol::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
     read_request_header,
 };
-use security::Mechanism;
 use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use transport::FOREVER;
+use transport::{FOREVER, sasl::Kerberos};
 use wire::{Reader, Text};
 
 /// A client may step down to an older version, and ask again.
 const MAX_API_VERSIONS_REQUESTS: u8 = 4;
+/// The first byte of a GSS-API token (RFC 2743, section 3.1). No API key begins with it.
+const GSSAPI_TOKEN: u8 = 0x60;
 
 pub(super) struct SaslSession {
     listener: Arc<SecureListener>,
     state: State,
     /// The mechanism that the client has chosen first.
-    mechanism: Option<Mechanism>,
+    mechanism: Option<&'static str>,
     /// Who has authenticated first.
     principal: Option<Principal>,
     api_versions_requests: u8,
@@ -99,7 +100,7 @@ impl SaslSession {
 
     /// The name of the mechanism, for the log.
     pub(super) fn mechanism(&self) -> &'static str {
-        self.mechanism.map_or("SASL", Mechanism::name)
+        self.mechanism.unwrap_or("SASL")
     }
 
     /// Whether a frame that arrived at `received` is for [`Self::respond`], and not for a handler.
@@ -123,6 +124,10 @@ impl SaslSession {
     }
 
     pub(super) async fn respond(&mut self, frame: Bytes, node: &NodeContext) -> Reply {
+        if frame.first() == Some(&GSSAPI_TOKEN) {
+            self.begin_without_handshake();
+        }
+
         let refuse = |reason: &str| (Vec::new(), Progress::Failed(Failure::public(&reason)));
         match std::mem::replace(&mut self.state, State::AwaitsHandshake) {
             State::Authenticated { .. } if !is(&frame, ApiKey::SaslHandshake) => {
@@ -141,6 +146,12 @@ impl SaslSession {
                 exchange,
                 is_bare: true,
             } => match self.step(*exchange, true, &frame, node).await {
+                // In GSSAPI, the client has the last word.
+                Ok((_, _, progress))
+                    if self.is_authenticated() && self.mechanism() == Kerberos::MECHANISM =>
+                {
+                    (Vec::new(), progress)
+                }
                 Ok((message, _, progress)) => {
                     let length = u32::try_from(message.len())
                         .unwrap_or(u32::MAX)
@@ -181,6 +192,9 @@ impl SaslSession {
                             lifetime.map_or(0, |time| time.as_millis() as i64);
                         progress
                     }
+                    Err(failure) if failure.kind == FailureKind::Outage => {
+                        return (Vec::new(), Progress::Failed(failure));
+                    }
                     Err(failure) => {
                         response.error_code = ErrorCode::SASL_AUTHENTICATION_FAILED.0;
                         response.error_message = Some(failure.message.clone().into());
@@ -189,6 +203,20 @@ impl SaslSession {
                 };
                 (encode(&header, &response), progress)
             }
+        }
+    }
+
+    /// Kerberos is older than SaslHandshake, and some clients still begin with their ticket.
+    fn begin_without_handshake(&mut self) {
+        if let State::AwaitsHandshake = self.state
+            && let Some(mechanisms) = self.listener.mechanisms()
+            && let Some(enabled) = mechanisms.get(Kerberos::MECHANISM)
+        {
+            self.mechanism.get_or_insert(enabled.mechanism);
+            self.state = State::Exchanging {
+                exchange: Box::new(Exchange::new(enabled.clone())),
+                is_bare: true,
+            };
         }
     }
 
@@ -205,7 +233,7 @@ impl SaslSession {
         let names = mechanisms
             .enabled
             .iter()
-            .map(|enabled| Text::from_static(enabled.mechanism.name()));
+            .map(|enabled| Text::from_static(enabled.mechanism));
         let mut response = SaslHandshakeResponse {
             error_code: ErrorCode::NONE.0,
             mechanisms: names.collect(),
@@ -249,10 +277,7 @@ impl SaslSession {
                 principal,
                 expires_ms,
             },
-        ) = match exchange
-            .respond(message, &node.image(), node.now_ms())
-            .await?
-        {
+        ) = match Box::pin(exchange.respond(message, &node.image(), node.now_ms())).await? {
             ExchangeOutcome::Done(message, login) => (message, login),
             ExchangeOutcome::Challenge(message, exchange) => {
                 self.state = State::Exchanging { exchange, is_bare };

@@ -76,6 +76,17 @@ pub(super) fn write(security: &Security, encoder: &mut Encoder) {
         family.sample(&[("listener", &listener.name)], listener.is_outdated());
     }
 
+    let help = "0 if no LDAP server of a listener has responded to its last request.";
+    let mut family = encoder.family("mainstem_ldap_available", Kind::Gauge, help);
+    for listener in listeners {
+        if let Some(is_available) = listener
+            .mechanisms()
+            .and_then(|it| it.is_directory_available())
+        {
+            family.sample(&[("listener", &listener.name)], is_available);
+        }
+    }
+
     let help = "Keys of the identity provider that a listener validates OAUTHBEARER tokens with.";
     let mut family = encoder.family("mainstem_oauthbearer_keys", Kind::Gauge, help);
     for listener in listeners {

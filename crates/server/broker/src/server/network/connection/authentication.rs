@@ -6,7 +6,9 @@ use super::{CloseReason, Connection, Part, Socket};
 use crate::{
     context::{
         principal::Principal,
-        security::{AuthenticationCounters, SecureListener, tls::ListenerTls},
+        security::{
+            AuthenticationCounters, SecureListener, exchange::FailureKind, tls::ListenerTls,
+        },
     },
     server::network::{
         frames,
@@ -149,7 +151,9 @@ impl Connection<'_> {
                 Err(CloseReason::SessionExpired)
             }
             Progress::Failed(failure) => {
-                self.report_failure(&failure.name, mechanism, &failure.reason);
+                if failure.kind != FailureKind::WrongMechanism {
+                    self.report_failure(&failure.name, mechanism, &failure.reason);
+                }
                 tokio::time::sleep(delay).await;
                 Err(CloseReason::NotAuthenticated)
             }
