@@ -164,6 +164,13 @@ async fn health(Call { api, .. }: Call) -> Response {
         let starting = Json(json!({ "status": "starting", "message": message }));
         return (StatusCode::SERVICE_UNAVAILABLE, starting).into_response();
     }
+
+    if api.connect.security().is_own_login_refused().await {
+        let message = "The cluster refuses this worker's login; its log says why.";
+        let unhealthy = Json(json!({ "status": "unhealthy", "message": message }));
+        return (StatusCode::SERVICE_UNAVAILABLE, unhealthy).into_response();
+    }
+
     let message = "Worker has completed startup and is ready to handle requests.";
     Json(json!({ "status": "healthy", "message": message })).into_response()
 }

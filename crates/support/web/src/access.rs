@@ -18,6 +18,7 @@ mod cluster;
 mod credentials;
 mod failures;
 mod login;
+pub(crate) mod own_login;
 mod owner;
 mod owners;
 mod principal_mapping;

@@ -6,12 +6,13 @@ pub use settings::{Dialect, SecuritySettings};
 
 use crate::{
     AuditWriter, Authenticator, ClusterUsers, Login, ServerTls, UserFile,
+    access::own_login::OwnLogin,
     audit_writer::{ClusterAccess, RemoteTopic},
     server::TrustedProxies,
 };
 use config::policy::Refusal;
 use settings::{AUDIT_TOPIC, AUTHENTICATION, JAAS_FILE, Users};
-use std::{io, net::SocketAddr, path::PathBuf};
+use std::{io, net::SocketAddr, path::PathBuf, sync::Arc};
 use telemetry::{Encoder, Kind};
 use transport::{Address, Chain, Sasl, Tls, sasl::JavaOptions};
 
@@ -31,6 +32,7 @@ pub struct Security {
     pub(crate) trusted_proxies: TrustedProxies,
     writes_audit_topic: bool,
     cluster: Option<ClusterAccess>,
+    own_login: Option<Arc<OwnLogin>>,
 }
 
 impl Security {
@@ -58,6 +60,14 @@ impl Security {
             address.port()
         );
         Ok(Some(AuditWriter::start(server, Box::new(topic))))
+    }
+
+    /// Whether the cluster refuses new connections of this server. The log says why.
+    pub async fn is_own_login_refused(&self) -> bool {
+        match &self.own_login {
+            Some(login) => login.is_refused().await,
+            None => false,
+        }
     }
 
     /// Returns `http` or `https`.
@@ -155,6 +165,7 @@ impl SecuritySettings {
         };
         Ok(Security {
             cluster: Some(cluster),
+            own_login: OwnLogin::new(bootstrap, tls, sasl),
             ..security
         })
     }
@@ -210,6 +221,7 @@ impl SecuritySettings {
             trusted_proxies: self.trusted_proxies.clone(),
             writes_audit_topic: self.writes_audit_topic,
             cluster: None,
+            own_login: None,
         })
     }
 }

@@ -17,7 +17,9 @@ const OLDER_THAN_TABLE: &str = "olderThanTable";
 /// Returns what is wrong according to the response of `/healthcheck`.
 pub(super) fn server_fault(health: &Value) -> Option<&'static str> {
     (health["isHealthy"] == false).then(|| match health["serverState"].as_str() {
-        _ if health["details"]["kafka"]["isHealthy"] == false => "Kafka does not respond to it",
+        _ if health["details"]["kafka"]["isHealthy"] == false => {
+            "Kafka does not respond to it, or refuses its login"
+        }
         Some("STARTING") => "it still replays its command topic",
         _ => "its command topic is deleted or cannot be read",
     })

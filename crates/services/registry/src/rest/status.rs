@@ -14,6 +14,13 @@ pub(super) async fn root(_: &Call) -> Result<Response> {
 
 /// The cause is only in the log, because this route needs no login.
 pub(super) async fn ready(call: &Call) -> Result<Response> {
+    if call.shared.settings.security().is_own_login_refused().await {
+        return Err(ApiError::new(
+            503,
+            "The cluster refuses this server's login; its log says why",
+        ));
+    }
+
     match call.shared.problem() {
         Some(_) => Err(ApiError::new(
             503,

@@ -585,7 +585,10 @@ async fn metrics(server: Server) -> Response {
 }
 
 async fn ready(server: Server) -> StatusCode {
-    if server.is_ready() && server.components.commands.check_command_reader().is_ok() {
+    if server.is_ready()
+        && server.components.commands.check_command_reader().is_ok()
+        && !server.components.info.is_login_refused().await
+    {
         StatusCode::OK
     } else {
         StatusCode::SERVICE_UNAVAILABLE

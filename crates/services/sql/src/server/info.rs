@@ -67,7 +67,7 @@ impl ServerInfo {
         let topics = topics.ok().and_then(Result::ok);
         let state = self.state(topics.as_ref());
 
-        let reaches_kafka = topics.is_some();
+        let reaches_kafka = topics.is_some() && !self.is_login_refused().await;
         let follows_commands = state == ServerState::Ready;
         let is_healthy = reaches_kafka && follows_commands;
 
@@ -81,6 +81,11 @@ impl ServerInfo {
             "serverState": state,
         });
         (is_healthy, response)
+    }
+
+    /// Whether new queries would fail, because the cluster refuses this server's login.
+    pub(crate) async fn is_login_refused(&self) -> bool {
+        self.environment.security().is_own_login_refused().await
     }
 
     /// `topics` is `None` if the cluster has not listed them.
