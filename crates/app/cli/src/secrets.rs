@@ -57,7 +57,16 @@ pub(crate) struct Login<'a> {
 impl Login<'_> {
     /// Returns a client's settings file with this login, and with the address of `connection` and
     /// the certificates that it trusts.
-    pub(crate) fn settings(self, mut connection: Properties) -> String {
+    pub(crate) fn settings(self, connection: Properties) -> String {
+        self.settings_with("password", self.password, connection)
+    }
+
+    /// As [`Self::settings`], for a client of Mainstem that reads its password from a file.
+    pub(crate) fn settings_with_file(self, file: &Path, connection: Properties) -> String {
+        self.settings_with("passwordFile", &file.to_string_lossy(), connection)
+    }
+
+    fn settings_with(self, option: &str, value: &str, mut connection: Properties) -> String {
         const SHARED: [&str; 4] = [
             "bootstrap.servers",
             "ssl.truststore.",
@@ -74,9 +83,9 @@ impl Login<'_> {
             |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
         let jaas = format!(
             "org.apache.kafka.common.security.scram.ScramLoginModule required username={} \
-             password={}{};",
+             {option}={}{};",
             quoted(self.name),
-            quoted(self.password),
+            quoted(value),
             if self.is_token {
                 " tokenauth=\"true\""
             } else {

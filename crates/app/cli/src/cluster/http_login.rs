@@ -43,7 +43,15 @@ pub(crate) fn credentials_of(settings: &config::Properties) -> Result<Option<Cre
         .get("sasl.jaas.config")
         .map(|text| Jaas::parse(text))
         .transpose()?;
-    let options = jaas.map(|jaas| jaas.options).unwrap_or_default();
+    let mut options = jaas.map(|jaas| jaas.options).unwrap_or_default();
+    if let Some(path) = options.remove("passwordFile") {
+        let file = client::sasl::PasswordFile::open(&path)
+            .map_err(|error| format!("a login module with a password, but {path}: {error}"))?;
+        options
+            .entry("password".to_owned())
+            .or_insert_with(|| file.attempts().swap_remove(0));
+    }
+
     let get = |name: &str| settings.get(&format!("sasl.{name}")).or(options.get(name));
     let is_token = options
         .get("tokenauth")

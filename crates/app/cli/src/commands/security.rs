@@ -4,6 +4,7 @@
 //! certificates of the cluster's own authority. So a node needs no user to start, and no password
 //! of a node can leak.
 mod authority;
+mod new_authority;
 mod nodes;
 mod secret_keys;
 mod servers;
@@ -33,6 +34,7 @@ const CA_KEY: &str = "ca.key";
 const NODE_CERTIFICATE: &str = "node.pem";
 const NODE_SETTINGS: &str = "server.properties";
 const HTTP_CERTIFICATE: &str = "http.pem";
+const PASSWORD_FILE: &str = "password";
 const NODE_DATA: &str = "data";
 const ADMIN_SETTINGS: &str = "admin.properties";
 
@@ -62,6 +64,7 @@ pub(crate) enum Command {
   mainstem security issue secure host-1 --file secure/node-1/node.pem
   mainstem security issue secure connect.example.com --http --file connect.pem")]
     Issue(Issue),
+    NewAuthority(new_authority::Arguments),
     /// Encrypt what Connect and SQL store in their topics, and rotate the key.
     #[command(subcommand)]
     Secrets(secret_keys::Command),
@@ -93,7 +96,7 @@ pub(crate) struct Init {
 
 #[derive(Debug, Args)]
 pub(crate) struct Issue {
-    /// Directory that `security init` has made.
+    /// Directory that `security init` or `security new-authority` has made.
     #[arg(value_name = "DIR")]
     folder: PathBuf,
     /// Host names and IP addresses that the certificate is for.
@@ -135,6 +138,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Init(arguments) => init(&arguments),
         Command::Issue(arguments) => issue(&arguments),
+        Command::NewAuthority(arguments) => new_authority::run(&arguments),
         Command::Secrets(command) => secret_keys::run(command),
     }
 }
@@ -214,6 +218,7 @@ fn init(arguments: &Init) -> Result<(), Failure> {
             Purpose::Http,
             arguments.validity.days,
         )?;
+        write_private(&own.join(PASSWORD_FILE), &format!("{password}\n"))?;
         write_private(&own.join(HTTP_CERTIFICATE), &certificate)?;
         write_private(&own.join(CA_CERTIFICATE), &trusted)?;
 
@@ -225,7 +230,6 @@ fn init(arguments: &Init) -> Result<(), Failure> {
         let placement = Placement {
             machine: &arguments.machine(),
             folder: &folder,
-            password: &password,
             replicas: nodes.len().min(3),
         };
         write_private(
@@ -296,7 +300,8 @@ fn server_file(
         ),
     ];
 
-    let client = login.settings(
+    let client = login.settings_with_file(
+        &placement.folder.join(PASSWORD_FILE),
         connection
             .map(|(key, value)| (key.to_owned(), value))
             .into(),

@@ -1,6 +1,6 @@
 //! Pure: the users, ACLs and settings of the registry, Connect, SQL and the console of a secured
 //! cluster.
-use super::{CA_CERTIFICATE, HTTP_CERTIFICATE, nodes::Node};
+use super::{CA_CERTIFICATE, HTTP_CERTIFICATE, PASSWORD_FILE, nodes::Node};
 use config::Properties;
 use protocol::metadata_records::AccessControlEntryRecord;
 use security::acl::{
@@ -29,7 +29,6 @@ pub(super) struct Placement<'a> {
     /// The host of all four, with the console's port.
     pub(super) machine: &'a Node,
     pub(super) folder: &'a Path,
-    pub(super) password: &'a str,
     pub(super) replicas: usize,
 }
 
@@ -112,12 +111,11 @@ impl Server {
         let Placement {
             machine,
             folder,
-            password,
             replicas,
         } = *placement;
         let path = |name: &str| folder.join(name).display().to_string();
         let trusted = path(CA_CERTIFICATE);
-        let login = format!("{}:{password}", self.user());
+        let user = self.user();
         let factor = replicas.to_string();
         let [registry, connect, sql, _] = Self::ALL.map(|server| server.url(machine));
         let mut settings = Properties::new();
@@ -179,7 +177,11 @@ impl Server {
                 }
                 set(
                     "schema.registry.url",
-                    &registry.replacen("//", &format!("//{login}@"), 1),
+                    &registry.replacen("//", &format!("//{user}@"), 1),
+                );
+                set(
+                    "schema.registry.basic.auth.password.file",
+                    &path(PASSWORD_FILE),
                 );
                 set("schema.registry.ssl.truststore.location", &trusted);
                 set("mainstem.connector.check.administrators", "true");
@@ -200,7 +202,11 @@ impl Server {
                     "ksql.schema.registry.basic.auth.credentials.source",
                     "USER_INFO",
                 );
-                set("ksql.schema.registry.basic.auth.user.info", &login);
+                set("ksql.schema.registry.basic.auth.user.info", &user);
+                set(
+                    "ksql.schema.registry.basic.auth.password.file",
+                    &path(PASSWORD_FILE),
+                );
                 set("mainstem.sql.connect.checks.rights", "true");
                 set("mainstem.sql.protect.queries", "true");
                 set("mainstem.sql.protect.schemas", "true");
