@@ -10,6 +10,7 @@
 
 mod batches;
 mod codecs;
+mod credentials;
 mod file_formats;
 mod input;
 mod messages;
@@ -23,6 +24,7 @@ pub use batches::{builder, produce, record_batch, record_reader};
 pub use codecs::{gzip, lz4, snappy, zstd};
 pub use connectors::cdc::fuzz::{binlog, column_text, pgoutput};
 pub use connectors::mongodb::fuzz::bson;
+pub use credentials::{certificate, json_web_token, key_store};
 pub use file_formats::{file_avro, file_csv, file_json, file_orc};
 pub use messages::{
     every_record, every_request, every_response, frame, header, missing_requests, primitives,
@@ -73,6 +75,11 @@ pub const TARGETS: &[Target] = &[
         name: "builder",
         run: builder,
         seeds: seeds::none,
+    },
+    Target {
+        name: "certificate",
+        run: certificate,
+        seeds: credentials::certificates,
     },
     Target {
         name: "column_text",
@@ -138,6 +145,16 @@ pub const TARGETS: &[Target] = &[
         name: "json_schema",
         run: json_schema,
         seeds: schemas::json_schemas,
+    },
+    Target {
+        name: "json_web_token",
+        run: json_web_token,
+        seeds: credentials::token_parts,
+    },
+    Target {
+        name: "key_store",
+        run: key_store,
+        seeds: credentials::key_stores,
     },
     Target {
         name: "log_recovery",
