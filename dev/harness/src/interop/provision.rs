@@ -99,6 +99,8 @@ pub(crate) enum Need {
     /// PostgreSQL, and its drivers for Python, Java, Node.js and Go.
     PostgresClients,
     Openssl,
+    /// MIT's KDC and OpenLDAP.
+    LoginServers,
     Databases,
     /// Debezium's connectors, with the libraries of Kafka Connect.
     Debezium,
@@ -165,6 +167,7 @@ impl Need {
                 ("/usr/bin/pip3", "python3-pip"),
             ],
             Self::SqlClients | Self::FranzGo | Self::Mysql => &[],
+            Self::LoginServers => super::security::logins::PACKAGES,
             Self::Openssl => &[("/usr/bin/openssl", "openssl")],
             Self::Databases => &[
                 ("/usr/lib/postgresql/15/bin/postgres", "postgresql-15"),
@@ -233,6 +236,7 @@ impl Need {
             Self::PythonClient => python_packages(&tools.python_packages(), &PYTHON_CLIENT),
             Self::FirebaseClients => python_packages(&tools.firebase_packages(), &FIREBASE_CLIENTS),
             Self::FileJudges => super::files::fetch_judges(tools),
+            Self::LoginServers => super::security::logins::install(tools),
             Self::Iceberg => super::iceberg::install(tools),
             Self::Hadoop => super::files::fetch_hadoop(tools),
             Self::CloudEmulators => super::files::fetch_emulators(tools),

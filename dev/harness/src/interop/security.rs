@@ -9,6 +9,7 @@
 //! write another, read both, and print a line: `ok`, `refused: ...` or `failed: ...`.
 
 pub(crate) mod credentials;
+pub(super) mod logins;
 pub(super) mod rollout;
 
 use super::{

@@ -804,6 +804,33 @@ pub(super) const SUITES: &[Suite] = &[
         run: security::rollout::run,
     },
     Suite {
+        name: "kerberos",
+        about: "Java, kcat, three nodes and our client with MIT's KDC, also on Apache Kafka",
+        always: false,
+        needs: &[Need::Kafka, Need::Kcat, Need::LoginServers],
+        minutes: 2,
+        waits: true,
+        run: security::logins::kerberos,
+    },
+    Suite {
+        name: "ldap",
+        about: "passwords and groups from OpenLDAP on every port, also during an outage",
+        always: true,
+        needs: &[Need::Kcat, Need::LoginServers],
+        minutes: 1,
+        waits: true,
+        run: security::logins::directory,
+    },
+    Suite {
+        name: "security-rotation",
+        about: "passwords, the secrets' key and the authority of three nodes change under load",
+        always: false,
+        needs: &[Need::PythonClient],
+        minutes: 2,
+        waits: true,
+        run: security::logins::rotation,
+    },
+    Suite {
         name: "pipeline",
         about: "a source, a SQL aggregate and a JDBC sink end with exact totals while their \
              processes are killed",

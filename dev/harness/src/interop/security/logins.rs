@@ -1,0 +1,92 @@
+//! Kerberos, LDAP, and credentials that change under load. The checks are in `interop/security`.
+
+use super::source;
+use crate::{
+    interop::{
+        broker, files, process,
+        provision::{self, Tools},
+        session::Session,
+    },
+    steps,
+};
+use anyhow::Result;
+use std::{fs, process::Command};
+
+const FOLDER: &str = "login-servers";
+/// They are only unpacked. Installing them would start services, and look for a realm in DNS.
+const SERVERS: [&str; 4] = ["krb5-kdc", "krb5-admin-server", "krb5-user", "slapd"];
+/// What these servers and their clients need.
+pub(in crate::interop) const PACKAGES: &[(&str, &str)] = &[
+    ("/usr/share/doc/libkadm5srv-mit12", "libkadm5srv-mit12"),
+    ("/usr/share/doc/libkadm5clnt-mit12", "libkadm5clnt-mit12"),
+    ("/usr/share/doc/libverto-libev1", "libverto-libev1"),
+    ("/usr/share/doc/libverto1", "libverto1"),
+    ("/usr/share/doc/libltdl7", "libltdl7"),
+    ("/usr/share/doc/libwrap0", "libwrap0"),
+    (
+        "/usr/share/doc/libsasl2-modules-gssapi-mit",
+        "libsasl2-modules-gssapi-mit",
+    ),
+    ("/usr/bin/ldapmodify", "ldap-utils"),
+    ("/usr/bin/psql", "postgresql-client"),
+];
+
+pub(in crate::interop) fn install(tools: &Tools) -> Result<()> {
+    let folder = tools.root.join(FOLDER);
+    provision::piece(&folder, &SERVERS.join(" "), || {
+        steps::quiet(
+            Command::new("apt-get")
+                .arg("download")
+                .args(SERVERS)
+                .current_dir(&folder),
+        )?;
+
+        for entry in fs::read_dir(&folder)? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|it| it == "deb") {
+                steps::quiet(
+                    Command::new("dpkg-deb")
+                        .arg("--extract")
+                        .args([&path, &folder]),
+                )?;
+                fs::remove_file(path)?;
+            }
+        }
+        Ok(())
+    })
+}
+
+pub(in crate::interop) fn kerberos(session: &mut Session<'_>) -> Result<()> {
+    run(session, "kerberos.py")
+}
+
+pub(in crate::interop) fn directory(session: &mut Session<'_>) -> Result<()> {
+    run(session, "directory.py")
+}
+
+pub(in crate::interop) fn rotation(session: &mut Session<'_>) -> Result<()> {
+    run(session, "rotation.py")
+}
+
+fn run(session: &mut Session<'_>, script: &str) -> Result<()> {
+    let tools = session.tools;
+    let folder = session.folder("checks");
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
+    }
+
+    let mut python = process::command("python3");
+    python
+        .arg("-B")
+        .arg(source(script))
+        .arg(folder)
+        .args(session.only)
+        .env(
+            "PYTHONPATH",
+            process::python_path([tools.python_packages()]),
+        )
+        .env("MAINSTEM_BINARY", broker::binary())
+        .env("LOGIN_SERVERS", tools.root.join(FOLDER))
+        .env("KAFKA_CLASSES", tools.kafka_home().join("libs/*"));
+    files::run_checks(session, &mut python)
+}
