@@ -3,12 +3,14 @@
 Arguments: the binary, and a free port.
 """
 
+import contextlib
 import os
 import socket
 import ssl
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 BINARY, PORT = Path(sys.argv[1]).absolute(), int(sys.argv[2])
@@ -16,9 +18,14 @@ API_VERSIONS = bytes.fromhex("0000000a 0012 0000 00000001 ffff")
 TIMEOUT = 30
 TLS_1_2, TLS_1_3 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
 LEAF, ISSUER, VERSION_1 = "basicConstraints=CA:FALSE", "basicConstraints=critical,CA:TRUE", ""
+POLICY = " certificatePolicies=critical,1.2.3.4"
 PSS = "-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest"
 # Keys that need TLS 1.3 with rustls, as docs/security/tls.md says.
 CLIENTS_WITHOUT_TLS_1_2, SERVERS_WITHOUT_TLS_1_2 = ("pss-key",), ("p521-key", "pss-key")
+# Java accepts these, and OpenSSL does not.
+ONLY_FOR_JAVA = ("any-usage",)
+# The good chains that rustls accepts by itself.
+STRICT = ("rsa-sha512", "pss-signature")
 
 
 def openssl(line: str, check: bool = True) -> bool:
@@ -75,6 +82,9 @@ def chains() -> tuple[list[str], list[str]]:
         issue("pss-signature", "rsa", LEAF, options=PSS),
         issue("ca-true", middle, ISSUER),
         issue("version-1", middle, VERSION_1),
+        issue("any-usage", middle, LEAF + " extendedKeyUsage=anyExtendedKeyUsage"),
+        issue("policy", middle, LEAF + POLICY),
+        issue("below-policy", issue("policy-issuer", root, ISSUER + POLICY), LEAF),
     ]
     # The expired certificate of an issuer comes before its present one.
     openssl("x509 -x509toreq -in middle.pem -key middle.key -copy_extensions copy -out request")
@@ -96,6 +106,7 @@ def chains() -> tuple[list[str], list[str]]:
         issue("false-middle", "", ISSUER, subject=middle),
     ]
     bad = [issue(f"ca-true-below-{name}", name, ISSUER) for name in bad_issuers]
+    bad += [issue(f"policy-below-{name}", name, LEAF + POLICY) for name in bad_issuers[:3]]
     # The real intermediate follows a certificate that only has its name as the issuer.
     replace_issuers(issue("forged", "false-middle", VERSION_1), middle)
     for name in roots[:3]:
@@ -138,9 +149,9 @@ def accepts_server(name: str, version: ssl.TLSVersion) -> bool:
                 client.kill()
 
 
-def differences(name: str, expected: bool) -> list[str]:
+def differences(name: str, expected: bool, asks_openssl: bool) -> list[str]:
     verify = f"verify -purpose sslclient -CAfile trusted.pem -untrusted {name}.pem {name}.pem"
-    verdicts = {"openssl verify": openssl(verify, check=False)}
+    verdicts = {"openssl verify": openssl(verify, check=False)} if asks_openssl else {}
     for version in (TLS_1_2, TLS_1_3):
         if version == TLS_1_3 or name not in CLIENTS_WITHOUT_TLS_1_2:
             verdicts[f"the broker, {version.name}"] = accepts_client(name, version)
@@ -153,12 +164,13 @@ def differences(name: str, expected: bool) -> list[str]:
     ]
 
 
-def main() -> None:
-    good, bad = chains()
+@contextlib.contextmanager
+def running_broker(is_strict: bool) -> Iterator[None]:
     issue("broker", "P-256", LEAF)
     Path("store.pem").write_text(Path("broker.key").read_text() + Path("broker.pem").read_text())
     settings = f"""listeners=SSL://127.0.0.1:{PORT} security.inter.broker.protocol=SSL log.dirs=data
         mainstem.admin.listener=127.0.0.1:0 connection.failed.authentication.delay.ms=0
+        mainstem.certificate.strict={str(is_strict).lower()}
         ssl.keystore.location=store.pem ssl.truststore.location=trusted.pem ssl.client.auth=required"""
     Path("server.properties").write_text("\n".join(settings.split()))
     with subprocess.Popen(
@@ -168,9 +180,31 @@ def main() -> None:
             assert broker.stdout and any("RUNNING" in line for line in broker.stdout), (
                 "the broker has ended"
             )
-            wrong = [line for name in good + bad for line in differences(name, name in good)]
+            yield
         finally:
             broker.kill()
+
+
+def main() -> None:
+    good, bad = chains()
+    wrong = []
+    with running_broker(is_strict=False):
+        for name in good + bad:
+            wrong += differences(name, name in good, asks_openssl=name not in ONLY_FOR_JAVA)
+
+    with running_broker(is_strict=True):
+        wrong += [
+            f"{name}: the strict broker errs"
+            for name in good
+            if accepts_client(name, TLS_1_3) != (name in STRICT)
+        ]
+
+    # These certificates have their host name only in the `CN`.
+    os.environ["MAINSTEM_TLS_STRICT"] = "true"
+    wrong += [f"{name}: the strict client errs" for name in STRICT if accepts_server(name, TLS_1_3)]
+    if not accepts_server(issue("named", "P-256", LEAF + " subjectAltName=DNS:localhost"), TLS_1_3):
+        wrong.append("the strict client refuses a plain certificate")
+
     print(f"{len(good)} good chains and {len(bad)} bad ones")
     sys.exit("\n".join(wrong) or None)
 

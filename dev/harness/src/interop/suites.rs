@@ -825,7 +825,7 @@ pub(super) const SUITES: &[Suite] = &[
         name: "security-rotation",
         about: "passwords, the secrets' key and the authority of three nodes change under load",
         always: false,
-        needs: &[Need::PythonClient],
+        needs: &[Need::Kcat, Need::PythonClient],
         minutes: 2,
         waits: true,
         run: security::logins::rotation,
