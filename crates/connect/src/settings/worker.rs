@@ -154,8 +154,8 @@ fn standalone() -> ConfigDef {
         keys::list(
             "mainstem.connector.oauth.allowlist",
             "",
-            "OAuth token endpoints, and files with certificates for them, that a connector may \
-             name for its Kafka clients. `*` allows all.",
+            "OAuth token endpoints, files with certificates for them, keytabs and password files \
+             that a connector may name for its clients. `*` allows all.",
         ),
         keys::flag(
             "mainstem.teams.own.work",
