@@ -156,6 +156,18 @@ class Owners(TeamCase):
         done = self.site.attempt("intern", "connect hand-over shop-intern --to Group:shop")
         self.assertEqual(done.returncode, 4, done.stderr)
 
+        self.put_query("ada", "taken", "SELECT * FROM orders")
+        edit = (
+            "CREATE OR REPLACE STREAM taken WITH (KAFKA_TOPIC='shop-taken') AS SELECT * FROM orders"
+        )
+        self.assertIn("now belongs to User:intern", str(self.site.ksql("intern", edit)))
+
+    def test_administrators_keep_each_others_connectors(self) -> None:
+        self.site.add_user("operator", "allow operator all --cluster --topic * --group *")
+        self.put_sink("operator", "operated")
+        self.put_sink("admin", "operated", {"errors.retry.timeout": "1"})
+        self.assertEqual(self.connector_owner("operated"), "User:operator")
+
     def test_defaults_work_with_the_role_owner(self) -> None:
         site = self.site
         site.run("ada", "produce shop-bad", "no JSON")
@@ -190,6 +202,14 @@ class Owners(TeamCase):
         }
         self.put_sink("ada", "shop-typed", {"topics": "shop-typed", **avro})
         self.wait_for_file("shop-typed", "decoded")
+
+    def test_final_results_without_a_grace_period_get_a_warning(self) -> None:
+        create = "CREATE TABLE shop.counts AS SELECT id, count(*) AS n FROM orders"
+        created = self.site.ksql(
+            "ada", f"{create} WINDOW TUMBLING (SIZE 1 MINUTE) GROUP BY id EMIT FINAL"
+        )
+        self.assertIn("without GRACE PERIOD", str(created))
+        self.site.ksql("ada", "DROP TABLE shop.counts")
 
     def test_a_colleague_sees_why_a_source_fails(self) -> None:
         site = self.site

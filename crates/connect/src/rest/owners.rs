@@ -1,9 +1,9 @@
 //! Gives each configuration its owner, and hands connectors over.
 //!
 //! Nobody works with another's rights. So an edit keeps the owner if that is a group of the editor,
-//! or if nothing changes. An administrator, too, leaves a team's connector with the team, because
-//! the settings that the team has written would otherwise lose their limits. In all other cases the
-//! connector goes to the editor, or to the editor's team.
+//! if nothing changes, or if the editor is an administrator. In all other cases, and if the owner
+//! may not run the new settings, the connector goes to the editor or to the editor's team. But an
+//! administrator never gets a team's connector, whose settings would then lose their limits.
 
 use super::api::{ApiResult, Call, ErrorResponse, bad_request};
 use crate::{
@@ -97,13 +97,33 @@ impl Call {
             let kept = known.clone().into_iter();
             settings.extend(kept.filter(|(key, _)| OWNER_KEYS.contains(&key.as_str())));
         } else {
-            set_owner(&mut settings, caller.as_ref(), false);
+            let kept = Box::pin(self.other_administrator(name, &known, &settings)).await;
+            set_owner(&mut settings, kept.or(caller).as_ref(), false);
         }
 
         self.admit(named(name, &settings)).await?;
         self.caller
             .describe_change(super::changes::describe(&known, &settings));
         Ok(settings)
+    }
+
+    /// Returns the present owner, if that is another administrator who may run the new settings.
+    async fn other_administrator(
+        &self,
+        name: &str,
+        known: &Settings,
+        settings: &Settings,
+    ) -> Option<Owner> {
+        let owner = owner_of(known)?;
+        if self.caller.principal()? == owner.principal() {
+            return None;
+        }
+
+        let owners = &self.api.connect.shared.authorizer.owners;
+        let judgement = owners.check(&owner, &[Operation::Alter.on_cluster()]).await;
+        let mut tried = named(name, settings);
+        set_owner(&mut tried, Some(&owner), false);
+        (judgement == Judgement::Allowed && self.admit(tried).await.is_ok()).then_some(owner)
     }
 
     /// Returns the first who may run a member's configuration: the present owner, the member's

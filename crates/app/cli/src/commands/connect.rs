@@ -303,6 +303,7 @@ fn create(Files { files, worker }: Files) -> Result<(), Failure> {
         .collect::<Result<Vec<_>, _>>()?;
     for (name, config) in configs {
         let is_new = api.send(Method::GET, &connector_path(&name), None).is_err();
+        let earlier_owner = (!is_new).then(|| api.owner_of(&name)).flatten();
         api.send(
             Method::PUT,
             &format!("{}/config", connector_path(&name)),
@@ -312,6 +313,14 @@ fn create(Files { files, worker }: Files) -> Result<(), Failure> {
             "{} {name}",
             if is_new { "created" } else { "changed" }
         ))?;
+
+        if let Some(earlier) = earlier_owner
+            && let Some(owner) = api.owner_of(&name).filter(|owner| *owner != earlier)
+        {
+            note!(
+                "warning: {name} now belongs to {owner}, and no longer to {earlier}; `mainstem connect hand-over` changes that"
+            );
+        }
     }
     Ok(())
 }

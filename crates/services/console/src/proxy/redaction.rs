@@ -29,7 +29,8 @@ fn redact(json: &mut Value) {
             for (name, value) in members {
                 match name.as_str() {
                     "config" if value.get("connector.class").is_some() => {}
-                    "trace" | "warnings" | "accepted" | "reason" | "errorMessage" => hide(value),
+                    "trace" | "warnings" | "accepted" | "reason" | "errorMessage" | "error"
+                    | "notices" | "latestFailure" => hide(value),
                     "waits_for" => match value.as_str().and_then(|text| text.split_once(": ")) {
                         Some((what, _)) => *value = what.to_owned().into(),
                         None => hide(value),
@@ -76,6 +77,11 @@ mod tests {
             (
                 "/connectors/a",
                 r#"{"config":{"connector.class":"a","trace":"kept"}}"#,
+            ),
+            ("/ksql", r#"[{"id":"kept","notices":["secret"]}]"#),
+            (
+                "/_sql/v1/queries",
+                r#"{"kept":{"error":"secret","latestFailure":"secret"}}"#,
             ),
             ("/connectors/a/config", r#"{"trace":"kept"}"#),
             (

@@ -94,7 +94,7 @@ impl CommandWriter {
 
         // These choices are stored, so that every server runs the query alike, also after a
         // restart.
-        Box::pin(self.set_owner(access, statement, &mut write)).await?;
+        risks.extend(Box::pin(self.set_owner(access, statement, &mut write)).await?);
         self.guarantees
             .choose_guarantee(&mut write, session)
             .await?;
@@ -124,24 +124,34 @@ impl CommandWriter {
         }))
     }
 
-    /// Stores the owner in a command, unless that would have too many queries.
+    /// Stores the owner in a command, unless that would have too many queries. Returns a warning
+    /// if a replacement changes the owner.
     async fn set_owner(
         &self,
         access: &Access,
         statement: &Statement,
         write: &mut Write,
-    ) -> Result<(), Failure> {
-        let owner = self.owners.set_owner(access, statement, write).await?;
-        let handed_over = statement.as_owner_change().map(|(id, _)| id);
-        let query_id = write.query().map(|query| query.query_id.as_str());
+    ) -> Result<Option<String>, Failure> {
+        let Some(owner) = self.owners.set_owner(access, statement, write).await? else {
+            return Ok(None);
+        };
 
-        if let (Some(owner), Some(id)) = (owner, query_id.or(handed_over))
-            && !access.is_administrator().await?
-        {
-            self.user_limits
-                .check_room(&self.engine.current(), &owner, Some(id))?;
+        let engine = self.engine.current();
+        let handed_over = statement.as_owner_change().map(|(id, _)| id);
+        let query_id = write.query().map(|it| it.query_id.as_str()).or(handed_over);
+        if query_id.is_some() && !access.is_administrator().await? {
+            self.user_limits.check_room(&engine, &owner, query_id)?;
         }
-        Ok(())
+
+        let earlier = engine
+            .replaced_owner(write)
+            .filter(|it| it.principal() != owner.principal());
+        Ok(earlier.map(|earlier| {
+            format!(
+                "The query now belongs to {owner}, and no longer to {earlier}. ALTER QUERY ... \
+                 OWNER TO changes that."
+            )
+        }))
     }
 
     /// Returns the notices about the registered schemas of a declared stream or table.

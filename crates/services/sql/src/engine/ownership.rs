@@ -79,8 +79,16 @@ impl Engine {
         Some(self.query_owner(query_id)?.principal().to_owned())
     }
 
-    pub(crate) fn query_owner(&self, query_id: &str) -> Option<Owner> {
+    fn query_owner(&self, query_id: &str) -> Option<Owner> {
         Owner::parse(self.overrides.get(query_id)?.get(OWNER)?)
+    }
+
+    /// Returns the owner of the query that a command replaces or rebuilds.
+    pub(crate) fn replaced_owner(&self, write: &super::Write) -> Option<Owner> {
+        match write.command.rebuild_request() {
+            Some(request) => self.query_owner(&request.replaces),
+            None => self.query_owner(&write.query()?.query_id),
+        }
     }
 
     /// Whether new work belongs to the group of its creator.

@@ -54,8 +54,7 @@ impl QueryOwners {
         };
 
         let engine = self.engine.current();
-        let rebuilt = write.command.rebuild_request().map(|it| it.replaces);
-        let present = engine.query_owner(rebuilt.as_ref().unwrap_or(&query.query_id));
+        let present = engine.replaced_owner(write);
         if present.as_ref().map(Owner::principal) == Some(user.principal()) {
             // The new login can have other groups than the stored one.
             return Ok(caller);

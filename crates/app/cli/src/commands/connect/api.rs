@@ -31,6 +31,13 @@ impl Api {
         Ok(Self(server))
     }
 
+    /// Returns the owner of a connector, if it has one and the user may see it.
+    pub(super) fn owner_of(&self, name: &str) -> Option<String> {
+        let path = format!("{}/status", connector_path(name));
+        let status = self.send(Method::GET, &path, None).ok()?;
+        status["owner"].as_str().map(str::to_owned)
+    }
+
     /// Accepts the losses of a connector, and prints them.
     pub(super) fn accept_loss(&self, name: &str) -> Result<(), Failure> {
         let path = format!("{}/accept-loss", connector_path(name));
