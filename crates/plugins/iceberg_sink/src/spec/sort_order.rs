@@ -1,7 +1,7 @@
 //! The order in which a table wants the rows of each file.
 
 use super::{
-    bounds::{detached, is_less},
+    bounds::{is_less, prefix},
     items,
     metadata::Metadata,
     partition::Spec,
@@ -9,6 +9,9 @@ use super::{
 use schema::data::Value;
 use serde_json::json;
 use std::cmp::Ordering;
+
+/// Longer texts are sorted by their beginning, which bounds the memory.
+const MAX_KEY_LENGTH: usize = 128;
 
 pub(crate) struct SortOrder {
     /// Sort fields have the same sources and transforms as partition fields.
@@ -56,7 +59,10 @@ impl SortOrder {
     /// Returns the values by which a row is sorted.
     pub(crate) fn key(&self, row: &[Value]) -> Result<Vec<Value>, String> {
         let values = self.transforms.partition_of(row)?.values;
-        Ok(values.iter().map(detached).collect())
+        Ok(values
+            .iter()
+            .map(|value| prefix(value, MAX_KEY_LENGTH))
+            .collect())
     }
 
     pub(crate) fn compare(&self, left: &[Value], right: &[Value]) -> Ordering {

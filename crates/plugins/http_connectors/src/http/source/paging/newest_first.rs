@@ -6,6 +6,9 @@
 use super::{Batch, NO_CURSOR, NO_DATA, Page, Paging, unseen};
 use crate::http::source::position::{MAX_STORED_CHECKSUMS, Position};
 
+/// Ends a head that has all records of its list. Whatever else comes is new, wherever it stands.
+const END_OF_LIST: u64 = 0;
+
 impl Paging {
     pub(super) fn advance_newest_first(&self, from: &Position, mut page: Page) -> Batch {
         let is_first_page = from.offset == self.initial;
@@ -26,6 +29,9 @@ impl Paging {
                 .copied()
                 .take(MAX_STORED_CHECKSUMS)
                 .collect();
+            if page.next.is_none() && (1..MAX_STORED_CHECKSUMS).contains(&next_head.len()) {
+                next_head.push(END_OF_LIST);
+            }
         }
 
         let known_from = start_of_known(&page.checksums, &known_head);
@@ -66,12 +72,17 @@ impl Paging {
 
 /// Returns the index from which on a page and all later ones have only records that were read.
 fn start_of_known(checksums: &[u64], known_head: &[u64]) -> Option<usize> {
+    if known_head.last() == Some(&END_OF_LIST) {
+        return None;
+    }
     let last = checksums
         .iter()
         .rposition(|checksum| known_head.contains(checksum))?;
 
-    // A single known record before unknown ones may be pinned, or have moved up with an edit.
+    // Known records before unknown ones may be pinned, or have moved up with an edit. So the pass
+    // ends only at two in a row, from the older half of the head.
+    let is_old = known_head[known_head.len() / 2..].contains(&checksums[last]);
     let ends_page = last + 1 == checksums.len();
     let follows_known = last > 0 && known_head.contains(&checksums[last - 1]);
-    (ends_page || follows_known || known_head.len() == 1).then_some(last)
+    (ends_page || is_old && follows_known || known_head.len() == 1).then_some(last)
 }

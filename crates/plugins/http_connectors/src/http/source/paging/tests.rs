@@ -65,6 +65,15 @@ fn a_list_with_the_newest_first_is_read_up_to_its_known_records() {
         r#"{"d":[8,7],"n":"e"}"#,
     ];
     check(&paging, &responses, "43@a 2@0 @0 @0 76@b 5@0 9@d 8@0");
+
+    let pinned = [
+        r#"{"d":[0,1],"n":null}"#,
+        r#"{"d":[0,1,4,3],"n":"a"}"#,
+        r#"{"d":[2],"n":null}"#,
+        r#"{"d":[0,1,7,6],"n":"b"}"#,
+        r#"{"d":[5,4,3,2],"n":null}"#,
+    ];
+    check(&paging, &pinned, "01@0 43@a 2@0 76@b 5@0");
 }
 
 #[test]
