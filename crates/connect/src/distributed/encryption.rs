@@ -88,13 +88,14 @@ impl Encryption {
             match holder {
                 SecretHolder::Connector(name) => _ = connectors.insert(name),
                 SecretHolder::Task(id) => match configs.connector(&id.connector) {
-                    Some(known) if id.task < known.tasks.len() => {
-                        // Otherwise the connector is about to write new tasks.
-                        if known.divided.as_ref() == Some(&known.config) {
-                            connectors.insert(&id.connector);
-                        }
+                    Some(known)
+                        if id.task < known.tasks.len()
+                            && known.divided.as_ref() == Some(&known.config) =>
+                    {
+                        connectors.insert(&id.connector);
                     }
-                    // The settings of a task outlive it, and Kafka Connect has no tombstone for them.
+                    // The task is gone, or of an earlier configuration. Kafka Connect has no
+                    // tombstone for it, and without a commit this changes no task that runs.
                     _ => records.push(ConfigRecord::Task {
                         id: id.clone(),
                         config: Settings::new(),

@@ -24,6 +24,11 @@ pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     system::set_mode(path, mode)
 }
 
+/// Gives a file the owner, the group and the mode of the one that it is going to replace.
+pub fn copy_access(from: &Metadata, to: &File) -> io::Result<()> {
+    system::copy_access(from, to)
+}
+
 /// Returns the mode, if the system has modes.
 pub fn mode(metadata: &Metadata) -> Option<u32> {
     system::mode(metadata)

@@ -75,6 +75,7 @@ pub struct Keyring(Vec<Key>);
 impl Keyring {
     /// Reads a key file.
     pub fn parse(text: &str) -> Result<Self, Error> {
+        let text = text.trim_start_matches('\u{feff}');
         let mut keys = Vec::new();
         for (index, line) in text.lines().map(str::trim).enumerate() {
             if !line.is_empty() && !line.starts_with('#') {
@@ -104,6 +105,12 @@ impl Keyring {
     /// Returns the key that encrypts.
     pub fn active(&self) -> Option<KeyId> {
         self.find(State::Active).map(|key| key.id)
+    }
+
+    /// Whether this decrypts all that another does.
+    pub fn includes(&self, other: &Self) -> bool {
+        let has = |wanted: &Key| self.0.iter().any(|key| key.secret == wanted.secret);
+        other.0.iter().all(has)
     }
 
     /// Adds a key that does not encrypt yet, unless there is one. Returns the staged key.

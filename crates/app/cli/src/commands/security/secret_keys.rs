@@ -32,7 +32,6 @@ pub(crate) enum Command {
     /// Encrypt with a new key, or with the staged one. Running servers follow their file.
     ///
     /// Old keys stay in the file, because earlier SQL statements and restore points need them.
-    /// Run it as the user who owns the file.
     #[command(before_help = "Examples:
   mainstem security secrets rotate connect/secrets.keys sql/secrets.keys
   mainstem security secrets rotate secrets.keys --stage")]
@@ -156,6 +155,20 @@ fn configured_key_file(file: &Path) -> Result<Option<PathBuf>, Failure> {
         .next_step("name the file with which the server starts")
     })?;
 
+    let is_foreign = |key: &String| match key.as_str() {
+        "offset.storage.file.filename" => !settings.contains_key("group.id"),
+        "process.roles" | "log.dirs" => true,
+        other => other.starts_with("kafkastore.") || other.starts_with("mainstem.console."),
+    };
+    if settings.keys().any(is_foreign) {
+        let text = format!(
+            "the server of {} stores no secrets in topics",
+            file.display()
+        );
+        return Err(Failure::new(Exit::Usage, text)
+            .next_step("name the files of SQL servers, and of Connect workers with `group.id`"));
+    }
+
     let path = settings.get(SecretKeys::SETTING).map(|path| path.trim());
     Ok(path.filter(|path| !path.is_empty()).map(PathBuf::from))
 }
@@ -173,9 +186,9 @@ fn add_setting(file: &Path, key_file: &Path) -> io::Result<()> {
     )
 }
 
-/// Reads key files that must be equal. Without files, there are no keys.
+/// Returns the newest among the copies of a key file. Without files, there are no keys.
 fn read_copies(files: &[PathBuf]) -> Result<Keyring, Failure> {
-    let mut first: Option<Keyring> = None;
+    let mut newest = Keyring::default();
     for file in files {
         let keys = Keyring::parse(&read(file)?).map_err(|error| {
             Failure::new(
@@ -184,7 +197,10 @@ fn read_copies(files: &[PathBuf]) -> Result<Keyring, Failure> {
             )
         })?;
 
-        if first.as_ref().is_some_and(|first| *first != keys) {
+        if newest.includes(&keys) {
+            continue;
+        }
+        if !keys.includes(&newest) {
             let text = format!(
                 "{} and {} have different keys",
                 files[0].display(),
@@ -194,9 +210,9 @@ fn read_copies(files: &[PathBuf]) -> Result<Keyring, Failure> {
                 "run the command once for each service, whose servers need the same file",
             ));
         }
-        first = Some(keys);
+        newest = keys;
     }
-    Ok(first.unwrap_or_default())
+    Ok(newest)
 }
 
 fn read(file: &Path) -> Result<String, Failure> {
@@ -217,9 +233,7 @@ fn replace(file: &Path, text: &str) -> io::Result<()> {
 
     let mut draft = tempfile::NamedTempFile::new_in(folder)?;
     draft.write_all(text.as_bytes())?;
-    draft
-        .as_file()
-        .set_permissions(fs::metadata(&file)?.permissions())?;
+    host::fs::copy_access(&fs::metadata(&file)?, draft.as_file())?;
     draft.as_file().sync_all()?;
     draft.persist(&file)?;
     host::fs::sync_folder(folder)

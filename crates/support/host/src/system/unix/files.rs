@@ -58,6 +58,11 @@ pub(crate) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     fs::set_permissions(path, fs::Permissions::from_mode(mode))
 }
 
+pub(crate) fn copy_access(from: &Metadata, to: &File) -> io::Result<()> {
+    std::os::unix::fs::fchown(to, Some(from.uid()), Some(from.gid()))?;
+    to.set_permissions(from.permissions())
+}
+
 pub(crate) fn mode(metadata: &Metadata) -> Option<u32> {
     Some(metadata.mode() & 0o777)
 }

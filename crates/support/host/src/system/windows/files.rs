@@ -121,6 +121,10 @@ pub(crate) fn set_mode(_: &Path, _mode: u32) -> io::Result<()> {
     Ok(())
 }
 
+pub(crate) fn copy_access(_: &Metadata, _: &File) -> io::Result<()> {
+    Ok(())
+}
+
 pub(crate) fn mode(_: &Metadata) -> Option<u32> {
     None
 }
