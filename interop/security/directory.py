@@ -1,9 +1,11 @@
 """Passwords and groups from OpenLDAP, on the ports of Kafka, HTTP and PostgreSQL."""
 
 import os
+import signal
 import socket
 import ssl
 import struct
+import time
 from pathlib import Path
 
 from login_servers import BASE, Ldap, user_dn
@@ -25,6 +27,8 @@ from suitekit.processes import run, stop
 PASSWORD = "pä ß*(\\,"
 SPECIAL_NAMES = ["Doe, Jane (ops)", "a*b\\c", "zoë+1@example.test"]
 ALICE = ("alice", PASSWORD)
+# How long a broker asks no server after all have failed.
+BACKOFF_S = 2
 # The further listeners, each with what differs from the one of `security init`.
 LISTENERS = ("memberof", "posix", "untrusted")
 
@@ -173,7 +177,7 @@ def another_spelling_escapes_no_denial(platform: Platform, _: Ldap) -> None:
 def an_outage_is_no_wrong_password(platform: Platform, ldap: Ldap) -> None:
     assert answer(platform, *ALICE) == answer(platform, "bob", PASSWORD) == "accepted"
     ldap.write(user_dn("bob"), "modify", userPassword="changed")
-    assert answer(platform, "bob", PASSWORD) == "refused"
+    assert answer(platform, "bob", "changed") == "accepted"
 
     stop(ldap.process)
     assert topics(platform, "alice") == ["shop-orders"]
@@ -183,7 +187,15 @@ def an_outage_is_no_wrong_password(platform: Platform, ldap: Ldap) -> None:
     _, metrics = platform.request("node-1-admin", "/metrics", platform.admin)
     assert 'mainstem_ldap_available{listener="CLIENTS"} 0' in metrics
 
+    # A silent server must not hold recent users up.
     ldap.start()
+    ldap.process.send_signal(signal.SIGSTOP)
+    try:
+        time.sleep(BACKOFF_S)
+        assert platform.request("connect", "/connectors", ("bob", "changed"))[0] == 200
+    finally:
+        ldap.process.send_signal(signal.SIGCONT)
+
     wait("new users can log in", lambda: answer(platform, "dave", PASSWORD) == "accepted")
     assert "manager-secret" not in Path("node-1.log").read_text()
 

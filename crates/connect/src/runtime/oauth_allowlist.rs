@@ -8,7 +8,7 @@ use crate::{
     config_def::{Config, Settings},
 };
 use client::properties::oauth_locations;
-use transport::settings::local_secrets;
+use transport::settings::{local_secrets, selects_kerberos};
 
 /// Fails if the resolved settings of a connector or a task name a URL or a file that the worker
 /// does not list.
@@ -25,8 +25,16 @@ pub(crate) fn check(worker: &Config, settings: &Settings) -> Result<()> {
     let mut active = settings
         .iter()
         .filter(|(key, _)| !key.starts_with(['_', '#', '/']));
+
+    let uses_kerberos = active
+        .clone()
+        .chain(worker.settings())
+        .any(|(key, value)| selects_kerberos(key, value));
     for (key, value) in active.clone() {
-        if !local_secrets(key, value).iter().all(is_allowed) {
+        if !local_secrets(key, value, uses_kerberos)
+            .iter()
+            .all(is_allowed)
+        {
             return Err(Error::new(format!(
                 "`{key}` would use a secret of the worker; to allow that, add the file to the \
                  worker's `{KEY}`, or `kerberos` for the worker's own tickets"

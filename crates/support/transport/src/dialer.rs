@@ -138,7 +138,7 @@ impl Dialer {
                 .await
             {
                 Err(error) if error.code() == Some(ErrorCode::SASL_AUTHENTICATION_FAILED) => {
-                    refusal = error
+                    refusal = error;
                 }
                 opened => return opened.inspect(|_| file.note_accepted(password)),
             }

@@ -17,7 +17,7 @@ use crate::{Sasl, Tls};
 use ::config::policy::{Notice, Policy, Refusals, nearest};
 use base::CollectOrdered;
 use kerberos::KERBEROS_SETTINGS;
-pub use local_secrets::local_secrets;
+pub use local_secrets::{local_secrets, selects_kerberos};
 pub use msk::selects_msk_login;
 #[cfg(feature = "http")]
 use oauth::OAUTH_SETTINGS;

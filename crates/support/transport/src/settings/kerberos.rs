@@ -25,12 +25,12 @@ pub(super) const KERBEROS_SETTINGS: &[Setting<KerberosDraft>] = &[
 ];
 
 impl KerberosDraft {
-    /// Whether settings without `sasl.mechanism` mean its default, GSSAPI. If they name no
-    /// credentials for it, the mechanism has more likely been forgotten.
-    pub(super) fn has_credentials(&self, jaas: Option<&Jaas>) -> bool {
+    /// Whether settings without `sasl.mechanism` mean its default, GSSAPI. If there is no
+    /// login module for it, the mechanism has more likely been forgotten.
+    pub(super) fn has_login_module(&self, jaas: Option<&Jaas>) -> bool {
         match jaas {
             Some(jaas) => jaas.class == Kerberos::LOGIN_MODULE,
-            None => self.keytab.is_some() || self.service_name.is_some() && has_jaas_file(),
+            None => self.service_name.is_some() && has_jaas_file(),
         }
     }
 

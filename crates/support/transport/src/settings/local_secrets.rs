@@ -9,23 +9,34 @@ const OWN_TICKETS: &str = "kerberos";
 /// can select the login of the process itself. The key can have any prefix.
 ///
 /// A server that takes client settings from its callers must refuse those that its operator has not
-/// allowed.
-pub fn local_secrets(key: &str, value: &str) -> Vec<String> {
+/// allowed. `uses_kerberos` says whether any setting of the client [selects it](selects_kerberos).
+pub fn local_secrets(key: &str, value: &str, uses_kerberos: bool) -> Vec<String> {
     let value = value.trim();
     let is = |name: &str| key.ends_with(name) && !value.is_empty();
-    let selects_kerberos = (is("sasl.mechanism") || is("sasl.mechanisms"))
-        && value.eq_ignore_ascii_case(Kerberos::MECHANISM);
 
-    if selects_kerberos || is("sasl.kerberos.service.name") && has_jaas_file() {
-        vec![OWN_TICKETS.to_owned()]
-    } else if is("sasl.kerberos.keytab") || is("basic.auth.password.file") {
-        vec![value.to_owned()]
-    } else if is("sasl.jaas.config") {
+    if is("sasl.jaas.config") {
         Jaas::parse(value)
             .map(|jaas| of_login_module(&jaas))
             .unwrap_or_default()
+    } else if selects_kerberos(key, value) {
+        vec![OWN_TICKETS.to_owned()]
+    } else if uses_kerberos && is("sasl.kerberos.keytab") || is("basic.auth.password.file") {
+        vec![value.to_owned()]
     } else {
         Vec::new()
+    }
+}
+
+/// Whether a setting can make a client authenticate with GSSAPI. The key can have any prefix.
+pub fn selects_kerberos(key: &str, value: &str) -> bool {
+    let value = value.trim();
+    match key.rsplit_once("sasl.").map(|(_, name)| name) {
+        Some("mechanism" | "mechanisms") => value.eq_ignore_ascii_case(Kerberos::MECHANISM),
+        Some("jaas.config") => {
+            Jaas::parse(value).is_ok_and(|it| it.class == Kerberos::LOGIN_MODULE)
+        }
+        Some("kerberos.service.name") => has_jaas_file(),
+        _ => false,
     }
 }
 
@@ -70,7 +81,12 @@ mod tests {
             ),
             (JAAS, "Krb5LoginModule required;", "kerberos"),
         ] {
-            assert_eq!(local_secrets(key, value).concat(), expected, "{value}");
+            assert_eq!(
+                local_secrets(key, value, true).concat(),
+                expected,
+                "{value}"
+            );
         }
+        assert!(local_secrets("sasl.kerberos.keytab", "a", false).is_empty());
     }
 }

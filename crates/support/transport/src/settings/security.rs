@@ -349,11 +349,11 @@ impl Draft {
             .or(in_code.as_ref().map(Sasl::mechanism_name));
         let by_default = || {
             self.kerberos
-                .has_credentials(self.jaas.as_ref())
+                .has_login_module(self.jaas.as_ref())
                 .then_some(Kerberos::MECHANISM)
         };
         let Some(name) = named.or_else(by_default) else {
-            let because = ", because there are no credentials for its default; set it to `PLAIN`, \
+            let because = ", because there is no login module for its default; set it to `PLAIN`, \
                  `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER` or `GSSAPI`"
                 .to_owned();
             return Err(Error::Missing {
@@ -792,7 +792,7 @@ mod tests {
             ),
             (
                 sasl.to_owned(),
-                "`sasl.mechanism` is required, because there are no credentials for its default",
+                "`sasl.mechanism` is required, because there is no login module for its default",
             ),
             (
                 format!("{sasl}sasl.mechanism=NTLM"),

@@ -187,7 +187,8 @@ impl Login {
         }
 
         let (principal, scheme) = credentials.audit_names();
-        let user = hmac::sign(key, principal.as_bytes());
+        // A directory ignores case and spaces, so other spellings get no further guesses.
+        let user = hmac::sign(key, principal.to_lowercase().replace(' ', "").as_bytes());
         let user = u64::from_le_bytes(*user.as_ref().first_chunk().expect("SHA-256 has 32 bytes"));
 
         // Credentials that were right before are no guess.

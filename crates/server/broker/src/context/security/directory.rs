@@ -12,7 +12,7 @@ mod servers;
 use config::{LdapConfig, ServerConfig};
 use ldap3::{Ldap, LdapError};
 use parking_lot::Mutex;
-use recent::RecentLogins;
+use recent::{Attempt, RecentLogins};
 use ring::hmac;
 use searches::Searches;
 use security::acl::Identity;
@@ -121,10 +121,16 @@ impl Directory {
         self.outage.lock().is_none()
     }
 
+    /// Whether the directory is known to have this name. It does not wait during an outage.
+    pub(super) async fn has_user(self: &Arc<Self>, name: &str) -> bool {
+        let is_recent = self.recent.lock().has_password(name.to_lowercase());
+        is_recent || self.is_available() && self.look_up(name, None).await.is_ok()
+    }
+
     /// Returns a user as the directory spells it, with its groups. It checks the password, if there
     /// is one.
     pub(super) async fn look_up(
-        &self,
+        self: &Arc<Self>,
         name: &str,
         password: Option<&str>,
     ) -> Result<Identity, Error> {
@@ -136,35 +142,44 @@ impl Directory {
             ));
         }
 
-        let login = hmac::sign(&self.key, format!("{name:?} {password:?}").as_bytes());
-        let remembered = |max_age| {
-            let found = self
-                .recent
-                .lock()
-                .get(login.as_ref(), max_age, Instant::now());
-            found.map(|user| user.ok_or(Error::UnknownUser))
+        let digest = hmac::sign(&self.key, format!("{name:?} {password:?}").as_bytes());
+        let attempt = Attempt {
+            name: name.to_lowercase(),
+            has_password: password.is_some(),
+            digest: digest.as_ref().to_vec(),
         };
+        let remembered = |max_age| self.recent.lock().get(&attempt, max_age, Instant::now());
         if let Some(known) = remembered(self.config.ldap_refresh_interval_ms) {
             return known;
         }
 
-        let found = Box::pin(self.ask_any_server(name, password)).await;
-        let remember = |user| {
-            self.recent
-                .lock()
-                .insert(login.as_ref(), user, Instant::now())
+        // A recent user does not wait for silent servers. The lookup then ends in the background.
+        let fallback = remembered(self.config.mainstem_ldap_outage_grace_ms);
+        let max_wait = match fallback {
+            None => transport::FOREVER,
+            Some(_) if self.is_available() => self.config.mainstem_ldap_timeout_ms,
+            Some(_) => Duration::ZERO,
         };
-        match &found {
-            Ok(user) => remember(Some(user.clone())),
-            // A service can have a Kerberos principal and no entry.
-            Err(Error::UnknownUser) if password.is_none() => remember(None),
-            Err(Error::UnknownUser | Error::Refused(_)) => {
-                self.recent.lock().remove(login.as_ref())
-            }
-            Err(Error::Unavailable(_)) => {
-                return remembered(self.config.mainstem_ldap_outage_grace_ms).unwrap_or(found);
-            }
-        }
+        let lookup = self
+            .clone()
+            .refresh(attempt, name.to_owned(), password.map(str::to_owned));
+
+        let outage = match timeout(max_wait, tokio::spawn(lookup)).await {
+            Ok(Ok(Err(outage @ Error::Unavailable(_)))) => outage,
+            Ok(Ok(found)) => return found,
+            _ => Error::Unavailable("there is no usable response".to_owned()),
+        };
+        fallback.unwrap_or(Err(outage))
+    }
+
+    async fn refresh(
+        self: Arc<Self>,
+        attempt: Attempt,
+        name: String,
+        password: Option<String>,
+    ) -> Result<Identity, Error> {
+        let found = Box::pin(self.ask_any_server(&name, password.as_deref())).await;
+        self.recent.lock().note(attempt, &found, Instant::now());
         found
     }
 
@@ -218,7 +233,7 @@ impl Directory {
             [user] => user,
             _ => return Err(Error::Refused("several entries have this name".to_owned())),
         };
-        let name = self.searches.name_of(user, name).map_err(Error::Refused)?;
+        let name = self.searches.name_of(user).map_err(Error::Refused)?;
 
         let groups = match self.searches.for_groups(user, name) {
             Some(search) => self

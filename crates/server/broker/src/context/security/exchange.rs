@@ -164,7 +164,7 @@ impl Exchange {
                 let mut failure =
                     Failure::invalid_credentials(enabled.mechanism, name, reason.to_owned());
                 if let Some(directory) = external::directory_for(&enabled, &failure.name, image)
-                    && directory.look_up(&failure.name, None).await.is_ok()
+                    && directory.has_user(&failure.name).await
                 {
                     failure.kind = FailureKind::WrongMechanism;
                 }

@@ -73,7 +73,7 @@ impl Authenticator for NodeUsers {
                         return Ok(Arc::new(NodeAccount { node, principal }) as Arc<dyn Account>);
                     }
                     Some(Err(FailureKind::Outage)) => {
-                        failure = LoginError::Unavailable("LDAP is not available".to_owned())
+                        failure = LoginError::Unavailable("LDAP is not available".to_owned());
                     }
                     _ => {}
                 }

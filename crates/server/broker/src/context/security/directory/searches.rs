@@ -93,19 +93,14 @@ impl Searches {
         )
     }
 
-    /// A directory ignores case and spaces, and ACLs do not. With the name as it was typed, a user
-    /// could escape a denial.
-    pub(super) fn name_of<'a>(
-        &self,
-        user: &'a SearchEntry,
-        typed: &str,
-    ) -> Result<&'a str, String> {
-        let name = match values(user, &self.name_attribute) {
-            [only] => Some(only),
-            several => several.iter().find(|name| name.eq_ignore_ascii_case(typed)),
-        };
-        name.map(String::as_str)
-            .ok_or_else(|| format!("the entry does not show this `{}`", self.name_attribute))
+    /// A directory ignores case and spaces, and ACLs do not. With the name as it was typed, or with
+    /// an alias, a user could escape a denial.
+    pub(super) fn name_of<'a>(&self, user: &'a SearchEntry) -> Result<&'a str, String> {
+        values(user, &self.name_attribute)
+            .iter()
+            .min()
+            .map(String::as_str)
+            .ok_or_else(|| format!("the entry does not show its `{}`", self.name_attribute))
     }
 
     /// Fails rather than return only some, because an ACL can deny a group.

@@ -42,7 +42,7 @@ pub(super) async fn verify_ticket(
 
     // Replication must not depend on the directory.
     let mut identity = Identity::new(format!("User:{name}"), &[]);
-    if let Some(directory) = enabled.directory.as_deref()
+    if let Some(directory) = enabled.directory.as_ref()
         && directory.serves(enabled.mechanism)
         && !verifier.is_node(&name)
     {
@@ -60,13 +60,13 @@ pub(super) fn directory_for<'a>(
     enabled: &'a EnabledMechanism,
     name: &str,
     image: &MetadataImage,
-) -> Option<&'a Directory> {
-    let directory = enabled.directory.as_deref()?;
+) -> Option<&'a Arc<Directory>> {
+    let directory = enabled.directory.as_ref()?;
     (directory.serves(Mechanism::Plain.name()) && !is_reserved(name, image)).then_some(directory)
 }
 
 pub(super) async fn verify_password(
-    directory: &Directory,
+    directory: &Arc<Directory>,
     credentials: plain::Credentials,
     local_users: &BTreeMap<String, String>,
     image: &MetadataImage,
