@@ -1,11 +1,10 @@
 //! Orders joins, and gives each condition to the first input that can check it.
 //!
 //! The first input is streamed and the others are kept, so the longest stream goes first. After
-//! that, an input with a condition goes before a cross join. Among long streams, one with a filter
-//! goes early, because it drops rows. Then the longer goes first: that follows foreign keys from
-//! facts to dimensions, which multiplies no rows. All else stays in the written order.
+//! that the order is the written one, except that an input with an equality goes before one with
+//! another condition, and that before a cross join.
 use super::{
-    Expr, Plan, Program, Slot, Slots, Step,
+    Comparison, Expr, Op, Plan, Program, Slot, Slots, Step,
     conditions::{conjuncts, extract, extract_keys, factored},
     inference::{carry_constants, rejects_nulls},
     pushdown::Frequency,
@@ -163,21 +162,19 @@ impl Program {
             return index;
         }
 
-        let is_connected = |input: &Input| {
-            conditions.iter().any(|condition| {
+        let priority = |input: &Input| {
+            if available.is_empty() {
+                let filters = conditions.iter().filter(|it| it.reads_only(&input.own));
+                return Some(filters.fold(self.stream_rows(&input.plan)?, filtered_rows));
+            }
+            let links = conditions.iter().filter(|condition| {
                 condition.reads_any_of(available)
                     && !condition
                         .reads(&|slot| pending.contains(&slot) && !input.own.contains(&slot))
-            })
-        };
-        let priority = |input: &Input| {
-            let rows = self.stream_rows(&input.plan);
-            let mut filters = conditions.iter().filter(|it| it.reads_only(&input.own));
-            if available.is_empty() {
-                return Some((false, filters.fold(rows?, filtered_rows)));
-            }
-            let rows = rows.unwrap_or(0);
-            is_connected(input).then(|| (rows > 0 && filters.next().is_some(), rows))
+            });
+            links
+                .map(|link| u64::from(link.op == Op::Compare(Comparison::Equal)))
+                .max()
         };
 
         if inputs.len() > MAX_REORDERED_INPUTS {
