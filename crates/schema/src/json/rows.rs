@@ -257,7 +257,7 @@ impl Column {
                 if !self.is_wanted => {}
             (Shape::Int64, _) => slot.set_with(|| Value::Int64(number)),
             (Shape::Timestamp | Shape::TimestampOrText, _) => {
-                slot.set_with(|| Value::Timestamp(number))
+                slot.set_with(|| Value::Timestamp(number));
             }
             (Shape::Int32, Ok(number)) => slot.set_with(|| Value::Int32(number)),
             (Shape::Date | Shape::DateOrText, Ok(days)) => slot.set_with(|| Value::Date(days)),

@@ -30,12 +30,9 @@ impl TopicEnds {
 pub(super) async fn offset_count(cluster: &dyn Cluster, topic: &str) -> Option<u64> {
     let client = cluster.client()?;
     let (_, partitions) = partitions_of(client, topic).await.ok()?;
-    let starts = offsets(client, &partitions, OffsetSpec::Earliest)
-        .await
-        .ok()?;
-    let ends = offsets(client, &partitions, OffsetSpec::Latest)
-        .await
-        .ok()?;
+    let look_up = |spec| offsets(client, &partitions, spec);
+    let (starts, ends) =
+        tokio::try_join!(look_up(OffsetSpec::Earliest), look_up(OffsetSpec::Latest)).ok()?;
     let lengths = starts
         .values()
         .zip(ends.values())
