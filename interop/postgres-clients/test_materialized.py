@@ -160,11 +160,15 @@ class Materialized(Case):
         sql(
             "CREATE MATERIALIZED VIEW alive AS SELECT n FROM beats WHERE rowtime > now() - interval '1 hour'"
         )
-        almost_expired = int(time.time() - 3594) * 1000
-        sql(f"INSERT INTO beats (ROWTIME, n) VALUES ({almost_expired}, 9)")
-        sql("FLUSH alive")
+        # On a slow machine, the row can expire before the view has seen it.
+        for seconds in [2, 8, 32]:
+            almost_expired = int(time.time() - 3600 + seconds) * 1000
+            sql(f"INSERT INTO beats (ROWTIME, n) VALUES ({almost_expired}, 9)")
+            if (9,) in flushed("alive"):
+                break
+        else:
+            self.fail("the row has never been in the view")
         until(lambda: sql("TABLE alive ORDER BY 1") == [(1,), (2,), (2,)])
-        self.assertIn({"n": 9}, [value for _, value in records("alive")])
 
     def test_a_view_keeps_the_functions_of_users_until_it_is_replaced(self) -> None:
         stream("sides")

@@ -135,7 +135,7 @@ impl Reader<'_> {
             }
             Symbol::Sign(signs) if self.is_at_one_of(signs) => self.read_sign(signs),
             Symbol::Sign(_) | Symbol::Currency if !self.is_at_one_of("0123456789.,+-") => {
-                self.skip_character()
+                self.skip_character();
             }
             Symbol::Literal => self.skip_character(),
             _ => {}
@@ -161,7 +161,7 @@ impl Reader<'_> {
         match (next, &mut self.decimals) {
             (b'0'..=b'9', None) => self.whole.push(next.into()),
             (b'0'..=b'9', Some(decimals)) if Some(decimals.len()) < self.max_decimals => {
-                decimals.push(next.into())
+                decimals.push(next.into());
             }
             (b'.', None) if self.max_decimals.is_some() => self.decimals = Some(String::new()),
             (b'+' | b'-', _) if awaits_sign => self.is_negative = Some(next == b'-'),

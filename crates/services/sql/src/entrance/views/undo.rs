@@ -55,14 +55,15 @@ impl Undo {
         })
     }
 
-    /// Warns the client if that is no longer possible.
+    /// It also warns of its success, because other sessions may have used the view meanwhile.
     pub(crate) fn run(&self, session: &ViewSession<'_>) {
-        if let Err(error) = self.restore(session) {
-            session.client.warn(format!(
-                "the change of the view {} was not undone: {error}",
-                self.name
-            ));
-        }
+        let name = &self.name;
+        session.client.warn(match self.restore(session) {
+            Ok(()) => {
+                format!("the change of the view {name} was undone; COMMIT would have kept it")
+            }
+            Err(error) => format!("the change of the view {name} was not undone: {error}"),
+        });
     }
 
     fn restore(&self, session: &ViewSession<'_>) -> Result<()> {
