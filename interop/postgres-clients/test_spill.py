@@ -102,6 +102,19 @@ class Results(unittest.TestCase):
                 self.dev.query(query.format(source, "rowoffset + 0")),
             )
 
+    def test_another_session_sees_the_progress(self) -> None:
+        connection = self.enterContext(self.dev.connect())
+        progress = (
+            "SELECT offsets_total, offsets_read, bytes_read > 0, bytes_spilled > 0"
+            f" FROM pg_stat_progress_query WHERE pid = {connection.info.backend_pid}"
+        )
+        connection.execute("BEGIN; DECLARE unsorted CURSOR FOR TABLE events; FETCH 1 unsorted")
+        self.assertEqual(self.dev.query(progress)[0][:2], (COUNT, 0))
+        connection.execute(f"DECLARE sorted CURSOR FOR {QUERIES[0]}; FETCH 1 sorted")
+        self.assertEqual(self.dev.query(progress), [(COUNT, COUNT, True, True)])
+        connection.execute("COMMIT")
+        self.assertEqual(self.dev.query(progress), [])
+
     def test_a_join_keeps_the_shorter_stream(self) -> None:
         self.dev.create("STREAM", "shops", "shop INT")
         self.dev.produce("shops", (json.dumps({"shop": shop}) for shop in range(100)))

@@ -1,5 +1,5 @@
 //! What a connection needs of its server. All methods may block.
-use crate::SessionState;
+use crate::{QueryProgress, SessionState};
 use query::{
     Column, Error, Options, Result, Scan, ScanRequest, SpillSpace, Table, Value, View,
     definition::Kind,
@@ -130,6 +130,11 @@ pub trait Database: Send + Sync {
     /// Returns the functions of persistent queries, and a number that changes whenever they do.
     fn functions(&self) -> (&Functions, i64) {
         (Functions::built_in(), 0)
+    }
+
+    /// Returns the unfinished queries that the user may see, each with its session's process id.
+    fn progress(&self) -> Result<Vec<(i32, QueryProgress)>> {
+        Ok(Vec::new())
     }
 
     /// Returns the sessions of this server that the user may see.

@@ -4,12 +4,14 @@ mod functions;
 mod information_schema;
 mod objects;
 mod pg_catalog;
+mod progress;
 mod relations;
 mod rows;
 mod sessions;
 mod topics;
 mod views;
 
+pub use progress::QueryProgress;
 pub use sessions::SessionState;
 
 use crate::{Database, Relation};

@@ -30,7 +30,8 @@ pub use backend::{
     Subscription, ViewDetails,
 };
 pub use catalog::{
-    Context, DATABASE, PUBLIC, SessionState, TOPICS, is_built_in_schema, system_table, table_oid,
+    Context, DATABASE, PUBLIC, QueryProgress, SessionState, TOPICS, is_built_in_schema,
+    system_table, table_oid,
 };
 pub use command::{is_query, only_reads_views, parse_definition};
 pub use connection::{Connection, Next};

@@ -16,14 +16,14 @@ use crate::{
     rights::access::Access,
 };
 use parking_lot::Mutex;
-use postgres_wire::codes;
+use postgres_wire::{QueryProgress, codes};
 use query::{Error, Result, SqlState};
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     pin::pin,
     sync::{
-        Arc, OnceLock,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     task::{Context, Poll, Wake, Waker},
@@ -54,6 +54,8 @@ pub(crate) struct Control {
     pub temporary_views: Mutex<Vec<Arc<View>>>,
     /// Whether the session has read a granted view, so that warnings must quote no record.
     pub hides_records: AtomicBool,
+    /// That of the query that has started last, until it ends.
+    pub progress: Mutex<Weak<Mutex<QueryProgress>>>,
     stop_reason: OnceLock<&'static str>,
     has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
     timers: Mutex<Timers>,
@@ -118,6 +120,7 @@ impl Control {
             flushed_views: Mutex::default(),
             temporary_views: Mutex::default(),
             hides_records: AtomicBool::default(),
+            progress: Mutex::default(),
             stop_reason: OnceLock::default(),
             has_client_left,
             timers,

@@ -28,7 +28,9 @@ use crate::{
     topology::random_seed,
 };
 use parking_lot::Mutex;
-use postgres_wire::{Database, PUBLIC, Relation, SessionState, Signal, TOPICS, ViewDetails, codes};
+use postgres_wire::{
+    Database, PUBLIC, QueryProgress, Relation, SessionState, Signal, TOPICS, ViewDetails, codes,
+};
 use query::{
     Error, Options, Result, Scan, ScanRequest, SpillSpace, SqlState, Table, Zone,
     definition::TEMPORARY,
@@ -37,10 +39,7 @@ use scan::RecordScan;
 use std::{
     collections::BTreeMap,
     pin::{Pin, pin},
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
+    sync::{Arc, OnceLock, atomic::Ordering::Relaxed},
     time::Duration,
 };
 use view_scan::ViewScan;
@@ -66,7 +65,7 @@ pub(crate) struct Execution {
     resolved_topics: Mutex<SourceTables>,
     views: ViewReads,
     admission: OnceLock<Admission>,
-    read_bytes: AtomicU64,
+    progress: Arc<Mutex<QueryProgress>>,
     /// The caller's share of the memory for rows.
     row_memory: Arc<RowMemory>,
     memory: Mutex<Reservation>,
@@ -108,7 +107,7 @@ impl Execution {
             resolved_topics: Mutex::default(),
             views: ViewReads::default(),
             admission: OnceLock::default(),
-            read_bytes: AtomicU64::default(),
+            progress: Arc::default(),
             row_memory,
             memory: Mutex::default(),
         })
@@ -191,7 +190,9 @@ impl Execution {
     pub(super) fn count_read(&self, bytes: u64) -> Result<()> {
         let shared = &self.adhoc;
         shared.counters.read_bytes.fetch_add(bytes, Relaxed);
-        if self.read_bytes.fetch_add(bytes, Relaxed) + bytes <= shared.limits.max_read_bytes {
+        let mut progress = self.progress.lock();
+        progress.bytes_read += bytes;
+        if progress.bytes_read <= shared.limits.max_read_bytes {
             return Ok(());
         }
         let message = format!(
@@ -494,7 +495,17 @@ impl Database for Execution {
     }
 
     fn sessions(&self) -> Result<Vec<Arc<SessionState>>> {
-        self.wait(pin!(self.adhoc.sessions.visible_sessions(&self.access)))
+        let sessions = self.wait(pin!(self.adhoc.sessions.visible_sessions(&self.access)))?;
+        Ok(sessions.iter().map(|it| Arc::clone(&it.state)).collect())
+    }
+
+    fn progress(&self) -> Result<Vec<(i32, QueryProgress)>> {
+        let mut all = Vec::new();
+        for session in self.wait(pin!(self.adhoc.sessions.visible_sessions(&self.access)))? {
+            let progress = session.control.progress.lock().upgrade();
+            all.extend(progress.map(|it| (session.state.process_id, *it.lock())));
+        }
+        Ok(all)
     }
 
     fn signal(&self, process_id: i32, signal: Signal) -> Result<bool> {
@@ -523,6 +534,7 @@ impl Database for Execution {
     }
 
     fn open(&self, tables: &[&Table]) -> Result<()> {
+        *self.control.progress.lock() = Arc::downgrade(&self.progress);
         self.adhoc.counters.queries.fetch_add(1, Relaxed);
         if !tables.is_empty() {
             self.require_setting("ksql.pull.queries.enable")?;
@@ -575,7 +587,7 @@ impl Database for Execution {
     }
 
     fn spill_space(&self) -> Option<Arc<dyn SpillSpace>> {
-        self.adhoc.limits.spill.for_query()
+        self.adhoc.limits.spill.for_query(&self.progress)
     }
 
     fn end_offset(&self, table: &Table, column: usize) -> Option<i64> {

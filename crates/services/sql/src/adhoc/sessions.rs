@@ -44,15 +44,12 @@ impl Sessions {
     pub(super) async fn visible_sessions(
         &self,
         access: &Access,
-    ) -> Result<Vec<Arc<SessionState>>, Failure> {
+    ) -> Result<Vec<Arc<SessionEntry>>, Failure> {
         let sees_all = access.is_administrator().await?;
         let own = access.caller.principal();
-        let all = self.all();
-        Ok(all
-            .iter()
-            .filter(|it| sees_all || it.principal == own)
-            .map(|it| Arc::clone(&it.state))
-            .collect())
+        let mut all = self.all();
+        all.retain(|it| sees_all || it.principal == own);
+        Ok(all)
     }
 
     /// Returns whether there is such a session.

@@ -7,7 +7,7 @@ use crate::{
 };
 use host::files::{FileSystem, OsFileSystem, is_no_space};
 use parking_lot::Mutex;
-use postgres_wire::codes;
+use postgres_wire::{QueryProgress, codes};
 use query::{Error, Result, SpillFile, SpillSpace};
 use std::{
     collections::BTreeMap,
@@ -56,7 +56,10 @@ impl SpillFolder {
     }
 
     /// Returns the space of one query, or `None` if it must do with its memory.
-    pub(super) fn for_query(self: &Arc<Self>) -> Option<Arc<dyn SpillSpace>> {
+    pub(super) fn for_query(
+        self: &Arc<Self>,
+        progress: &Arc<Mutex<QueryProgress>>,
+    ) -> Option<Arc<dyn SpillSpace>> {
         if self.max_bytes == 0 {
             return None;
         }
@@ -70,6 +73,7 @@ impl SpillFolder {
             folder: Arc::clone(self),
             path: path.clone()?,
             open_files: Arc::default(),
+            progress: Arc::clone(progress),
         }))
     }
 
@@ -93,6 +97,7 @@ struct QuerySpace {
     folder: Arc<SpillFolder>,
     path: Arc<Path>,
     open_files: Arc<AtomicUsize>,
+    progress: Arc<Mutex<QueryProgress>>,
 }
 
 impl QuerySpace {
@@ -188,6 +193,7 @@ impl SpillFile for TemporaryFile {
         file.seek(SeekFrom::Start(offset))
             .and_then(|_| file.write_all(bytes))
             .map_err(|error| self.space.failure(&error))?;
+        self.space.progress.lock().bytes_spilled += added;
         Ok(offset)
     }
 

@@ -82,6 +82,15 @@ impl TopicRead {
         })
     }
 
+    /// Returns the number of offsets that it has yet to return.
+    pub(super) fn remaining_offsets(&self) -> u64 {
+        let remaining = self
+            .ends
+            .iter()
+            .filter_map(|(at, end)| u64::try_from(end - self.consumer.position(at)?.offset).ok());
+        remaining.sum()
+    }
+
     /// Returns the next batch, and the first of its offsets that is not wanted.
     pub(super) async fn next(
         &mut self,

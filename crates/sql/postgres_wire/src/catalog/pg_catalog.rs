@@ -66,6 +66,11 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
                 .iter()
                 .for_each(|it| it.add_activity(session, rows));
         }
+        "pg_stat_progress_query" => {
+            for (process_id, progress) in context.database.progress()? {
+                progress.add_row(process_id, rows);
+            }
+        }
         "pg_timezone_names" => {
             rows.columns("name abbrev utc_offset is_dst");
             for [name, abbreviation, offset, is_dst] in &Zone::list(context.now_micros) {

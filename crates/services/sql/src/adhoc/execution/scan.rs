@@ -36,6 +36,8 @@ use streams::InputRecord;
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The limits are checked after so many bytes, and after each batch.
 const CHECK_BYTES: u64 = 64 << 10;
+/// The progress looks at every partition, so it is reported only after so many bytes.
+const PROGRESS_BYTES: u64 = 1 << 20;
 
 enum Input {
     Topic(Box<TopicRead>),
@@ -46,6 +48,13 @@ enum Input {
 }
 
 impl Input {
+    fn remaining_offsets(&self) -> u64 {
+        match self {
+            Self::Topic(read) => read.remaining_offsets(),
+            Self::Table(_) | Self::Reader(_) | Self::Finished => 0,
+        }
+    }
+
     async fn next(&mut self, topic: &str) -> Result<Option<Result<Batch>>, Failure> {
         Ok(match self {
             Self::Topic(read) => read
@@ -85,6 +94,9 @@ pub(super) struct RecordScan {
     scanner: RowScanner,
     registry_wait: Arc<RegistryWait>,
     uncounted_bytes: u64,
+    /// The bytes since the last report of the progress, and the offsets that were left then.
+    unreported_bytes: u64,
+    remaining_offsets: u64,
     buffer: Reservation,
 }
 
@@ -131,6 +143,9 @@ impl RecordScan {
             .columns
             .iter()
             .partition(|it| table.fields[**it].is_scanned);
+        let remaining_offsets = input.remaining_offsets();
+        execution.progress.lock().offsets_total += remaining_offsets;
+
         let batch = Batch::empty();
         Ok(Self {
             execution,
@@ -143,11 +158,27 @@ impl RecordScan {
             scanner,
             registry_wait,
             uncounted_bytes: 0,
+            unreported_bytes: 0,
+            remaining_offsets,
             buffer,
         })
     }
 
+    fn report_progress(&mut self) {
+        let taken = self
+            .remaining_offsets
+            .saturating_sub(self.input.remaining_offsets());
+        self.execution.progress.lock().offsets_read += taken;
+        self.remaining_offsets -= taken;
+        self.unreported_bytes = 0;
+    }
+
     fn check_limits(&mut self) -> Result<()> {
+        self.unreported_bytes += self.uncounted_bytes;
+        if self.unreported_bytes >= PROGRESS_BYTES {
+            self.report_progress();
+        }
+
         self.execution
             .count_read(std::mem::take(&mut self.uncounted_bytes))?;
         self.execution.check_interrupt()
@@ -162,6 +193,7 @@ impl RecordScan {
             .wait(pin!(self.input.next(&self.table.source.topic)))?
         else {
             self.input = Input::Finished;
+            self.report_progress();
             self.batch = Batch::empty();
             return self.execution.reserve(&mut self.buffer, 0).map(|()| false);
         };
