@@ -87,11 +87,11 @@ def start(platform: Platform, ldap: Ldap) -> None:
 
 
 def topics(platform: Platform, name: str, listener: str = "clients") -> list[str]:
-    """Returns the topics that kcat sees as this user."""
+    """Returns the topics with orders that kcat sees as this user."""
     settings = platform.client((name, PASSWORD), "PLAIN")
     settings["bootstrap.servers"] = f"localhost:{platform.ports[listener]}"
     listing = run("kcat", "-L", "-m", TIMEOUT_S, *options(settings))
-    return listing.split('"')[1::2]
+    return [topic for topic in listing.split('"')[1::2] if topic.endswith("-orders")]
 
 
 def answer(platform: Platform, name: str, password: str, listener: str = "clients") -> str:
@@ -140,7 +140,7 @@ def every_port_takes_the_password(platform: Platform, _: Ldap) -> None:
         assert platform.request(server, path, ("bob", ""))[0] == 401, server
 
     assert psql(platform, *ALICE) == "1\n"
-    fails("authentication failed", psql, platform, "bob", "wrong")
+    fails("are wrong", psql, platform, "bob", "wrong")
     lines = Path("node-1.log").read_text().splitlines()
     assert not [line for line in lines if "unknown user" in line and "User:alice" in line]
 

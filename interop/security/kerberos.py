@@ -102,14 +102,14 @@ def start_cluster(platform: Platform, kdc: Kdc) -> None:
 
 def java_writes_and_renews_its_session(platform: Platform, kdc: Kdc) -> None:
     Path("java.properties").write_text(properties(client(platform, "alice")))
-    line = "--topic shop-orders --num-records 70 --throughput 10 --record-size 9 --print-metrics"
+    line = "--topic shop-orders --num-records 200 --throughput 10 --record-size 9 --print-metrics"
     line += " --command-config java.properties"
     output = run(*java(kdc), "org.apache.kafka.tools.ProducerPerformance", *line.split())
 
     def metric(name: str) -> float:
         return float(output.split(f"producer-metrics:{name}:")[1].split()[2])
 
-    assert metric("record-send-total") >= 70 and metric("record-error-total") == 0, output
+    assert metric("record-send-total") >= 200 and metric("record-error-total") == 0, output
     assert metric("successful-reauthentication-total") > 0, output
 
 

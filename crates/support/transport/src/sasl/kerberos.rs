@@ -103,13 +103,24 @@ impl Kerberos {
             None => self.ticket_cache.clone(),
         };
 
-        let credential =
-            Credential::of_client(principal, self.keytab.as_deref(), cache.as_deref())?;
+        let credential = Credential::of_client(principal, self.keytab.as_deref(), cache.as_deref())
+            .map_err(|error| self.explain(error))?;
         Ok(Initiator {
             context: Context::new(credential),
             service: format!("{}@{host}", self.service_name),
             knows_server: false,
         })
+    }
+
+    /// The library blames the empty cache when the keytab lacks the principal.
+    fn explain(&self, error: Error) -> Error {
+        match &self.keytab {
+            Some(keytab) if !error.is_outage() => {
+                let principal = self.principal.as_deref().unwrap_or("any principal");
+                format!("{keytab} gives no ticket for {principal} ({error})").into()
+            }
+            _ => error,
+        }
     }
 }
 
