@@ -58,7 +58,7 @@ async fn broker(host: &str, shown: &Identity, clients: Option<&Authority>) -> Ad
         Some(authority) => {
             let roots = trusting(authority)
                 .roots
-                .read(&StoreOptions::default(), &provider)
+                .read(&StoreOptions::default(), &Algorithms::default())
                 .unwrap()
                 .issuers;
             let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
@@ -404,7 +404,7 @@ fn clients_with_the_certificates_that_java_takes_are_accepted() {
         .next()
         .unwrap();
     let trusted = Roots::Pem(Pem::Text(root.to_owned()))
-        .read(&StoreOptions::default(), &provider)
+        .read(&StoreOptions::default(), &Algorithms::default())
         .unwrap();
     let verifier = trust::ClientVerifier::new(trusted, ClientAuth::Required, &provider);
     let now = UnixTime::since_unix_epoch(Duration::from_secs(2_000_000_000));
