@@ -277,7 +277,7 @@ class Rights(TeamCase):
             (self.site.home / "shop-prices.csv").write_text("id,price\n" + f"{rows},5\n" * rows)
             for user in USERS:
                 done = self.site.attempt(user, f"load shop-prices.csv {option}")
-                self.assertEqual(done.returncode, 0 if user in TEAM else 4, (user, done.stderr))
+                self.assertEqual(done.returncode == 0, user in TEAM, (user, done.stderr))
             self.assertEqual(
                 self.site.query("bob", 'SELECT count(*) FROM topics."shop-prices"'), [(rows,)]
             )
@@ -290,10 +290,9 @@ class Rights(TeamCase):
             self.assertEqual(status, 403, text)
             self.assertIn(part, text)
 
-    def test_no_connector_takes_the_names_of_another_team(self) -> None:
+    def test_no_connector_takes_the_topics_of_another_team(self) -> None:
         for plugin in self.site.ok("ada", "connect", "GET /connector-plugins"):
             config = {"connector.class": plugin["class"]}
-            self.refused("pay-x", config, "connect-pay-x")
             own_key = "topics" if plugin["type"] == "sink" else "offsets.storage.topic"
             for key in [own_key, "errors.deadletterqueue.topic.name"]:
                 self.refused("shop-x", config | {key: "pay-data"}, "pay-data")

@@ -31,6 +31,13 @@ pub(super) struct Editor<'a> {
 
 impl<'a> Editor<'a> {
     pub(super) fn new(scope: &'a Scope<'a>) -> Result<Self> {
+        // A membership that was just given must decide the owner. `roles` reports an outage.
+        if scope.engine().gives_work_to_teams()
+            && let Some(owners) = scope.execution.owners()
+        {
+            let _ = scope.client.control.wait(owners.fresh_rules())?;
+        }
+
         Ok(Self {
             scope,
             roles: scope.execution.roles()?,

@@ -109,14 +109,10 @@ pub(in crate::plan) fn create_as(
             .source(&create.name)
             .filter(|_| create.or_replace),
     );
-    let prefix = planner
-        .settings
-        .get("ksql.output.topic.name.prefix")
-        .unwrap_or_default();
     let topic_name = properties
         .topic
         .clone()
-        .unwrap_or_else(|| format!("{prefix}{}", create.name));
+        .unwrap_or_else(|| default_topic(planner, &create.name));
     let timestamp_column = timestamp(&properties, &schema)?;
     let window_info = stage.window;
     let command = CreateSourceCommand {
@@ -361,4 +357,27 @@ fn check_query_id(id: &str) -> Result<()> {
         .advise("They may also contain '-' and '.'."));
     }
     Ok(())
+}
+
+/// Returns the topic of a result that names none. Where work belongs to teams, that of
+/// `SHOP.TOTALS` is `shop-totals`, as for a materialized view, and so has the team's prefix.
+fn default_topic(planner: &Planner<'_>, name: &str) -> String {
+    let settings = planner.settings;
+    if let Some(prefix) = settings.get("ksql.output.topic.name.prefix") {
+        return format!("{prefix}{name}");
+    }
+
+    let has_teams = settings
+        .get("mainstem.teams.own.work")
+        .is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    let has_plain_topic = planner
+        .catalogue
+        .source(name)
+        .is_some_and(|it| it.topic == name);
+    match name.split_once('.') {
+        Some((schema, own)) if has_teams && !has_plain_topic => {
+            format!("{schema}-{own}").to_ascii_lowercase()
+        }
+        _ => name.to_owned(),
+    }
 }
