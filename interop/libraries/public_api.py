@@ -42,6 +42,8 @@ def main(folder: Path, cache: Path) -> None:
             "--locked",
             "--debug",
             "--config=profile.dev.debug=false",
+            # Its manifest optimises all dependencies, which takes far longer than the checks.
+            '--config=profile.dev.package."*".opt-level=0',
             "--root",
             cache,
             CHECKER,
