@@ -83,7 +83,7 @@ def chains() -> tuple[list[str], list[str]]:
         issue("ca-true", middle, ISSUER),
         issue("version-1", middle, VERSION_1),
         issue("any-usage", middle, LEAF + " extendedKeyUsage=anyExtendedKeyUsage"),
-        issue("policy", middle, LEAF + POLICY),
+        issue("policy", middle, LEAF + POLICY + " subjectAltName=DNS:localhost"),
         issue("below-policy", issue("policy-issuer", root, ISSUER + POLICY), LEAF),
     ]
     # The expired certificate of an issuer comes before its present one.

@@ -24,7 +24,7 @@ pub(super) struct Constraints<'a> {
     max_path_length: Option<u32>,
     key_usage: Option<u8>,
     purposes: Option<Der<'a>>,
-    has_critical_policies: bool,
+    pub has_critical_policies: bool,
     /// Whether it has name constraints or an unknown critical extension, which nothing here
     /// enforces.
     pub has_others: bool,

@@ -139,7 +139,7 @@ impl TrustAnchors {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match version_1(certificate) {
+        match unreadable_for_rustls(certificate) {
             None => verify_tls12_signature(message, certificate, signed, &self.algorithms),
             Some(fields) => fields.verify_handshake(message, signed, &self.algorithms),
         }
@@ -151,7 +151,7 @@ impl TrustAnchors {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match version_1(certificate) {
+        match unreadable_for_rustls(certificate) {
             None => verify_tls13_signature(message, certificate, signed, &self.algorithms),
             Some(fields) => {
                 let key = fields.public_key_info.into();
@@ -161,8 +161,14 @@ impl TrustAnchors {
     }
 }
 
-fn version_1(certificate: &[u8]) -> Option<CertificateFields<'_>> {
-    CertificateFields::parse(certificate).filter(|fields| fields.is_version_1)
+/// Returns the fields of a certificate that [`TrustAnchors`] can accept, and rustls cannot parse.
+fn unreadable_for_rustls(certificate: &[u8]) -> Option<CertificateFields<'_>> {
+    CertificateFields::parse(certificate).filter(|fields| {
+        fields.is_version_1
+            || fields
+                .constraints()
+                .is_some_and(|own| own.has_critical_policies)
+    })
 }
 
 /// Judges servers. The check of the host name can be turned off.
@@ -183,6 +189,9 @@ impl ServerVerifier {
                 Ok(()) => return Ok(()),
                 Err(refusal) => refusal,
             },
+            Err(_) if self.trusted.allows_exceptions && has_alternative_name(certificate, name) => {
+                return Ok(());
+            }
             Err(_) => CertificateError::NotValidForName.into(),
         };
         let described = super::Certificate::parse(certificate);
@@ -193,6 +202,16 @@ impl ServerVerifier {
             _ => Err(refusal),
         }
     }
+}
+
+fn has_alternative_name(certificate: &[u8], name: &ServerName<'_>) -> bool {
+    super::Certificate::parse(certificate).is_some_and(|own| match name {
+        ServerName::DnsName(host) => own.dns_names.iter().any(|it| is_name_of(it, host.as_ref())),
+        ServerName::IpAddress(address) => {
+            own.ip_addresses.contains(&std::net::IpAddr::from(*address))
+        }
+        _ => false,
+    })
 }
 
 /// Whether a name is that of the host. `*` stands for its first label.
