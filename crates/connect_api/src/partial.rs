@@ -22,13 +22,13 @@ pub struct PartialUpdate {
 impl PartialUpdate {
     /// Reads the headers of a record. Returns `None` for a whole row.
     pub fn of(record: &Record) -> Option<Self> {
-        let has_nested_changes = record.header(PARTIAL)?.value.as_str() == Some(NESTED);
+        let has_nested_changes = text_of(record.header(PARTIAL)?) == NESTED;
         let removed = record
             .headers
             .iter()
             .filter(|header| &*header.key == REMOVED);
         Some(Self {
-            removed: removed.map(|header| header.value.to_string()).collect(),
+            removed: removed.map(|header| text_of(&header.value)).collect(),
             has_nested_changes,
         })
     }
@@ -48,5 +48,13 @@ impl PartialUpdate {
         record
             .headers
             .extend(self.removed.iter().map(|name| header(REMOVED, name)));
+    }
+}
+
+/// The worker leaves headers as bytes for a sink that does not ask for their values.
+fn text_of(header: &Data) -> String {
+    match header.value.as_bytes() {
+        Some(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+        None => header.to_string(),
     }
 }
