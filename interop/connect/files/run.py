@@ -14,6 +14,7 @@ from pathlib import Path
 
 import faults
 import formats
+import secrecy
 import tables
 import warehouse
 import worker_limits
@@ -77,6 +78,7 @@ def main(is_long: bool, folder: Path) -> None:
             check(faults.the_blocks_of_an_open_file_tear_no_row, worker, stores[0])
             check(faults.many_open_parquet_files, folder, local)
             check(faults.many_files, folder, local)
+            check(worker_limits.a_large_worker_takes_a_record_that_grows_large, folder)
             check(worker_limits.a_dense_response_stays_within_the_memory, folder)
             if s3:
                 check(faults.an_outage_of_s3, worker, s3)
@@ -90,6 +92,7 @@ def main(is_long: bool, folder: Path) -> None:
                 check_all(ON_A_FOLDER + ON_EACH_STORE, worker, local)
                 if on_s3:
                     on_s3.result()
+            check(secrecy.marked_secrets_show_nowhere, folder)
             check(worker_limits.records_that_grow_stay_within_the_memory, folder)
             check(worker_limits.only_a_connector_of_unknown_age_is_warned_of_new_defaults, folder)
 

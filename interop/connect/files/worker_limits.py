@@ -42,6 +42,26 @@ def records_that_grow_stay_within_the_memory(folder: Path) -> None:
     (folder / "grown").unlink()
 
 
+def a_large_worker_takes_a_record_that_grows_large(folder: Path) -> None:
+    """The record has 150 MB between two transformations."""
+    create("swollen")
+    produce("swollen", [b"a"])
+    copies = ", ".join(f"note AS copy{number}" for number in range(30))
+    sink = {
+        "connector.class": "FileStreamSink",
+        "topics": "swollen",
+        "file": str(folder / "swollen"),
+        "transforms": "wrap,grow,copy,shrink",
+        "transforms.copy.type": GROWTH["transforms.grow.type"],
+        "transforms.copy.select": copies,
+        "transforms.shrink.type": GROWTH["transforms.grow.type"],
+        "transforms.shrink.select": "LEN(copy29) AS size",
+    }
+    with Worker(folder / "large", {}) as worker:
+        worker.create("swollen", GROWTH | sink)
+        until("output", lambda: "4999001" in (folder / "swollen").read_text(), ignoring=(OSError,))
+
+
 def a_dense_response_stays_within_the_memory(folder: Path) -> None:
     (folder / "dense.json").write_text(f"[{'0,' * 4_000_000}0]")
     handler = functools.partial(SimpleHTTPRequestHandler, directory=folder)
