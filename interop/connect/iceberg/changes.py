@@ -121,6 +121,16 @@ def changes_without_rows_are_applied_or_stop_the_task(stage: Stage) -> None:
         database.execute("UPDATE spread SET m = 0 WHERE id = 1")
         follow_advice(stage, "spread")
         await_copy(stage, database, "spread")
+
+        database.execute(
+            "ALTER TABLE spread ADD price numeric(10, 2); UPDATE spread SET price = id"
+        )
+        await_copy(stage, database, "spread")
+        database.execute("ALTER TABLE spread ALTER price TYPE numeric(12, 4)")
+        database.execute("UPDATE spread SET price = 1.2345 WHERE id = 1")
+        follow_advice(stage, "spread")
+        await_copy(stage, database, "spread")
+
         database.execute("TRUNCATE spread")
         accept_loss(stage, "spread", "was truncated")
         for name in ["db", *TABLES]:

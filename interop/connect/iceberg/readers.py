@@ -59,11 +59,11 @@ def ids(catalog: RestCatalog, name: str, condition: str = "true") -> list[int]:
         return []
 
 
-def rows(worker: Worker, name: str) -> Rows:
+def rows(worker: Worker, name: str, id_column: str = "id") -> Rows:
     try:
         return sorted(
             catalog_of(worker).load_table(name).scan().to_arrow().to_pylist(),
-            key=lambda row: row["id"],
+            key=lambda row: row[id_column],
         )
     except NoSuchTableError:
         return []

@@ -29,6 +29,8 @@ def main(kind: str, stage: Stage) -> None:
         check(catalogs.records_choose_their_tables, stage)
         check(changes.changes_without_rows_are_applied_or_stop_the_task, stage)
         check(guest.an_imported_table_keeps_its_history_and_is_loaded_again, stage)
+        check(guest.merged_files_follow_the_sort_order, stage)
+        check(guest.an_update_without_its_document_keeps_the_other_columns, stage)
     else:
         check(foreign.partitions_by_uuid_are_found, stage)
         check(apache.both_sinks_write_the_same_tables, stage)
