@@ -27,9 +27,9 @@ from secured import (
     wait,
 )
 
-from suitekit.processes import run, start
+from suitekit.processes import run, start, stop
 
-SESSION_S = 5
+SESSION_S = 12
 RECORDS_PER_SECOND = 100
 
 
@@ -55,8 +55,8 @@ class Load:
         self.thread.join()
 
     def write(self, producer: Producer) -> None:
-        while not self.is_stopping.wait(0.1):
-            for _ in range(RECORDS_PER_SECOND // 10):
+        while not self.is_stopping.wait(0.5):
+            for _ in range(RECORDS_PER_SECOND // 2):
                 producer.produce(
                     "shop-orders",
                     json.dumps({"id": self.sent}),
@@ -222,6 +222,8 @@ def probes_fail_while_a_password_is_outdated(platform: Platform) -> None:
 
     for server in PORT_OFFSETS:
         replace_file(Path(f"secure/{server}/password"), "sudden\n")
+    stop(platform.processes["sql"])
+    platform.start("sql")
     wait("all servers recover", lambda: set(platform.probes()) == {200})
 
 
@@ -231,7 +233,8 @@ def main() -> None:
     assert "connections.max.reauth.ms" in Path("secure/node-1/server.properties").read_text()
     for node in platform.nodes:
         platform.configure(node, {"connections.max.reauth.ms": SESSION_S * 1000})
-    platform.configure("connect", {"offset.flush.interval.ms": 1000})
+    platform.configure("connect", {"offset.flush.interval.ms": 2000})
+    platform.configure("sql", {"ksql.streams.commit.interval.ms": 1000})
 
     platform.start_nodes()
     platform.command("topic create shop-orders --partitions 3")

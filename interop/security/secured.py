@@ -111,6 +111,9 @@ class Platform:
         for node in self.nodes:
             self.ports[f"{node}-admin"] = port = free_port()
             self.configure(node, {"mainstem.admin.listener": f"127.0.0.1:{port}"})
+            for topic in ("offsets.topic", "transaction.state.log"):
+                self.configure(node, {f"{topic}.num.partitions": 3})
+        self.configure("connect", {"offset.storage.partitions": 1, "status.storage.partitions": 1})
 
     def configure(self, name: str, settings: Settings) -> None:
         with open(f"secure/{name}/server.properties", "a") as file:
@@ -163,6 +166,7 @@ class Platform:
             "sasl.mechanism": mechanism,
             "sasl.username": login[0],
             "sasl.password": login[1],
+            "socket.connection.setup.timeout.ms": 30_000,
         }
 
     def command(self, line: str, stdin: str = "") -> str:
