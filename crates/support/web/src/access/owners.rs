@@ -30,6 +30,9 @@ use transport::{Address, Chain, Connection, Error, Sasl, Tls};
 
 const NO_DESCRIBE: &str = "this server may not read the ACLs; allow its user `describe` and `describe-configs` on the \
      cluster";
+/// A fetch uses two connections, and a broker closes each that renews its session with a password
+/// that has just changed.
+const MAX_RECONNECTS: usize = 2;
 /// The type of a broker in DescribeConfigs.
 const BROKER: i8 = 4;
 /// How long a failure is remembered, so that callers do not wait for one timeout after another.
@@ -131,7 +134,13 @@ impl Owners {
         }
 
         let started = Instant::now();
-        let fetched = Box::pin(self.0.fetch()).await;
+        let mut fetched = Box::pin(self.0.fetch()).await;
+        for _ in 0..MAX_RECONNECTS {
+            if let Err(Error::ConnectionLost { .. } | Error::Disconnected { .. }) = fetched {
+                fetched = Box::pin(self.0.fetch()).await;
+            }
+        }
+
         let earlier = latest
             .as_ref()
             .and_then(|fetch| fetch.result.as_deref().ok());
