@@ -55,7 +55,7 @@ def a_large_worker_takes_a_record_that_grows_large(folder: Path) -> None:
         "transforms.copy.type": GROWTH["transforms.grow.type"],
         "transforms.copy.select": copies,
         "transforms.shrink.type": GROWTH["transforms.grow.type"],
-        "transforms.shrink.select": "LEN(copy29) AS size",
+        "transforms.shrink.select": "LEN(copy29) AS letters",
     }
     with Worker(folder / "large", {}) as worker:
         worker.create("swollen", GROWTH | sink)
