@@ -21,16 +21,22 @@ QUERIES = [
     "SELECT id, sum(price), count(DISTINCT shop) FROM events GROUP BY id HAVING count(*) > 1",
     "SELECT shop, count(DISTINCT tag), sum(DISTINCT price) FROM events GROUP BY ROLLUP (shop)",
     "SELECT shop, length(string_agg(tag, ',')) FROM events GROUP BY shop",
-    "SELECT percentile_cont(ARRAY[0.5, 0.99]) WITHIN GROUP (ORDER BY price),"
-    " mode() WITHIN GROUP (ORDER BY id) FROM events",
+    (
+        "SELECT percentile_cont(ARRAY[0.5, 0.99]) WITHIN GROUP (ORDER BY price),"
+        " mode() WITHIN GROUP (ORDER BY id) FROM events"
+    ),
     "SELECT DISTINCT ON (id) id, tag FROM events ORDER BY id DESC, tag",
     "SELECT tag, row_number() OVER (PARTITION BY id ORDER BY tag) FROM events",
-    "SELECT tag, rank() OVER (ORDER BY id),"
-    " sum(price) OVER (ORDER BY id RANGE BETWEEN 2 PRECEDING AND 1 FOLLOWING) FROM events",
+    (
+        "SELECT tag, rank() OVER (ORDER BY id),"
+        " sum(price) OVER (ORDER BY id RANGE BETWEEN 2 PRECEDING AND 1 FOLLOWING) FROM events"
+    ),
     "SELECT a.tag, b.tag FROM events a JOIN events b ON a.id = b.id AND a.price < b.price",
     "SELECT a.tag, b.tag FROM events a FULL JOIN events b ON a.id = b.id + 7",
-    "SELECT tag FROM events a WHERE shop = 1 AND NOT EXISTS (SELECT FROM events b"
-    " WHERE repeat('x', 50) || b.id = repeat('x', 50) || a.id AND b.tag > a.tag)",
+    (
+        "SELECT tag FROM events a WHERE shop = 1 AND NOT EXISTS (SELECT FROM events b"
+        " WHERE repeat('x', 50) || b.id = repeat('x', 50) || a.id AND b.tag > a.tag)"
+    ),
     "SELECT id, tag FROM events EXCEPT ALL SELECT id, tag FROM events WHERE shop > 9",
 ]
 
