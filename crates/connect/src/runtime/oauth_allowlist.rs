@@ -31,6 +31,11 @@ pub(crate) fn check(worker: &Config, settings: &Settings) -> Result<()> {
         .chain(worker.settings())
         .any(|(key, value)| selects_kerberos(key, value));
     for (key, value) in active.clone() {
+        // GSSAPI is Kafka's default, so it stands in many configurations that do not use it.
+        let is_for_kerberos = selects_kerberos(key, value) || key.ends_with("kerberos.keytab");
+        if is_for_kerberos && !may_use_sasl(key, settings, worker.settings()) {
+            continue;
+        }
         if !local_secrets(key, value, uses_kerberos)
             .iter()
             .all(is_allowed)
@@ -55,5 +60,56 @@ pub(crate) fn check(worker: &Config, settings: &Settings) -> Result<()> {
              `{KEY}`"
         ))),
         None => Ok(()),
+    }
+}
+
+/// Whether a client that gets this SASL setting can have a protocol with SASL.
+fn may_use_sasl(key: &str, connector: &Settings, worker: &Settings) -> bool {
+    const PROTOCOL: &str = "security.protocol";
+    let has_sasl = |settings: &Settings| {
+        settings.iter().any(|(key, value)| {
+            key.ends_with(PROTOCOL) && value.to_ascii_uppercase().contains("SASL")
+        })
+    };
+    let has_own_protocol = key
+        .rsplit_once("sasl.")
+        .and_then(|(prefix, _)| connector.get(&format!("{prefix}{PROTOCOL}")))
+        .is_some_and(|protocol| !protocol.trim().is_empty());
+    has_sasl(connector) || (has_sasl(worker) && !has_own_protocol)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mechanism_counts_only_with_a_protocol_that_has_sasl() {
+        let settings = |text: &str| -> Settings {
+            let pairs = text.split(' ').filter_map(|pair| pair.split_once('='));
+            pairs
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .collect()
+        };
+        for (connector, worker, expected) in [
+            ("", "", false),
+            ("", "security.protocol=SASL_SSL", true),
+            (
+                "source.security.protocol=SSL",
+                "security.protocol=SASL_SSL",
+                false,
+            ),
+            (
+                "source.security.protocol=SSL source.admin.security.protocol=sasl_ssl",
+                "",
+                true,
+            ),
+        ] {
+            let found = may_use_sasl(
+                "source.sasl.mechanism",
+                &settings(connector),
+                &settings(worker),
+            );
+            assert_eq!(found, expected, "{connector} on a worker with {worker}");
+        }
     }
 }
