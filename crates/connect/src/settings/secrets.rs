@@ -210,10 +210,16 @@ struct HiddenRange<'a> {
 
 /// Returns what must be hidden of a URL, or of a list of URLs with commas between them.
 fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
+    // A password can have such a comma, too. So a further URL must have the scheme of the first.
+    let scheme = |url: &str| {
+        url.trim_start()
+            .split_once("://")
+            .map(|(name, _)| name.trim_end_matches('s').to_owned())
+    };
+    let first_scheme = scheme(value);
     let is_before_url = |comma: &usize| {
-        let rest = value[comma + 1..].trim_start();
-        rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric())
-            .starts_with("://")
+        let next = value[comma + 1..].split(',').next().unwrap_or_default();
+        first_scheme.is_some() && scheme(next) == first_scheme
     };
     let ends = value
         .match_indices(',')
@@ -441,6 +447,15 @@ mod tests {
             restore(&mut shown, &known);
             assert_eq!(shown, known);
         }
+    }
+
+    #[test]
+    fn a_comma_in_a_password_begins_no_url() {
+        let known = settings(&[("url", "jdbc:postgresql://db/shop?password=a,x://b")]);
+        assert_eq!(
+            hide(None, &known)["url"],
+            "jdbc:postgresql://db/shop?password=[hidden]"
+        );
     }
 
     #[test]
