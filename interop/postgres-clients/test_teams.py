@@ -454,4 +454,27 @@ class Limits(TeamCase):
         self.assertIn(
             "pay-*:partitions=..4", site.http("eve", "sql", "POST /ksql", {"ksql": create})[1]
         )
-        self.assertNotEqual(site.attempt("eve", "produce pay-safe-auto x").returncode, 0)
+        self.assertIn("a policy forbids", site.attempt("eve", "produce pay-safe-auto x").stderr)
+
+    def test_a_refused_topic_makes_no_bad_records(self) -> None:
+        site = self.site
+        rules = "config set broker mainstem.topic.rules=*:partitions=..1000,_*:partitions=..1000"
+        site.run("admin", f"{rules},shop-lines:replicas=3")
+        file = site.home / "shop/lines"
+        file.write_text("first\nsecond\n")
+        source = {
+            "connector.class": "FileStreamSource",
+            "file": str(file),
+            "topic": "shop-lines",
+            "errors.tolerance": "all",
+            "key.converter": "StringConverter",
+            "value.converter": "StringConverter",
+        }
+        route = "/connectors/shop-lines"
+        site.ok("ada", "connect", f"PUT {route}/config", source)
+        until(lambda: "which rule" in site.http("ada", "connect", f"GET {route}/status")[1])
+
+        site.run("admin", rules)
+        site.http("ada", "connect", f"POST {route}/restart?includeTasks=true")
+        consume = "consume shop-lines --from-beginning -e"
+        until(lambda: site.attempt("ada", consume).stdout.split() == ["first", "second"])

@@ -445,7 +445,9 @@ impl Sender {
                 }
                 Err(error) => {
                     let failure = not_sent(&error);
-                    if let (Some(dead_letters), Some(record)) = (dead_letters, &sent.record) {
+                    if let (Some(dead_letters), Some(record)) = (dead_letters, &sent.record)
+                        && !failure.error.is_unrelated_to_record()
+                    {
                         late.push(dead_letters.of_source(&context.id, record, &failure));
                     }
                     Some(context.skip(failure, "a record that was sent"))
@@ -561,7 +563,9 @@ pub(crate) fn place(partition: &SourcePartition, offset: Option<&SourceOffset>) 
 }
 
 pub(crate) fn not_sent(error: &client::Error) -> Failure {
+    let is_topic_refused = error.code() == Some(client::ErrorCode::POLICY_VIOLATION);
     let advice = match error {
+        _ if is_topic_refused => "; create the topic yourself to see which rule it breaks",
         client::Error::RecordTooLarge { .. } => {
             "; raise `producer.override.max.request.size` of the connector, and \
              `max.message.bytes` of the topic"
@@ -573,6 +577,9 @@ pub(crate) fn not_sent(error: &client::Error) -> Failure {
     let mut said = Error::new(format!("{error}{advice}"));
     if std::error::Error::source(error).is_some() {
         said = said.because(error.clone());
+    }
+    if is_topic_refused {
+        said = said.unrelated_to_record();
     }
 
     Failure {
