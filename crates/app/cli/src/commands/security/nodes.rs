@@ -268,7 +268,10 @@ impl<'a> Plan<'a> {
             ),
         ]);
 
-        let limits = section(&[("mainstem.topic.rules", "*:partitions=..1000")]);
+        let limits = section(&[(
+            "mainstem.topic.rules",
+            "*:partitions=..1000,_*:partitions=..1000",
+        )]);
 
         let servers = Server::ALL.map(|server| server.user()).join(";User:");
         let audit = section(&[
