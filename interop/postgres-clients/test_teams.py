@@ -347,6 +347,14 @@ class Audit(TeamCase):
         denials = site.audit("lister", "denial", "CreateTopics")
         self.assertEqual([it for it in denials if "shop-new" not in it], [])
 
+    def test_a_query_on_a_hidden_relation_is_a_denial(self) -> None:
+        site = self.site
+        site.add_user("curious", "grant curious reader --prefix pay-")
+        for relation, right in [("orders", "Describe"), ('topics."shop-orders"', "Read")]:
+            with self.assertRaises(psycopg.errors.UndefinedTable):
+                site.query("curious", f"SELECT * FROM {relation}")
+            self.assertIn("shop-orders", site.audit("curious", "denial", right)[-1])
+
     def test_a_reset_is_audited_and_a_viewer_cannot_do_it(self) -> None:
         site = self.site
         site.add_user("reader", "grant reader reader --prefix shop-")

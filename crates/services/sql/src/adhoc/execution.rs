@@ -23,7 +23,7 @@ use crate::{
         user_limits::{Activity, QueryPermit},
     },
     runtime::row_memory::{Reservation, RowMemory},
-    tables::inference::TopicName,
+    tables::inference::{TopicName, topic_named},
     text::{SourceKind, quoted},
     topology::random_seed,
 };
@@ -246,16 +246,41 @@ impl Execution {
         }
 
         match found {
-            Some(table) => {
-                Ok((!self.has(&table.rights(Describe))?.contains(&false)).then_some(table))
-            }
+            Some(table) => Ok(self.has_or_audit(&table.rights(Describe))?.then_some(table)),
             // The topic of a dropped or renamed view has changes, which must not pass for its rows.
             None if self.engine.objects().dropped.contains_key(name)
                 || self.engine.objects().by_topic(name).is_some() =>
             {
                 Ok(None)
             }
-            None => self.bare_topic(name),
+            None => match self.bare_topic(name)? {
+                None => self.audit_hidden_topic(name).map(|()| None),
+                found => Ok(found),
+            },
+        }
+    }
+
+    /// Whether the caller has all these rights on a relation that they have named. If not, they
+    /// hear that it does not exist, and only the audit log has the denial.
+    fn has_or_audit(&self, rights: &[web::Right]) -> Result<bool> {
+        let Some(missing) = self.has(rights)?.iter().position(|has| !has) else {
+            return Ok(true);
+        };
+        self.access
+            .caller
+            .audit_denial(&rights[missing].to_string());
+        Ok(false)
+    }
+
+    fn audit_hidden_topic(&self, name: &str) -> Result<()> {
+        if self.access.caller.principal().is_none() {
+            return Ok(());
+        }
+        let cluster = &self.adhoc.environment.cluster;
+        let topics = self.wait(pin!(async { Ok(cluster.topics().await?) }))?;
+        match topic_named(name, &topics) {
+            Some(topic) => self.has_or_audit(&[Read.on_topic(topic)]).map(drop),
+            None => Ok(()),
         }
     }
 
@@ -402,7 +427,7 @@ impl Database for Execution {
             .adhoc_tables
             .topic_table(&self.access, name, TopicName::Qualified);
         let Some(found) = self.wait(pin!(look_up))? else {
-            return Ok(None);
+            return self.audit_hidden_topic(name).map(|()| None);
         };
         let table = Arc::clone(&found.table);
         self.resolved_topics.lock().insert(name.to_owned(), found);

@@ -359,7 +359,8 @@ impl Caller {
         }
     }
 
-    pub(crate) fn audit_denial(&self, resource: &str) {
+    /// Tells the audit log of a denial, without changing the response.
+    pub fn audit_denial(&self, resource: &str) {
         if let Some(request) = &self.0 {
             audit::denial(
                 request.actor(&request.audit_name()),
