@@ -54,6 +54,7 @@ BOTH_DIALECTS = """
     CREATE VIEW few AS SELECT id, l FROM logs WHERE id < 3
     CREATE OR REPLACE VIEW logs AS SELECT id, log(10.0 + ratio * 0) AS l, label AS t FROM kinds
     TABLE few ORDER BY 1
+    SET mainstem.sql.rollback.views = true
     BEGIN
     CREATE VIEW brief AS SELECT id FROM kinds
     SAVEPOINT first

@@ -70,6 +70,7 @@ impl StatementCall<'_> {
 
         // Beyond the limit, ROLLBACK warns as it does of any other write.
         if let Some(name) = changed
+            && before.is_enabled(self.ksql.session, "mainstem.sql.rollback.views")
             && self.edits.len() == edit_count
             && self.undos.len() < MAX_STATEMENTS
         {
