@@ -210,16 +210,18 @@ struct HiddenRange<'a> {
 
 /// Returns what must be hidden of a URL, or of a list of URLs with commas between them.
 fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
-    // A password can have such a comma, too. So a further URL must have the scheme of the first.
+    // A password among the parameters can have such a comma, too. So after those, a further URL
+    // must have the scheme of the first.
     let scheme = |url: &str| {
-        url.trim_start()
-            .split_once("://")
-            .map(|(name, _)| name.trim_end_matches('s').to_owned())
+        let (name, _) = url.trim_start().split_once("://")?;
+        let is_scheme = name.chars().all(|it| it.is_ascii_alphanumeric());
+        is_scheme.then(|| name.to_ascii_lowercase().trim_end_matches('s').to_owned())
     };
     let first_scheme = scheme(value);
+    let parameters = value.find(['?', ';', '&']).unwrap_or(value.len());
     let is_before_url = |comma: &usize| {
-        let next = value[comma + 1..].split(',').next().unwrap_or_default();
-        first_scheme.is_some() && scheme(next) == first_scheme
+        let next = value[comma + 1..].split(',').next().and_then(scheme);
+        next.is_some() && (*comma < parameters || next == first_scheme)
     };
     let ends = value
         .match_indices(',')
@@ -450,7 +452,13 @@ mod tests {
     }
 
     #[test]
-    fn a_comma_in_a_password_begins_no_url() {
+    fn a_comma_begins_a_url_unless_it_is_in_a_parameter() {
+        let list = settings(&[("url", "tcp://u:a@h1,ssl://u:b@h2")]);
+        assert_eq!(
+            hide(None, &list)["url"],
+            "tcp://u:[hidden]@h1,ssl://u:[hidden]@h2"
+        );
+
         let known = settings(&[("url", "jdbc:postgresql://db/shop?password=a,x://b")]);
         assert_eq!(
             hide(None, &known)["url"],
