@@ -120,7 +120,14 @@ fn plan_and_write(
         options.set(name, value)?;
     }
 
-    let plan = Plan::new(source, &options, &mut report)?;
+    let mut plan = Plan::new(source, &options, &mut report)?;
+    let topics = Target {
+        runtime: Handle::current(),
+        cluster: access.cluster.clone(),
+        sql: None,
+    };
+    topics.fit_name(&mut plan);
+
     let counts = if request.is_dry_run {
         json!({ "rejected": plan.check(&mut report)? })
     } else {
