@@ -467,22 +467,22 @@ class Limits(TeamCase):
     def test_a_refused_topic_makes_no_bad_records(self) -> None:
         site = self.site
         rules = "config set broker mainstem.topic.rules=*:partitions=..1000,_*:partitions=..1000"
-        site.run("admin", f"{rules},shop-lines:replicas=3")
-        file = site.home / "shop/lines"
+        site.run("admin", f"{rules},shop-ruled:replicas=3")
+        file = site.home / "shop/ruled"
         file.write_text("first\nsecond\n")
         source = {
             "connector.class": "FileStreamSource",
             "file": str(file),
-            "topic": "shop-lines",
+            "topic": "shop-ruled",
             "errors.tolerance": "all",
             "key.converter": "StringConverter",
             "value.converter": "StringConverter",
         }
-        route = "/connectors/shop-lines"
+        route = "/connectors/shop-ruled"
         site.ok("ada", "connect", f"PUT {route}/config", source)
         until(lambda: "which rule" in site.http("ada", "connect", f"GET {route}/status")[1])
 
         site.run("admin", rules)
         site.http("ada", "connect", f"POST {route}/restart?includeTasks=true")
-        consume = "consume shop-lines --from-beginning -e"
+        consume = "consume shop-ruled --from-beginning -e"
         until(lambda: site.attempt("ada", consume).stdout.split() == ["first", "second"])
