@@ -177,8 +177,10 @@ fn every_obeyed_setting_is_read() {
         connector(Kind::Source),
         connector(Kind::Sink),
     ];
-    // These are read behind their prefix.
-    let is_read_otherwise = |key: &&str| key.ends_with(".storage.replication.factor");
+    // These are read behind their prefix, or by the crate `web`.
+    let is_read_otherwise = |key: &&str| {
+        key.ends_with(".storage.replication.factor") || *key == web::SecretKeys::SETTING
+    };
     let of_port = web::Dialect::Connect.policy();
     let keys = policies
         .iter()
