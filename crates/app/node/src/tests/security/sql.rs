@@ -117,6 +117,7 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     let for_all_users = [
         "GET /info",
         "GET /views",
+        "GET /_sql/v1/queries",
         "POST /ksql",
         "POST /query",
         "POST /query-stream",
@@ -151,6 +152,12 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
         fixture.status(server, "reader", &page).await == 403
     })
     .await;
+    for (caller, sees_query) in [("admin", true), ("reader", false), ("nobody", false)] {
+        let (_, text) = fixture
+            .send(server, caller, "GET /_sql/v1/queries", &Value::Null)
+            .await;
+        assert_eq!(text.contains(&query), sees_query, "{caller}: {text}");
+    }
 
     for (statement, missing) in [
         ("SELECT * FROM wages;", "Read on the topic `wages`"),
