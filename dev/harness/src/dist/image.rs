@@ -39,10 +39,12 @@ pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Re
 
     let layer = staging.join("layer.tar");
     files::tar(&root, &["."], &layer)?;
+    let mut settings = settings(&packaging("Containerfile")?)?;
+    settings["Labels"] = json!({ "org.opencontainers.image.version": VERSION });
     let config = json!({
         "architecture": contents.platform.debian_architecture(),
         "os": "linux",
-        "config": settings(&packaging("Containerfile")?)?,
+        "config": settings,
         "rootfs": { "type": "layers", "diff_ids": [format!("sha256:{}", files::sha256(&layer)?)] },
     });
     steps::quiet(Command::new("gzip").args(["--no-name", "-3"]).arg(&layer))?;
