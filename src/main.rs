@@ -7,5 +7,6 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    cli::set_commit(env!("MAINSTEM_SHORT_COMMIT"));
     cli::main_or_exit()
 }

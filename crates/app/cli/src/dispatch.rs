@@ -10,6 +10,7 @@ use crate::{
     failure::Failure,
     output,
     runtime::block_on,
+    version,
 };
 
 pub(crate) fn run(command: Command) -> Result<(), Failure> {
@@ -52,6 +53,6 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::Profile(command) => profile::run(command),
         Command::Completion(arguments) => completion::run(&arguments),
         Command::LinkKafkaTools(arguments) => link::run(&arguments),
-        Command::Version => output::say(concat!("mainstem ", env!("CARGO_PKG_VERSION"))),
+        Command::Version => output::say(&format!("mainstem {}", version::text())),
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! | layer | what it has |
 //! |---|---|
-//! | `text`, `times`, `progress`, `confirm` | what people type and see |
+//! | `version`, `text`, `times`, `progress`, `confirm` | what people type and see |
 //! | `rights`, `suggestion`, `failure` | error messages and exit codes |
 //! | `runtime`, `output`, `resource` | what runs a command and prints its results |
 //! | `profiles`, `candidates`, `cluster`, `schema_registry`, `secrets` | the choice of servers and logins |
@@ -51,12 +51,14 @@ mod secrets;
 mod suggestion;
 mod text;
 mod times;
+mod version;
 mod zookeeper;
 
 use failure::{Exit, Failure};
 pub use pages::pages;
 use scripts::Script;
 use std::{ffi::OsString, process::ExitCode};
+pub use version::set_commit;
 
 /// Runs the command of this process's arguments.
 pub fn main() -> ExitCode {
