@@ -22,6 +22,7 @@ mod server;
 mod server_checks;
 #[cfg(test)]
 mod tests;
+mod versions;
 mod views;
 
 pub use bundle::bundle;
@@ -32,3 +33,4 @@ pub use monitor::Monitor;
 pub use owned_work::OwnedWork;
 pub use report::{Counts, Part, Problem, Report, Status};
 pub use server::{CheckError, Endpoint, Origin, RequestFuture, Server};
+pub use versions::{Versions, versions};

@@ -10,6 +10,8 @@ use std::{fmt, ops::Range};
 pub const CLEANER_PROBLEMS: &str = "mainstem.cleaner.problems";
 /// The setting whose lines are all other problems.
 pub const BROKER_PROBLEMS: &str = "mainstem.broker.problems";
+/// The setting whose value is the broker's version of Mainstem.
+pub const BROKER_VERSION: &str = "mainstem.broker.version";
 
 /// Something that a broker knows to be wrong. Its [`Display`](fmt::Display) is its line.
 #[derive(Clone, Debug, PartialEq, Eq)]

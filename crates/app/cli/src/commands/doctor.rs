@@ -9,9 +9,10 @@ use crate::{
 use clap::Args;
 use inspect::{
     doctor::{Finding, Severity},
-    health::{self, Monitor, Part, Platform, Problem, Report, Status},
+    health::{self, Monitor, Part, Platform, Problem, Report, Status, Versions},
 };
 use std::{
+    collections::BTreeMap,
     fmt::Write as _,
     io::{self, Write as _},
     path::{Path, PathBuf},
@@ -123,8 +124,16 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         .platform
         .find(&cluster, &arguments.cluster, &parts)
         .await?;
-    let health = check(&platform, &arguments.required_parts()).await;
-    print(arguments.output.format, &health)?;
+    let required = arguments.required_parts();
+    let format = arguments.output.format;
+    let versions = async {
+        match format {
+            Format::Table => Box::pin(health::versions(&platform)).await,
+            _ => Versions::new(),
+        }
+    };
+    let (health, versions) = tokio::join!(check(&platform, &required), versions);
+    print(format, &health, &versions)?;
 
     if let Some(path) = &arguments.bundle {
         let mut bundle = Box::pin(health::bundle(&platform, &health)).await;
@@ -160,7 +169,7 @@ async fn check(platform: &Platform, required: &[Part]) -> Report {
     monitor.report()
 }
 
-fn print(format: Format, health: &Report) -> Result<(), Failure> {
+fn print(format: Format, health: &Report, versions: &Versions) -> Result<(), Failure> {
     if !matches!(format, Format::Table) {
         return output::list(format, &health.findings);
     }
@@ -179,13 +188,34 @@ fn print(format: Format, health: &Report) -> Result<(), Failure> {
         output::is_colourful(&io::stdout()),
     );
 
+    let width = output::width().unwrap_or(usize::MAX);
+    let mut lines = Vec::new();
+    for line in version_lines(versions) {
+        lines.extend(wrapped(&visible(&line), width));
+    }
+    lines.extend(wrapped(&health.summary(), width));
+
     // Scripts read the last line.
     let last_line = text.trim_end().rfind('\n').map_or(0, |end| end + 1);
-    text.insert_str(
-        last_line,
-        &(wrapped(&health.summary(), output::width().unwrap_or(usize::MAX)).join("\n") + "\n"),
-    );
+    text.insert_str(last_line, &(lines.join("\n") + "\n"));
     output::print(&text)
+}
+
+/// Returns a line for each version with its nodes, or nothing for a platform of other software.
+fn version_lines(versions: &Versions) -> Vec<String> {
+    if versions.values().all(Option::is_none) {
+        return Vec::new();
+    }
+
+    let mut nodes_by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (node, version) in versions {
+        let version = version.as_deref().unwrap_or("not reported");
+        nodes_by_version.entry(version).or_default().push(node);
+    }
+    nodes_by_version
+        .iter()
+        .map(|(version, nodes)| format!("version {version}: {}", nodes.join(", ")))
+        .collect()
 }
 
 fn write_bundle(path: &Path, bundle: &serde_json::Value) -> Result<(), Failure> {

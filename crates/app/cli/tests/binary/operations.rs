@@ -263,6 +263,29 @@ fn the_doctor_names_what_is_wrong() {
 }
 
 #[test]
+fn the_program_and_each_node_name_their_version() {
+    let version = env!("CARGO_PKG_VERSION");
+    let printed = run("--version").text();
+    assert!(
+        printed.starts_with(&format!("mainstem {version}")),
+        "{printed}"
+    );
+    assert!(printed.contains(env!("MAINSTEM_SHORT_COMMIT")), "{printed}");
+    assert_eq!(run("version").text(), printed);
+
+    let dev = Dev::ephemeral();
+    testkit::eventually("doctor shows the versions", || {
+        let shown = dev.run("doctor").text();
+        let (_, nodes) = shown.split_once(&format!("version {version}: "))?;
+        assert!(!nodes.contains("not reported"), "{shown}");
+        ["broker 1", "Connect `", "registry `"]
+            .iter()
+            .all(|node| nodes.contains(node))
+            .then_some(())
+    });
+}
+
+#[test]
 fn a_failed_connector_shows_in_every_view_and_a_bundle_has_no_secrets() {
     let dev = Dev::ephemeral();
     let folder = tempfile::tempdir().unwrap();

@@ -56,6 +56,8 @@ pub async fn bundle(platform: &Platform, report: &Report) -> Value {
         "findings": findings.collect::<Value>(),
     });
 
+    let versions = Box::pin(super::versions(platform)).await;
+    bundle["versions"] = json!(versions);
     bundle["cluster"] = section(Box::pin(layout(&platform.cluster))).await;
     bundle["disks"] = section(Box::pin(disks(&platform.cluster))).await;
     bundle["settings"] = section(Box::pin(settings(&platform.cluster))).await;

@@ -54,6 +54,7 @@ impl ServerInfo {
         json!({
             "KsqlServerInfo": {
                 "version": crate::KSQL_VERSION,
+                "mainstemVersion": env!("CARGO_PKG_VERSION"),
                 "kafkaClusterId": cluster,
                 "ksqlServiceId": service,
                 "serverStatus": if self.commands.is_ready() { "RUNNING" } else { "INITIALIZING" },

@@ -1,7 +1,7 @@
 //! DescribeConfigs (key 32, v1-v4): every setting of a resource, where its value comes from, what
 //! it means.
 //!
-//! The broker also has two entries that are no settings, and that only those get who ask for them
+//! The broker also has some entries that are no settings, and that only those get who ask for them
 //! by name: `mainstem doctor` learns from [`CLEANER_PROBLEMS`] what keeps logs from being
 //! compacted, and from [`BROKER_PROBLEMS`] what else the broker knows to be wrong. Other brokers
 //! ask about transactions with keys that begin with [`INQUIRY`], and make restore points with
@@ -20,7 +20,9 @@ use crate::{
 };
 use ::metadata::ConfigResourceType;
 use config::{Entry, Source};
-use protocol::problems::{BROKER_PROBLEMS, BrokerProblem, CLEANER_PROBLEMS, LogProblem};
+use protocol::problems::{
+    BROKER_PROBLEMS, BROKER_VERSION, BrokerProblem, CLEANER_PROBLEMS, LogProblem,
+};
 use protocol::{
     DescribeConfigsRequest, DescribeConfigsResponse,
     describe_configs::{
@@ -181,6 +183,10 @@ fn entries(
             }
             if is_named(BROKER_PROBLEMS) {
                 entries.push(broker_problems(context.services()));
+            }
+            if is_named(BROKER_VERSION) {
+                let about = "The version of Mainstem that this broker runs.";
+                entries.push(report(BROKER_VERSION, &[env!("CARGO_PKG_VERSION")], about));
             }
             Ok(entries)
         }

@@ -1,0 +1,113 @@
+//! Asks each broker and server for its version of Mainstem.
+//!
+//! A node that does not respond, or denies the request, is left out: the checks report that.
+//! Controllers that are no brokers are left out too, because clients have no address for them.
+use super::{CheckError, Part, Platform, Server, server::json_of};
+use crate::all_brokers;
+use base::NodeId;
+use client::{
+    Admin, Cluster,
+    admin::{DescribeConfigsOptions, Resource},
+};
+use protocol::problems::BROKER_VERSION;
+use serde_json::Value;
+use std::{collections::BTreeMap, time::Duration};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, timeout_at},
+};
+
+const TIMEOUT: Duration = Duration::from_secs(4);
+
+/// The version of each node, by the name that findings use for it. It is `None` for other software,
+/// and for a broker or SQL server of Mainstem 0.1.
+pub type Versions = BTreeMap<String, Option<String>>;
+
+type NodeVersion = Result<(String, Option<String>), CheckError>;
+
+/// Returns the versions of the nodes that respond within a few seconds.
+pub async fn versions(platform: &Platform) -> Versions {
+    let deadline = Instant::now() + TIMEOUT;
+    let mut requests = JoinSet::new();
+    for server in &platform.servers {
+        requests.spawn(Box::pin(of_server(platform.clone(), server.clone())));
+    }
+
+    let admin = Admin::new(&platform.cluster);
+    if let Ok(Ok(cluster)) = timeout_at(deadline, Box::pin(all_brokers(&admin))).await {
+        for broker in cluster.brokers.iter().filter(|broker| !broker.fenced) {
+            requests.spawn(Box::pin(of_broker(platform.cluster.clone(), broker.id)));
+        }
+    }
+
+    let mut versions = Versions::new();
+    while let Ok(Some(response)) = timeout_at(deadline, requests.join_next()).await {
+        if let Ok(Ok((node, version))) = response {
+            versions.insert(node, version);
+        }
+    }
+    versions
+}
+
+async fn of_broker(cluster: Cluster, broker: NodeId) -> NodeVersion {
+    // The admin client would keep trying a broker that refuses connections.
+    cluster.node(broker).await?;
+
+    let options = DescribeConfigsOptions {
+        names: Some(vec![BROKER_VERSION.to_owned()]),
+        ..DescribeConfigsOptions::default()
+    };
+    let entries = Admin::new(&cluster)
+        .describe_configs(&[Resource::Broker(broker.0.to_string())], &options)
+        .await
+        .only()?;
+
+    let version = entries
+        .into_iter()
+        .find(|entry| entry.name == BROKER_VERSION)
+        .and_then(|entry| entry.value);
+    Ok((format!("broker {}", broker.0), version))
+}
+
+async fn of_server(platform: Platform, server: Server) -> NodeVersion {
+    if platform.is_dormant(&server).await? {
+        return Err(CheckError::Failed("a request would start it".to_owned()));
+    }
+
+    let path = match server.part {
+        Part::Connectors => "/",
+        Part::Queries => "/info",
+        _ => "/v1/metadata/version",
+    };
+    let response = json_of(&server.get(path).await?)?;
+    let version = version_in(server.part, &response).map(str::to_owned);
+    Ok((server.subject(), version))
+}
+
+/// Connect and SQL use `version` for the API that they serve, so ours is in another field.
+fn version_in(part: Part, response: &Value) -> Option<&str> {
+    match part {
+        // Apache Kafka's worker has a hash here.
+        Part::Connectors => response["commit"].as_str().filter(|it| it.contains('.')),
+        Part::Queries => response["KsqlServerInfo"]["mainstemVersion"].as_str(),
+        _ if response["commitId"] == "mainstem" => response["version"].as_str(),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn versions_of_other_software_are_not_taken_for_ours() {
+        let worker = json!({ "version": "4.4.0", "commit": "0a1b2c3d" });
+        let ksqldb = json!({ "KsqlServerInfo": { "version": "7.9.0" } });
+        let registry = json!({ "version": "7.9.0", "commitId": "0a1b2c3d" });
+
+        assert_eq!(version_in(Part::Connectors, &worker), None);
+        assert_eq!(version_in(Part::Queries, &ksqldb), None);
+        assert_eq!(version_in(Part::Registry, &registry), None);
+    }
+}
