@@ -8,6 +8,7 @@ mod docs;
 mod lint_scripts;
 mod manual;
 mod markdown;
+mod release;
 mod tidy;
 mod unify;
 mod verify;
@@ -29,6 +30,7 @@ cargo xtask COMMAND
   tidy                   the rules of the workspace that no other tool knows
   docs                   write the generated pages under docs/
   manual                 build the manual as a site with search in target/manual/site, and check its links
+  release VERSION        write a new version into the manifests, the chart, the manual and the changelog
   dist                   archives, wheels, Debian packages and the image in target/dist, for each target that links here
           --target host|TRIPLE      only for this machine, or for this target
           --binary PATH             of this binary, instead of a fully optimised build
@@ -100,6 +102,7 @@ fn run(arguments: &[String]) -> Result<()> {
         "codegen" => codegen::run(check_flag(rest)?),
         "tidy" => tidy::run(),
         "unify" => unify::run(check_flag(rest)?),
+        "release" => release::run(rest),
         "dist" => dist::run(rest),
         "check-features" => verify::features(),
         "check-rustdoc" => verify::documentation(),
