@@ -20,6 +20,8 @@ defaults:
 
 env:
   RUSTUP_TOOLCHAIN: "1.95"
+  # For `mainstem --version`. In a container, git does not trust the checkout.
+  MAINSTEM_COMMIT: ${{ github.sha }}
 
 jobs:
   test:
@@ -100,8 +102,30 @@ jobs:
           name: packages-${{ matrix.processor }}
           path: target/dist/mainstem*
 
+  # A static binary cannot load the library for Kerberos. This one can, on glibc 2.36 or newer.
+  glibc:
+    if: github.ref_type == 'tag'
+    strategy:
+      matrix:
+        system: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.system }}
+    container: rust:1.95-bookworm
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: cargo xtask dist --target host
+      - run: python3 interop/dist/readme.py target/dist
+      - name: Give the archive another name than the static one
+        run: for archive in target/dist/*-linux.tar.gz; do mv "$archive" "${archive%.tar.gz}-glibc.tar.gz"; done
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages-glibc-${{ runner.arch }}
+          if-no-files-found: error
+          path: target/dist/*-glibc.tar.gz
+
   release:
-    needs: [test, pack]
+    needs: [test, pack, glibc]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
