@@ -7,6 +7,7 @@ use super::{
     broker, files, iceberg, process,
     provision::Tools,
     session::{Session, contains},
+    tutorials,
 };
 use crate::{steps, workspace};
 use anyhow::Result;
@@ -96,6 +97,12 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     check_parts(session, &released);
     check_oldest(session, &released);
     Ok(())
+}
+
+/// Upgrades a running platform from the last release. The script is in `interop/upgrade`.
+pub(super) fn run_upgrade(session: &mut Session<'_>) -> Result<()> {
+    let cache = session.tools.root.join("last-release");
+    tutorials::script(session, "upgrade", &[&cache.to_string_lossy()])
 }
 
 fn check_parts(session: &mut Session<'_>, released: &Path) {

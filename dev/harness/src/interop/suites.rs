@@ -626,6 +626,15 @@ pub(super) const SUITES: &[Suite] = &[
         run: released::run,
     },
     Suite {
+        name: "upgrade",
+        about: "a secured platform of the last release is upgraded process by process, under load",
+        always: false,
+        needs: &[Need::Hosts, Need::PythonClient],
+        minutes: 25,
+        waits: false,
+        run: released::run_upgrade,
+    },
+    Suite {
         name: "disks",
         about: "the broker on a disk that is full",
         always: true,

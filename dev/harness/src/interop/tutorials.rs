@@ -35,7 +35,7 @@ fn kafka_tests(session: &mut Session<'_>, [part, list, jobs]: [&str; 3]) -> Resu
 }
 
 /// Runs the `run.py` of a folder, which needs namespaces for the usual ports and paths.
-fn script(session: &mut Session<'_>, folder: &str, arguments: &[&str]) -> Result<()> {
+pub(super) fn script(session: &mut Session<'_>, folder: &str, arguments: &[&str]) -> Result<()> {
     if let Some(reason) = chaos::obstacle() {
         session.skip(folder, &reason);
         return Ok(());
