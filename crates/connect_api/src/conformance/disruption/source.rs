@@ -184,6 +184,8 @@ impl<'a> Run<'a> {
 
     async fn read(&mut self, system: &impl SourceSystem, numbers: Range<u64>) -> Outcome {
         let deadline = Instant::now() + DEADLINE;
+        // A task may poll in vain after each start and only then fail. A worker shows it as failed.
+        let mut failed_starts = 0;
         loop {
             let Ok(polled) = timeout(DEADLINE, self.poll(&system.settings())).await else {
                 return silent();
@@ -192,6 +194,9 @@ impl<'a> Run<'a> {
             match polled {
                 Ok(records) => {
                     self.supervisor.failures = 0;
+                    if !records.is_empty() {
+                        failed_starts = 0;
+                    }
                     self.seen
                         .extend(records.iter().filter_map(|record| system.number(record)));
                     let missing: Vec<_> = numbers
@@ -210,11 +215,14 @@ impl<'a> Run<'a> {
                     sleep(BACKOFF / 10).await;
                 }
                 Err(error) => {
-                    self.task.take_if(|_| !error.is_retriable());
+                    if !error.is_retriable() {
+                        self.task = None;
+                        failed_starts += 1;
+                    }
                     if let Some(outcome) = self.supervisor.judge(&error) {
                         return outcome;
                     }
-                    if is_late {
+                    if is_late || failed_starts >= super::MAX_FAILURES {
                         return Outcome::Stopped(error.trace());
                     }
                     sleep(BACKOFF).await;
