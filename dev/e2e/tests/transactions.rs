@@ -4,6 +4,7 @@ mod bad_input;
 mod failures;
 mod lost_tails;
 mod offsets;
+mod power_cuts;
 mod producer;
 
 use producer::*;

@@ -16,7 +16,8 @@
 //! - The committed `PrepareCommit` record is the commit. Markers only publish it, and are requested
 //!   again after each load.
 //! - Each new state is one record in Kafka's format, and replaying the records gives the state.
-//!   Only one fact is in memory alone: which producer may repeat its last InitProducerId.
+//!   Two facts are in memory alone: which producer may repeat its last InitProducerId, and which
+//!   partitions an open transaction has only reserved.
 //! - A refused write changes nothing, so it uses up no epoch.
 //! - No client gets the epoch 32767. It is kept for the markers of the last transaction of a
 //!   producer id.
@@ -29,6 +30,8 @@
 //!   completes the transaction.
 //! - InitProducerId with an outdated epoch is fenced before it can abort its successor's
 //!   transaction.
+//! - The first record of a transaction also names the partitions of the previous one, so adding them
+//!   takes no record. `reservations` says why that is safe.
 //! - A commit after the coordinator's own abort is always [`Error::Fenced`].
 //!
 //! Not here: writing markers, allocating producer ids, matching patterns, and two-phase commit
@@ -45,6 +48,7 @@ mod history;
 mod operations;
 mod parked;
 mod records;
+mod reservations;
 mod shard;
 mod table;
 #[cfg(test)]

@@ -5,6 +5,7 @@ use crate::{
     decisions::{Decision, Situation},
     parked::{ParkedActions, PendingAction},
     records::{self, ParsedRecord},
+    reservations::Reservations,
     table::{Entry, Table},
     timeouts::Timeouts,
 };
@@ -34,6 +35,7 @@ pub struct Shard {
     config: TransactionConfig,
     pub(crate) table: Table,
     parked: ParkedActions,
+    reservations: Reservations,
     timeouts: Timeouts,
     /// Prepared transactions whose markers are written, and whose last record the log has not taken
     /// yet.
@@ -121,6 +123,7 @@ impl Shard {
             config,
             table: Table::default(),
             parked: ParkedActions::default(),
+            reservations: Reservations::default(),
             timeouts: Timeouts::default(),
             completable: BTreeSet::new(),
             clock: None,
@@ -171,8 +174,14 @@ impl Shard {
             };
 
             let reply = match situation.decide(&pending.action) {
-                Ok(Decision::Reply(reply)) => Ok(reply),
-                Ok(Decision::Write(transaction, reply)) => {
+                Ok(Decision::Reply(reply)) => {
+                    self.reservations.note_use(id, &pending.action);
+                    Ok(reply)
+                }
+                Ok(Decision::Write(mut transaction, reply)) => {
+                    self.reservations
+                        .adjust(id, situation.stored, &mut transaction);
+                    self.reservations.note_use(id, &pending.action);
                     batch.write(transaction);
                     initialized_by = if let Action::Init(init) = &pending.action {
                         init.current
@@ -181,7 +190,9 @@ impl Shard {
                     };
                     Ok(reply)
                 }
-                Ok(Decision::Abort(transaction)) => {
+                Ok(Decision::Abort(mut transaction)) => {
+                    self.reservations
+                        .adjust(id, situation.stored, &mut transaction);
                     batch.write(transaction);
                     queue.push_front(pending);
                     continue;
@@ -258,7 +269,8 @@ impl Shard {
 
         let id = id.clone();
         let after = entry.written_to;
-        let resolution = entry.history.resolve(&entry.transaction, inquiry);
+        let current = self.reservations.without_unused(&id, &entry.transaction);
+        let resolution = entry.history.resolve(&current, inquiry);
         if resolution.is_none() {
             *out = self.abort(now, &id);
         }
@@ -271,12 +283,12 @@ impl Shard {
 
     fn abort(&mut self, now: Now, id: &Text) -> Transition {
         let mut batch = Batch::new(id, now);
-        batch.write(
-            self.table
-                .get(id)
-                .expect("an open transaction has an entry")
-                .fenced(now.unix_ms),
-        );
+        let stored = self
+            .table
+            .get(id)
+            .expect("an open transaction has an entry");
+        let open = self.reservations.without_unused(id, stored);
+        batch.write(open.fenced(now.unix_ms));
         self.run(batch, VecDeque::new())
     }
 
@@ -400,7 +412,7 @@ impl Coordinator for Shard {
             Request::Describe(id) => (
                 self.table
                     .get(&id)
-                    .cloned()
+                    .map(|stored| self.reservations.without_unused(&id, stored))
                     .map(Reply::Described)
                     .ok_or(Error::NotFound),
                 self.table.read_to(&id),
@@ -477,6 +489,7 @@ impl Coordinator for Shard {
             .entries
             .get_key_value(&id)
             .expect("its record was replayed");
+        self.reservations.appended(id, &entry.transaction);
         self.timeouts.update(
             id,
             &entry.transaction,

@@ -3,5 +3,6 @@ mod lost_tails;
 mod player;
 mod random;
 mod records;
+mod reservations;
 mod rules;
 mod states;

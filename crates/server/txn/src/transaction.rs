@@ -80,6 +80,16 @@ impl Partitions {
         self.0.entry(topic.clone()).or_default().insert(index);
     }
 
+    /// Removes the partitions of another set.
+    pub(crate) fn remove_all(&mut self, other: &Self) {
+        self.0.retain(|topic, indexes| {
+            if let Some(removed) = other.0.get(topic) {
+                indexes.retain(|index| !removed.contains(index));
+            }
+            !indexes.is_empty()
+        });
+    }
+
     /// Returns whether the set has a partition.
     pub fn contains(&self, topic: &str, index: i32) -> bool {
         self.0

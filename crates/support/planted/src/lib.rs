@@ -99,6 +99,8 @@ pub enum TransactionBug {
     PreparedCommitAborted,
     /// The last of several partitions gets an abort marker when the others get commit markers.
     LastPartitionAborted,
+    /// A reserved partition gets no marker, although the transaction has written to it.
+    ReservedPartitionUnmarked,
 }
 
 thread_local! {
@@ -111,6 +113,7 @@ impl TransactionBug {
         Self::AbortsNotListed,
         Self::PreparedCommitAborted,
         Self::LastPartitionAborted,
+        Self::ReservedPartitionUnmarked,
     ];
 
     /// Turns this fault on for the calling thread, in place of any other.

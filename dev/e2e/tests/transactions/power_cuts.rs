@@ -1,0 +1,87 @@
+//! A loss of power in a transaction whose partitions were reserved, with two log directories.
+use super::{offsets::stable_offset, producer::*, settled};
+use crate::monitored::Node;
+use host::files::MemoryFileSystem;
+use testkit::Wire;
+
+const SETTINGS: &[(&str, &str)] = &[
+    ("log.dirs", "/data,/second"),
+    ("transaction.state.log.num.partitions", "1"),
+];
+
+fn fill(wire: &mut Wire, producer: &mut Producer, number: i64) {
+    for topic in ["t", "u"] {
+        producer.write(wire, topic, &number.to_string());
+    }
+    producer.write_offset(wire, number);
+}
+
+/// A node on which transaction 1 is complete.
+fn after_first() -> (Node, Wire, Producer) {
+    let node = Node::single(SETTINGS);
+    let mut wire = Wire::to(node.address);
+    wire.create("t", 1);
+    wire.create("u", 1);
+    wire.find_coordinator("g");
+
+    let mut producer = Producer::start(&mut wire, "p", V2);
+    fill(&mut wire, &mut producer, 1);
+    producer.finish(&mut wire, COMMIT);
+    wait_for_state(&mut wire, "p", "CompleteCommit");
+    (node, wire, producer)
+}
+
+fn restart_on(node: &mut Node, disk: MemoryFileSystem) -> Wire {
+    node.stop();
+    node.disk = disk;
+    node.start();
+    node.wait_until_ready();
+    Wire::to(node.address)
+}
+
+/// Returns the last committed transaction, on which both topics and the group must agree.
+#[track_caller]
+fn last_committed(wire: &mut Wire) -> i64 {
+    let last = stable_offset(wire);
+    let expected: Vec<_> = (1..=last).map(|number| number.to_string()).collect();
+    for topic in ["t", "u"] {
+        assert_eq!(settled(wire, topic), expected, "{topic}");
+    }
+    last
+}
+
+/// Flink's sink relies on this: it commits after a checkpoint, and cannot send the records again.
+#[test]
+fn what_was_acknowledged_can_be_committed_afterwards() {
+    let (mut node, mut wire, mut producer) = after_first();
+    let records = |wire: &mut Wire| wire.list_offset("__transaction_state", 0, -1).offset;
+    let before = records(&mut wire);
+    fill(&mut wire, &mut producer, 2);
+    assert_eq!(records(&mut wire), before + 1);
+
+    let disk = node.disk.crash(1);
+    let wire = &mut restart_on(&mut node, disk);
+    producer.finish(wire, COMMIT);
+    assert_eq!(last_committed(wire), 2);
+}
+
+#[test]
+fn a_transaction_is_whole_or_absent_wherever_the_power_fails() {
+    let (mut node, mut wire, mut producer) = after_first();
+    let during = node.disk.crashes_during(3, || {
+        fill(&mut wire, &mut producer, 2);
+        producer.finish(&mut wire, COMMIT);
+    });
+    let after = node.disk.crash(1);
+
+    let mut recover = |disk| {
+        let wire = &mut restart_on(&mut node, disk);
+        // A new producer aborts what is open.
+        Producer::start(wire, "p", V2);
+        last_committed(wire)
+    };
+    for disk in during {
+        assert!(recover(disk) >= 1);
+    }
+    assert_eq!(recover(after), 2);
+}
