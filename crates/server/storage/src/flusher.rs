@@ -368,7 +368,7 @@ impl Flusher {
     }
 
     fn drain_now(&self) {
-        match self.directory.wal.drain(&self.directory) {
+        match self.directory.wal.drain_keeping_spare(&self.directory) {
             // The directory has said what is wrong, and maintenance asks again.
             Ok(()) | Err(Error::NoSpace(_) | Error::DirectoryOffline { .. }) => {}
             Err(error) => tracing::warn!(%error, "the write-ahead log was not drained"),

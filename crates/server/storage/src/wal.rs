@@ -2,9 +2,9 @@
 //!
 //! An append goes to its segment file as ever. When somebody waits for the disk, the new bytes of
 //! all such logs are copied to one file, and only that is synced. Later the write-ahead log is
-//! *drained*: the segments are synced, and its files are removed. A start after a loss of power
-//! [writes the copies back](replay) before any log is opened, so recovery finds what a sync of each
-//! segment would have left.
+//! *drained*: the segments are synced, and its files are removed or become a [spare]. A start after
+//! a loss of power [writes the copies back](replay) before any log is opened, so recovery finds
+//! what a sync of each segment would have left.
 //!
 //! Invariants:
 //! - Every entry in a file that exists is a true copy of bytes of a segment, unless retention has
@@ -23,6 +23,7 @@
 //! only a log whose flush lock is held is asked for a file.
 mod entry;
 mod replay;
+mod spare;
 
 pub(crate) use entry::Entry;
 pub(crate) use replay::replay;
@@ -89,6 +90,8 @@ pub(crate) struct WriteAheadLog {
 #[derive(Debug, Default)]
 struct Writer {
     open: Option<OpenFile>,
+    /// The next file to take entries. It has the highest number.
+    spare: Option<OpenFile>,
     next_number: u64,
     /// Whether the fallback from direct I/O was logged. It happens again with each file.
     has_logged_fallback: bool,
@@ -100,7 +103,7 @@ struct OpenFile {
     file: Arc<dyn LogFile>,
     /// Where the entries end.
     end: u64,
-    /// Where the zeros after them end.
+    /// Where the zeros or former entries after them end.
     length: u64,
     /// The bytes from the last sector boundary up to `end`. The next write repeats them.
     last_sector: Vec<u8>,
@@ -187,7 +190,10 @@ impl WriteAheadLog {
         let mut writer = self.writer.lock();
         directory.check()?;
         if writer.open.is_none() && has_room(directory) {
-            writer.open = Some(self.create(directory, &mut writer.next_number)?);
+            writer.open = Some(match writer.spare.take() {
+                Some(spare) => spare,
+                None => self.create(directory, &mut writer)?,
+            });
         }
 
         let Some(open) = writer
@@ -224,23 +230,23 @@ impl WriteAheadLog {
         Ok(size)
     }
 
-    fn create(&self, directory: &Directory, next_number: &mut u64) -> Result<OpenFile, Error> {
-        let name = FileName::random(*next_number);
-        *next_number += 1;
+    /// Returns the name for another file, which counts as existing from now on.
+    fn next_name(&self, writer: &mut Writer) -> FileName {
+        let name = FileName::random(writer.next_number);
+        writer.next_number += 1;
         self.contents.lock().files.push(name);
+        name
+    }
+
+    fn create(&self, directory: &Directory, writer: &mut Writer) -> Result<OpenFile, Error> {
+        let name = self.next_name(writer);
         let path = name.path_in(&directory.path);
         let file = directory
             .fs
             .create_uncached(&path)
             .map_err(|error| failed(directory, &path, &error))?;
         directory.sync_names()?;
-        Ok(OpenFile {
-            name,
-            file,
-            end: 0,
-            length: 0,
-            last_sector: Vec::new(),
-        })
+        Ok(OpenFile::without_entries(name, file, 0))
     }
 
     /// Sees to it that no entry of these segments is left, also after a loss of power. The caller
@@ -268,7 +274,7 @@ impl WriteAheadLog {
 
         // A drain that was under way may have done it.
         if has_entries() {
-            self.sync_and_remove(directory)
+            self.sync_and_remove(directory, |_| false)
         } else {
             Ok(())
         }
@@ -278,7 +284,13 @@ impl WriteAheadLog {
     /// meanwhile.
     pub(crate) fn drain(&self, directory: &Directory) -> Result<(), Error> {
         let _draining = self.draining.lock();
-        self.sync_and_remove(directory)
+        self.sync_and_remove(directory, |_| false)
+    }
+
+    /// Like [`Self::drain`], but a file that was busy becomes the spare.
+    pub(crate) fn drain_keeping_spare(&self, directory: &Directory) -> Result<(), Error> {
+        let _draining = self.draining.lock();
+        self.sync_and_remove(directory, |file| self.is_worth_keeping(directory, file))
     }
 
     /// Writes the copies of segments again whose descriptors were closed. To be called before logs
@@ -307,14 +319,29 @@ impl WriteAheadLog {
         self.drain(directory)
     }
 
-    fn sync_and_remove(&self, directory: &Directory) -> Result<(), Error> {
-        let (files, segments, next_number) = {
-            let mut writer = self.writer.lock();
-            writer.open = None;
+    fn sync_and_remove(
+        &self,
+        directory: &Directory,
+        keeps: impl FnOnce(&OpenFile) -> bool,
+    ) -> Result<(), Error> {
+        let mut writer = self.writer.lock();
+        let kept = writer.open.take().filter(keeps);
+        // If no file is kept, the former spare goes with the others.
+        writer.open = writer.spare.take().filter(|_| kept.is_some());
+        let next_number = writer
+            .open
+            .as_ref()
+            .map_or(writer.next_number, |open| open.name.number);
+
+        let (mut files, segments) = {
             let contents = self.contents.lock();
-            let segments = contents.segments.values().cloned().collect();
-            (contents.files.clone(), segments, writer.next_number)
+            (
+                contents.files.clone(),
+                contents.segments.values().cloned().collect(),
+            )
         };
+        files.retain(|name| name.number < next_number);
+        drop(writer);
 
         if files.is_empty() {
             return Ok(());
@@ -325,13 +352,16 @@ impl WriteAheadLog {
         // The system reports a failed write of a segment only once, and somebody else may have been
         // told.
         directory.check()?;
-        for name in &files {
-            let path = name.path_in(&directory.path);
-            fs::remove_if_exists(&*directory.fs, &path)
-                .map_err(|error| directory.failed(&path, &error))?;
+        if let Some(kept) = kept {
+            // Under the lock, so that files take entries in the order of their numbers.
+            let mut writer = self.writer.lock();
+            let spare = self.rename_to_spare(directory, &mut writer, kept);
+            remove_files(directory, &files)?;
+            writer.spare = spare;
+        } else {
+            remove_files(directory, &files)?;
         }
 
-        directory.sync_names()?;
         let mut contents = self.contents.lock();
         contents.files.retain(|name| name.number >= next_number);
         contents
@@ -405,6 +435,16 @@ impl Contents {
     }
 }
 
+/// Removes those of the files that exist, and makes all names of the directory durable.
+fn remove_files(directory: &Directory, files: &[FileName]) -> Result<(), Error> {
+    for name in files {
+        let path = name.path_in(&directory.path);
+        fs::remove_if_exists(&*directory.fs, &path)
+            .map_err(|error| directory.failed(&path, &error))?;
+    }
+    directory.sync_names()
+}
+
 fn segment_path(directory: &Directory, folder: &str, base: Offset) -> PathBuf {
     directory
         .path
@@ -413,6 +453,16 @@ fn segment_path(directory: &Directory, folder: &str, base: Offset) -> PathBuf {
 }
 
 impl OpenFile {
+    fn without_entries(name: FileName, file: Arc<dyn LogFile>, length: u64) -> Self {
+        Self {
+            name,
+            file,
+            end: 0,
+            length,
+            last_sector: Vec::new(),
+        }
+    }
+
     /// Writes whole sectors past the page cache, which would send at least a page to the disk for
     /// each round.
     fn append(&mut self, directory: &Directory, entries: &[(&Files, Entry)]) -> Result<(), Error> {

@@ -1,5 +1,6 @@
 //! The write-ahead log: what it saves, and what is left when it or its disk fails.
 mod random;
+mod spare;
 
 use crate::support::*;
 use base::{BrokerEpoch, ByteCount, Offset, TopicId};

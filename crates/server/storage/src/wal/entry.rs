@@ -120,8 +120,9 @@ pub(super) enum Item {
 pub(super) fn read(marker: u64, file: &Bytes) -> impl Iterator<Item = Item> {
     let mut at = 0;
     std::iter::from_fn(move || {
-        let (found, body) =
-            (at..file.len()).find_map(|at| Some((at, body_at(marker, file, at)?)))?;
+        // Most of a spare file can be without entries.
+        let (found, body) = memchr::memchr_iter(marker.to_be_bytes()[0], &file[at..])
+            .find_map(|skipped| Some((at + skipped, body_at(marker, file, at + skipped)?)))?;
         if found > at {
             return Some(Item::Unreadable(std::mem::replace(&mut at, found)));
         }

@@ -27,11 +27,11 @@ fn settings() -> LogConfig {
     }
 }
 
-fn open_both(fs: &MemoryFileSystem) -> LogManager {
+fn open_both(options: StorageOptions) -> LogManager {
     try_open(
         StorageOptions {
             directories: vec![DIR.into(), "/second".into()],
-            ..options(fs)
+            ..options
         },
         settings(),
     )
@@ -147,7 +147,11 @@ fn act(action: u64, random: &mut Random, manager: &LogManager, log: &Arc<Log>) {
 /// there at neither time.
 #[track_caller]
 fn check(disk: &MemoryFileSystem, before: &[Content], after: &[Content], context: &str) {
-    for ((found, before), after) in contents(&open_both(disk)).iter().zip(before).zip(after) {
+    for ((found, before), after) in contents(&open_both(options(disk)))
+        .iter()
+        .zip(before)
+        .zip(after)
+    {
         for (base, batch) in before.batches.range(..before.flushed) {
             let is_kept = found.batches.get(base) == Some(batch);
             assert!(
@@ -172,11 +176,24 @@ fn check(disk: &MemoryFileSystem, before: &[Content], after: &[Content], context
 
 #[test]
 fn what_was_acknowledged_survives_and_what_was_removed_stays_away() {
+    play(options);
+}
+
+/// The files of the write-ahead log fill up after a few entries, so most of them are used again.
+#[test]
+fn the_same_holds_with_spare_files() {
+    play(|fs| StorageOptions {
+        unflushed_bytes: ByteCount(2000),
+        ..options(fs)
+    });
+}
+
+fn play(options: fn(&MemoryFileSystem) -> StorageOptions) {
     let mut replays = 0;
     for seed in 0..cases(8) {
         let random = &mut Random(seed);
         let fs = MemoryFileSystem::new();
-        let manager = open_both(&fs);
+        let manager = open_both(options(&fs));
         let any_log = |random: &mut Random| {
             log_of(
                 &manager,
