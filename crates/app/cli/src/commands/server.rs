@@ -307,6 +307,10 @@ impl Banner {
                 "[{time}] INFO Data is in {} (mainstem.server)",
                 self.log_dirs
             ),
+            format!(
+                "[{time}] INFO Mainstem {} (mainstem.server)",
+                crate::version::text()
+            ),
         ];
         if let Some(text) = self.build_note {
             lines.push(format!("[{time}] INFO {text} (mainstem.server)"));
@@ -365,6 +369,11 @@ mod tests {
                 "[2023-11-14 22:13:20,123] INFO Listening on \
                  PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093 (mainstem.server)",
                 "[2023-11-14 22:13:20,123] INFO Data is in /a,/b (mainstem.server)",
+                concat!(
+                    "[2023-11-14 22:13:20,123] INFO Mainstem ",
+                    env!("CARGO_PKG_VERSION"),
+                    " (mainstem.server)"
+                ),
                 "[2023-11-14 22:13:20,123] INFO [KafkaRaftServer nodeId=1] Kafka Server started \
                  (kafka.server.KafkaRaftServer)",
             ]
