@@ -39,6 +39,7 @@ pub(super) const LONG_SUITES: &[&str] = &[
     "deployment",
     "dump",
     "functions",
+    "guides",
     "java-worker",
     "postgres-queries",
     "sql-nexmark",
@@ -893,6 +894,15 @@ pub(super) const SUITES: &[Suite] = &[
         minutes: 1,
         waits: true,
         run: tutorials::run,
+    },
+    Suite {
+        name: "guides",
+        about: "the examples of the manual print what their pages show",
+        always: true,
+        needs: &[Need::Hosts],
+        minutes: 2,
+        waits: true,
+        run: tutorials::run_guides,
     },
     Suite {
         name: "progress",

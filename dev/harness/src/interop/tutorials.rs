@@ -9,6 +9,12 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     script(session, "tutorials", &["clusters"])
 }
 
+/// Types the examples of our own manual, with the script in `interop/guides`.
+pub(super) fn run_guides(session: &mut Session<'_>) -> Result<()> {
+    let only = Vec::from_iter(session.only);
+    script(session, "guides", &only)
+}
+
 pub(super) fn run_health(session: &mut Session<'_>) -> Result<()> {
     script(session, "tutorials", &["health"])
 }

@@ -1,0 +1,101 @@
+"""reader.py PAGE FOLDER [--write]
+
+Follows one page as a reader would: starts the platform that it is about, and types its examples.
+"""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+from examples import File, Step, examples
+
+from suitekit.ports import is_listening
+from suitekit.processes import run, start
+from suitekit.waiting import attempts, eventually, until
+
+ROOT = Path(__file__).resolve().parents[2]
+CLUSTER_PAGES = ("clusters.md", "moving-data.md")
+TIMEOUT_S = 60
+# With `--write`, a result counts as final after this time.
+SETTLE_S = 5
+# What a reader would repeat until its result is there.
+ONLY_READS = re.compile(
+    r"SELECT|SHOW|cat |curl |mainstem (consume|doctor|audit|\w+ (status|list|describe|info))"
+)
+
+
+def prepare(folder: Path) -> None:
+    (folder / "bin").mkdir(parents=True)
+    (folder / "bin/mainstem").symlink_to(Path(os.environ["MAINSTEM_BINARY"]).resolve())
+    (folder / "examples").symlink_to(ROOT / "examples")
+    os.chdir(folder)
+
+    os.environ["PATH"] = f"{folder / 'bin'}:{os.environ['PATH']}"
+    os.environ["XDG_CONFIG_HOME"] = str(folder)
+    os.environ["no_proxy"] = "localhost,127.0.0.1"
+    run("ip", "link", "set", "lo", "up")
+
+
+def start_platform(page: Path) -> None:
+    log = Path("log")
+    if page.parent.name == "security":
+        run("mainstem", "security", "init", "secure")
+        start("mainstem", "server", "secure/node-1/server.properties", log=log)
+        run("mainstem", "profile", "create", "admin", "--file", "secure/admin.properties", "--use")
+        until("the node", lambda: is_listening(9092))
+        eventually(run, "mainstem", "topic", "list")
+    else:
+        command = ["cluster", "local"] if page.name in CLUSTER_PAGES else ["dev", "--ephemeral"]
+        start("mainstem", *command, log=log)
+        until("the banner", lambda: "Ctrl-C" in log.read_text())
+
+
+def type_step(step: Step, settings: str) -> str:
+    """Returns all that a step prints. `settings` has the SET statements before it."""
+    command = ["sh", "-c", step.text]
+    if step.is_sql:
+        command = ["mainstem", "sql", "-e", settings + step.text]
+    return subprocess.run(
+        command,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        encoding="utf-8",
+        timeout=TIMEOUT_S,
+        check=False,
+    ).stdout
+
+
+def follow(page: Path, rewrites: bool) -> None:
+    text = page.read_text("utf-8")
+    settings = ""
+    differences = []
+
+    for step in examples(text):
+        if isinstance(step, File):
+            Path(step.name).write_text(step.text, "utf-8")
+            continue
+
+        for _ in attempts(SETTLE_S if rewrites else TIMEOUT_S, max_pause_s=2):
+            printed = type_step(step, settings)
+            if step.shows(printed) or not ONLY_READS.match(step.text):
+                break
+        if not step.shows(printed):
+            assert rewrites, f"{step.text}\nprints\n{printed}\nand the page has\n{step.output}"
+            differences.append((step.span, printed))
+        if step.text.startswith("SET "):
+            settings += step.text
+
+    for (begin, end), printed in reversed(differences):
+        output = "".join(f"{line.rstrip()}\n" for line in printed.splitlines())
+        text = text[:begin] + output + text[end:]
+    if differences:
+        page.write_text(text, "utf-8")
+
+
+if __name__ == "__main__":
+    prepare(Path(sys.argv[2]))
+    start_platform(Path(sys.argv[1]))
+    follow(Path(sys.argv[1]), "--write" in sys.argv)
