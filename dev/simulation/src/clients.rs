@@ -6,6 +6,7 @@ mod failover;
 mod groups;
 mod leaders;
 mod metadata;
+mod operator;
 mod producer;
 mod reader;
 mod share;
@@ -15,6 +16,7 @@ mod transactions;
 
 pub(crate) use failover::write_without;
 pub(crate) use groups::QUIET_GROUP;
+pub(crate) use operator::Operator;
 pub(crate) use table::TABLE;
 
 use crate::{layout::BROKERS, machine::name, scenario::Scenario};

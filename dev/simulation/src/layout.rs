@@ -3,7 +3,7 @@ use crate::{machine::name, scenario::Scenario};
 use mainstem_simulation::Random;
 use std::{fmt, time::Duration};
 
-/// The ids of the brokers. Each has a replica of every partition.
+/// The ids of the brokers, except in a large cluster. Each has a replica of every partition.
 pub(crate) const BROKERS: [i32; 3] = [1, 2, 3];
 /// The id of the first controller that is no broker.
 const FIRST_SEPARATE: i32 = 11;
@@ -12,6 +12,7 @@ const FIRST_SEPARATE: i32 = 11;
 pub(crate) struct Layout {
     pub(crate) scenario: Scenario,
     pub(crate) is_tiered: bool,
+    pub(crate) brokers: Vec<i32>,
     pub(crate) controllers: Vec<i32>,
     /// A broker that first starts so long after the others.
     pub(crate) late: Option<(i32, Duration)>,
@@ -25,6 +26,7 @@ impl Layout {
             // A controller must elect while most brokers are down.
             return Self {
                 scenario,
+                brokers: BROKERS.into(),
                 controllers: vec![FIRST_SEPARATE],
                 is_tiered: false,
                 late: None,
@@ -49,6 +51,7 @@ impl Layout {
             .collect();
         let mut layout = Self {
             scenario,
+            brokers: BROKERS.into(),
             controllers,
             is_tiered: false,
             late: None,
@@ -69,17 +72,26 @@ impl Layout {
         layout
     }
 
+    /// Many brokers and three separate controllers.
+    pub(crate) fn large(brokers: i32) -> Self {
+        Self {
+            // This scenario has the default timeouts.
+            scenario: Scenario::Silence,
+            is_tiered: false,
+            brokers: (1..=brokers).collect(),
+            controllers: (brokers + 1..=brokers + 3).collect(),
+            late: None,
+            distant: None,
+        }
+    }
+
     /// The ids of all machines, the brokers first.
     pub(crate) fn machines(&self) -> Vec<i32> {
-        BROKERS
-            .into_iter()
-            .chain(
-                self.controllers
-                    .iter()
-                    .copied()
-                    .filter(|id| !BROKERS.contains(id)),
-            )
-            .collect()
+        let separate = self
+            .controllers
+            .iter()
+            .filter(|id| !self.brokers.contains(id));
+        self.brokers.iter().chain(separate).copied().collect()
     }
 
     /// How much longer everything takes that a machine sends or receives.
@@ -92,7 +104,7 @@ impl Layout {
     /// The settings that give a node its roles.
     pub(crate) fn settings_of(&self, id: i32) -> [(&'static str, String); 3] {
         let roles = [
-            (BROKERS.contains(&id), "broker", "PLAINTEXT", 9092),
+            (self.brokers.contains(&id), "broker", "PLAINTEXT", 9092),
             (
                 self.controllers.contains(&id),
                 "controller",
@@ -129,8 +141,8 @@ impl fmt::Display for Layout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "the brokers are {BROKERS:?}, and the controllers {:?}",
-            self.controllers
+            "the brokers are {:?}, and the controllers {:?}",
+            self.brokers, self.controllers
         )?;
         if let Some((id, time)) = self.late {
             write!(f, "; node {id} starts {} ms late", time.as_millis())?;

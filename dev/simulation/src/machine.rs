@@ -1,7 +1,7 @@
 //! A machine of the cluster, with its disk and the process of its node.
 use crate::{
     bucket::{BUCKET_URL, Bucket, Mounts},
-    layout::{BROKERS, Layout},
+    layout::Layout,
     scenario::Scenario,
 };
 use backup::{Point, Repository, RestoreOptions};
@@ -41,6 +41,7 @@ const RESTART: Duration = Duration::from_secs(1);
 
 pub(crate) struct Machine {
     pub(crate) id: i32,
+    is_broker: bool,
     pub(crate) is_controller: bool,
     pub(crate) member: Member,
     pub(crate) disk: MemoryFileSystem,
@@ -90,6 +91,7 @@ impl Machine {
             .map_or(Duration::ZERO, |(_, time)| time);
         Self {
             id,
+            is_broker: layout.brokers.contains(&id),
             is_controller: layout.controllers.contains(&id),
             member,
             disk: formatted_disk(id, &mut random),
@@ -104,7 +106,7 @@ impl Machine {
     }
 
     pub(crate) fn is_broker(&self) -> bool {
-        BROKERS.contains(&self.id)
+        self.is_broker
     }
 
     pub(crate) fn is_down(&self) -> bool {

@@ -12,6 +12,7 @@
 mod bucket;
 mod clients;
 mod faults;
+mod large;
 mod layout;
 mod machine;
 mod replicas;
@@ -31,6 +32,7 @@ mainstem-simulation [--seeds FIRST..END] [--jobs N]   run many simulations (defa
 mainstem-simulation --seed N [--log LEVEL]            run one, and print what happened
 
   --scenario NAME   what fails: machines (default), files, the tail of a log, all disks, or nodes in silence
+  --brokers N       instead of a scenario, time failovers and restarts among 6 to 250 brokers
   --tiered          topics keep only their newest records on the disks, and the bucket fails too
   --no-power-cuts   no machine loses what was not synced
   --plant BUG       turn a fault on, such as AbortsNotListed; a simulation must find it
@@ -40,12 +42,14 @@ const NO_POWER_CUTS: &str = "--no-power-cuts";
 const TIERED: &str = "--tiered";
 const PLANT: &str = "--plant";
 const SCENARIO: &str = "--scenario";
-const OPTIONS: [&str; 8] = [
+const BROKERS: &str = "--brokers";
+const OPTIONS: [&str; 9] = [
     "--seeds",
     "--jobs",
     "--seed",
     "--log",
     SCENARIO,
+    BROKERS,
     TIERED,
     NO_POWER_CUTS,
     PLANT,
@@ -87,6 +91,8 @@ struct Variant {
     has_power_cuts: bool,
     is_tiered: bool,
     scenario: Scenario,
+    /// The size of a large cluster, which runs instead of the scenario.
+    brokers: Option<i32>,
     bug: Option<Bug>,
 }
 
@@ -98,10 +104,15 @@ impl Variant {
             .bug
             .into_iter()
             .flat_map(|bug| [PLANT.to_owned(), bug.name()]);
+        let brokers = self
+            .brokers
+            .into_iter()
+            .flat_map(|count| [BROKERS.to_owned(), count.to_string()]);
         [SCENARIO.to_owned(), self.scenario.name()]
             .into_iter()
             .chain(power_cuts)
             .chain(self.is_tiered.then(|| TIERED.to_owned()))
+            .chain(brokers)
             .chain(bug)
             .collect()
     }
@@ -141,10 +152,19 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     };
 
+    let brokers = option(BROKERS)
+        .and_then(|count| count.parse::<i32>().ok())
+        .filter(|count| large::SIZES.contains(count));
+    if words.contains(&BROKERS) && brokers.is_none() {
+        eprintln!("{BROKERS} needs a number in {:?}", large::SIZES);
+        return ExitCode::from(2);
+    }
+
     let variant = Variant {
         has_power_cuts: !words.contains(&NO_POWER_CUTS),
         is_tiered: words.contains(&TIERED),
         scenario,
+        brokers,
         bug,
     };
     let result = match option("--seed") {
@@ -183,7 +203,10 @@ fn one(seed: u64, variant: Variant, log_level: Option<&str>) -> bool {
         if let Some(bug) = variant.bug {
             bug.plant();
         }
-        run::run(seed, variant)
+        match variant.brokers {
+            Some(brokers) => large::run(seed, brokers),
+            None => run::run(seed, variant),
+        }
     });
     let Ok(outcomes) = simulation.expect("the system has room for a thread").join() else {
         return false;

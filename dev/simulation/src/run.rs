@@ -44,14 +44,7 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
         is_tiered,
         ..
     } = variant;
-    let print = panic::take_hook();
-    panic::set_hook(Box::new(move |panic| {
-        PANICS
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
-            .push(panic.to_string());
-        print(panic);
-    }));
+    record_panics();
     let threads = threads();
     system::simulate(seed);
     let mut random = Random::new(seed);
@@ -169,11 +162,7 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
         Ok(differences) => violations.extend(differences),
         Err(damage) => violations.push(damage),
     }
-    violations.append(
-        &mut PANICS
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner),
-    );
+    violations.extend(take_panics());
     if self::threads() != threads {
         violations.push("a node has started a thread, which no seed can repeat".to_owned());
     }
@@ -202,6 +191,25 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
         summary,
         log,
     }
+}
+
+/// Keeps the message of each panic from now on, for [`take_panics`].
+pub(crate) fn record_panics() {
+    let print = panic::take_hook();
+    panic::set_hook(Box::new(move |panic| {
+        PANICS
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner)
+            .push(panic.to_string());
+        print(panic);
+    }));
+}
+
+pub(crate) fn take_panics() -> Vec<String> {
+    let mut panics = PANICS
+        .lock()
+        .unwrap_or_else(std::sync::PoisonError::into_inner);
+    std::mem::take(&mut *panics)
 }
 
 fn check_table_and_share_group(world: &World, seen: &Observations) -> Vec<String> {

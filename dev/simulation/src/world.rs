@@ -33,11 +33,25 @@ pub(crate) struct World {
 impl World {
     pub(crate) fn new(random: &mut Random, variant: Variant, syncs: bool) -> Self {
         let slowest = Duration::from_millis(random.pick(&[2, 10, 40]));
-        let network = SimulatedNetwork::new(random.number(), Duration::from_micros(200)..slowest);
+        let network = Self::network(random, slowest);
         let layout = Layout {
             is_tiered: variant.is_tiered,
             ..Layout::choose(random, variant.scenario)
         };
+        Self::with_layout(random, network, layout, syncs)
+    }
+
+    /// Returns a network in which no packet takes longer than `slowest`.
+    pub(crate) fn network(random: &mut Random, slowest: Duration) -> SimulatedNetwork {
+        SimulatedNetwork::new(random.number(), Duration::from_micros(200)..slowest)
+    }
+
+    pub(crate) fn with_layout(
+        random: &mut Random,
+        network: SimulatedNetwork,
+        layout: Layout,
+        syncs: bool,
+    ) -> Self {
         let bucket = Bucket::new();
         let machine = |id| {
             Machine::new(

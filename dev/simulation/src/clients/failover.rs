@@ -15,18 +15,19 @@ pub(crate) async fn write_without(silent: i32, member: Member, shared: Shared) {
         // A second broker might still name the silent one.
         client.brokers.retain(|id| *id != silent);
         client.brokers = vec![client.brokers[partition as usize % client.brokers.len()]];
-        writes.spawn(write(client, partition, silent));
+        writes.spawn(write(client, partition, Some(silent)));
     }
     writes.join_all().await;
 }
 
-async fn write(mut client: Client, partition: i32, silent: i32) {
+/// Returns the offset of the record that is acknowledged.
+pub(super) async fn write(mut client: Client, partition: i32, silent: Option<i32>) -> i64 {
     loop {
         client.rest(40).await;
         if client
             .place(partition)
             .await
-            .is_none_or(|place| place.leader == silent)
+            .is_none_or(|place| Some(place.leader) == silent)
         {
             continue;
         }
@@ -41,13 +42,14 @@ async fn write(mut client: Client, partition: i32, silent: i32) {
             .await;
 
         if let Some(response) = response.filter(|response| response.error_code == 0) {
-            return client.shared.sent(
+            client.shared.sent(
                 partition,
                 &records,
                 Outcome::Acknowledged {
                     offset: Some(response.base_offset),
                 },
             );
+            return response.base_offset;
         }
         client.shared.sent(partition, &records, Outcome::Unknown);
     }

@@ -56,6 +56,7 @@ struct State {
     next: u64,
     next_port: u16,
     trace: DefaultHasher,
+    bytes_sent: usize,
 }
 
 #[derive(Debug, Default)]
@@ -109,6 +110,7 @@ impl SimulatedNetwork {
             next: 0,
             next_port: 40_000,
             trace: DefaultHasher::new(),
+            bytes_sent: 0,
         })))
     }
 
@@ -211,6 +213,11 @@ impl SimulatedNetwork {
     /// have equal ones.
     pub fn trace(&self) -> u64 {
         self.0.lock().trace.finish()
+    }
+
+    /// Returns how many bytes all machines have sent so far.
+    pub fn bytes_sent(&self) -> usize {
+        self.0.lock().bytes_sent
     }
 
     /// Moves the clock, and wakes who has waited for what arrives by then.
@@ -366,7 +373,7 @@ impl Pipe {
             .front()
             .map(|(due, _)| *due)
             .or(self.end.map(|(due, _)| due));
-        !cut.contains(&(self.from, self.to)) && first.is_some_and(|due| due <= now)
+        first.is_some_and(|due| due <= now) && !cut.contains(&(self.from, self.to))
     }
 }
 
@@ -591,6 +598,7 @@ impl Stream {
             pipe.size += count;
             pipe.pieces.push_back((pipe.last, piece));
         }
+        state.bytes_sent += count;
         count
     }
 }

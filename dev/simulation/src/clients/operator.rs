@@ -1,0 +1,68 @@
+//! Sets a large cluster up, and waits for its states. It asks only the first three brokers for
+//! metadata, so faults must spare them.
+use super::{Client, MS, Shared, TOPIC, failover, topics};
+use host::network::Member;
+use mainstem_simulation::Random;
+use protocol::{MetadataRequest, MetadataResponse};
+use tokio::time::sleep;
+
+pub(crate) struct Operator(Client);
+
+impl Operator {
+    pub(crate) fn new(member: Member, shared: Shared) -> Self {
+        Self(Client::new(member, Random::new(0), shared))
+    }
+
+    /// Waits until so many brokers serve, and all replicas are in sync.
+    pub(crate) async fn wait_until_whole(mut self, brokers: usize) {
+        loop {
+            let metadata = self.metadata().await;
+            let is_in_sync = metadata
+                .topics
+                .iter()
+                .flat_map(|topic| &topic.partitions)
+                .all(|partition| partition.isr_nodes.len() == partition.replica_nodes.len());
+            if is_in_sync && metadata.brokers.len() == brokers {
+                return;
+            }
+            sleep(100 * MS).await;
+        }
+    }
+
+    pub(crate) async fn create(mut self, topic: &'static str, partitions: i32) {
+        while !topics::create(&mut self.0, topic, partitions, &[]).await {
+            sleep(100 * MS).await;
+        }
+    }
+
+    /// Returns the partitions of the main topic that a broker leads.
+    pub(crate) async fn led_by(mut self, broker: i32) -> Vec<i32> {
+        let metadata = self.metadata().await;
+        metadata
+            .topics
+            .iter()
+            .filter(|topic| topic.name.as_deref() == Some(TOPIC))
+            .flat_map(|topic| &topic.partitions)
+            .filter(|partition| partition.leader_id == broker)
+            .map(|partition| partition.partition_index)
+            .collect()
+    }
+
+    /// Writes a record to the main topic with `acks=all`, and returns its offset.
+    pub(crate) async fn write(self, partition: i32, avoided: Option<i32>) -> i64 {
+        failover::write(self.0, partition, avoided).await
+    }
+
+    async fn metadata(&mut self) -> MetadataResponse {
+        let request = MetadataRequest {
+            topics: None,
+            ..Default::default()
+        };
+        loop {
+            match self.0.ask_any(&request).await {
+                Ok(response) => return response,
+                Err(_) => sleep(100 * MS).await,
+            }
+        }
+    }
+}
