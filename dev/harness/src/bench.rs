@@ -19,6 +19,7 @@ pub(crate) mod postgres;
 mod probe;
 mod report;
 mod results;
+mod scale;
 mod script;
 mod sql_queries;
 mod sql_server;
@@ -54,8 +55,10 @@ pub fn run(arguments: &[String]) -> Result<()> {
         "buckets" => buckets::run(rest),
         "iceberg" => connectors::iceberg(rest),
         "jdbc" => jdbc::run(rest),
+        "large" => scale::large(rest),
         "mongodb" => connectors::mongodb(rest),
         "report" => report::run(rest),
+        "soak" => scale::soak(rest),
         "sql-queries" => sql_queries::run(&sql_queries::Options::parse(rest)?),
         "trickle" => trickle::run(rest),
         other => bail!("no benchmark `{other}`; `cargo xtask help` lists them"),

@@ -26,6 +26,15 @@ def cpu_seconds(pid: int) -> float:
     return seconds_in(Path(f"/proc/{pid}/stat").read_text())
 
 
+def own_memory_mib(pid: int) -> float:
+    """Resident memory without mapped files, such as the program's code."""
+    return int(Path(f"/proc/{pid}/status").read_text().split("RssAnon:")[1].split()[0]) / 1024
+
+
+def open_files(pid: int) -> int:
+    return len(list(Path(f"/proc/{pid}/fd").iterdir()))
+
+
 def compiler_seconds(pid: int) -> dict[Path, float]:
     """The processor time of each compiler thread of a JVM. These threads come and go."""
     seconds = {}

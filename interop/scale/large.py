@@ -1,0 +1,196 @@
+"""Measures a large cluster at rest, in a failover and in a rolling restart.
+
+`cargo xtask bench large [--brokers 12] [--partitions 20000] [--groups 1000]` runs it. All nodes
+share one machine, so compare the CPU time of two sizes to see what grows faster than the cluster.
+The run fails if an acknowledged record or a committed offset is missing at its end.
+"""
+
+import argparse
+import resource
+import signal
+import tempfile
+import time
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from functools import partial
+from pathlib import Path
+from statistics import mean
+
+from cluster import REPLICAS, Cluster, Node
+from confluent_kafka import (
+    ConsumerGroupTopicPartitions,
+    KafkaError,
+    KafkaException,
+    Message,
+    Producer,
+    TopicPartition,
+)
+from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
+from members import Member, start_members
+
+from suitekit.measurements import CpuTimer, open_files, own_memory_mib, report
+from suitekit.processes import kill, run, stop
+from suitekit.waiting import TIMEOUT_S, until
+
+PARTITIONS_PER_TOPIC = 100
+REST_S = 10
+
+Partition = tuple[str, int]
+
+
+class Benchmark:
+    def __init__(self, cluster: Cluster, partitions: int, groups: int) -> None:
+        self.cluster = cluster
+        self.topics = [f"topic-{n}" for n in range(max(1, partitions // PARTITIONS_PER_TOPIC))]
+        self.partitions = [(it, n) for it in self.topics for n in range(PARTITIONS_PER_TOPIC)]
+        self.members = [
+            Member(f"group-{n}", self.topics[n % len(self.topics)]) for n in range(groups)
+        ]
+        client = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
+        self.admin = AdminClient(client)
+        self.producer = Producer(client | {"enable.idempotence": True})
+        self.acknowledged = Counter[Partition]()
+
+    @contextmanager
+    def timed(self, name: str) -> Iterator[None]:
+        began, cpu = time.monotonic(), self.cluster.cpu_seconds()
+        yield
+        report(name, "s", time.monotonic() - began)
+        report(f"{name}, all nodes", "CPU-s", self.cluster.cpu_seconds() - cpu)
+
+    def fill(self) -> None:
+        self.rest("empty")
+        with self.timed("create the partitions, and write to each"):
+            for topic in self.topics:
+                self.create(topic, PARTITIONS_PER_TOPIC)
+            self.write(self.partitions)
+            self.wait_until_in_sync()
+        self.rest("with partitions")
+
+        start_members(self.members, [node.port for node in self.cluster.brokers])
+        self.wait_for_commits()
+        self.rest("with groups")
+
+        broker = self.cluster.brokers[0]
+        report("metrics of a broker", "KiB", len(broker.metrics()) / 1024)
+        report("disk of a broker", "MiB", int(run("du", "-sm", broker.folder).split()[0]))
+
+    def rest(self, state: str) -> None:
+        """Reports what the average node takes while nobody produces."""
+        timers = {node: CpuTimer(node.process.pid) for node in self.cluster.nodes}
+        time.sleep(REST_S)
+        roles = {"broker": self.cluster.brokers, "controller": self.cluster.controllers}
+        for role, nodes in roles.items():
+            pids = [node.process.pid for node in nodes]
+            cpu = mean(timers[node].seconds() for node in nodes)
+            report(f"{state}: CPU of a {role}", "% of a core", 100 * cpu / REST_S)
+            report(f"{state}: memory of a {role}", "MiB", mean(map(own_memory_mib, pids)))
+            report(f"{state}: open files of a {role}", "files", mean(map(open_files, pids)))
+
+    def fail_broker(self) -> None:
+        victim = self.cluster.brokers[-1]
+        topics = self.admin.list_topics(timeout=TIMEOUT_S).topics
+        led = [(it, n) for it, n in self.partitions if topics[it].partitions[n].leader == victim.id]
+        with self.timed("kill a broker, and write to each partition that it led"):
+            kill(victim.process)
+            self.write(led)
+        with self.timed("start it, until all replicas are in sync"):
+            self.start(victim)
+
+    def fail_controller(self) -> None:
+        victim = self.cluster.active_controller()
+        with self.timed("kill the active controller, and create a topic"):
+            kill(victim.process)
+            self.create("after-failover", 1)
+
+        began = time.monotonic()
+        victim.start()
+        victim.wait_until_ready()
+        report("start of a controller", "s", time.monotonic() - began)
+        report("start of a controller, itself", "CPU-s", victim.cpu_seconds())
+
+    def restart_brokers(self) -> None:
+        with self.timed("rolling restart of the brokers"):
+            for node in self.cluster.brokers:
+                stop(node.process, signal.SIGTERM)
+                self.start(node)
+
+    def check(self) -> None:
+        self.write(self.partitions)
+        latest = {TopicPartition(*it): OffsetSpec.latest() for it in self.partitions}
+        for it, end in self.admin.list_offsets(latest, request_timeout=TIMEOUT_S).items():
+            assert end.result().offset == self.acknowledged[it.topic, it.partition], it
+
+        self.wait_for_commits()
+        for member in self.members:
+            committed, request = member.committed, ConsumerGroupTopicPartitions(member.group)
+            stored = self.admin.list_consumer_group_offsets([request])[member.group].result()
+            assert stored.topic_partitions[0].offset >= committed, member.group
+        report("groups that had to join again", "groups", sum(it.joins > 1 for it in self.members))
+
+    def create(self, topic: str, partitions: int) -> None:
+        self.admin.create_topics([NewTopic(topic, partitions, REPLICAS)])[topic].result()
+
+    def write(self, partitions: list[Partition]) -> None:
+        """Writes one record to each, with `acks=all`."""
+        errors = []
+
+        def note(error: KafkaError | None, record: Message) -> None:
+            if error:
+                errors.append(error)
+            else:
+                self.acknowledged[record.topic(), record.partition()] += 1
+
+        for topic, index in partitions:
+            self.producer.produce(topic, b"x" * 100, partition=index, on_delivery=note)
+        assert self.producer.flush(TIMEOUT_S) == 0, "records are not acknowledged"
+        assert not errors, errors[:3]
+
+    def start(self, broker: Node) -> None:
+        broker.start()
+        broker.wait_until_ready()
+        self.wait_until_in_sync()
+
+    def wait_until_in_sync(self) -> None:
+        """Asks for one topic at a time, so that the waiting costs the brokers little."""
+
+        def is_in_sync(topic: str) -> bool:
+            partitions = self.admin.list_topics(topic, TIMEOUT_S).topics[topic].partitions
+            return {len(it.isrs) for it in partitions.values()} == {REPLICAS}
+
+        has_groups = any(member.committed for member in self.members)
+        for topic in self.topics + (["__consumer_offsets"] if has_groups else []):
+            until(f"replicas of {topic}", partial(is_in_sync, topic), ignoring=(KafkaException,))
+
+    def wait_for_commits(self) -> None:
+        before = {member: member.committed for member in self.members}
+        until("a commit of each group", lambda: all(it.committed > before[it] for it in before))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--brokers", type=int, default=12)
+    parser.add_argument("--partitions", type=int, default=20_000)
+    parser.add_argument("--groups", type=int, default=1000)
+    parser.add_argument("--keep", type=Path, help="a new folder in which data and logs stay")
+    options = parser.parse_args()
+
+    # Each group has a connection.
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+
+    with (
+        tempfile.TemporaryDirectory(prefix="mainstem-large-") as temporary,
+        closing(Cluster(options.keep or Path(temporary), options.brokers)) as cluster,
+    ):
+        benchmark = Benchmark(cluster, options.partitions, options.groups)
+        benchmark.fill()
+        benchmark.fail_broker()
+        benchmark.restart_brokers()
+        benchmark.fail_controller()
+        benchmark.check()
+
+
+if __name__ == "__main__":
+    main()
