@@ -550,6 +550,12 @@ impl LogManager {
         self.slots.iter().map(|slot| slot.directory.id()).collect()
     }
 
+    /// Returns the ids of the log directories that are offline. It touches no log and no disk.
+    pub fn offline_directories(&self) -> Vec<DirectoryId> {
+        let offline = self.slots.iter().filter(|slot| slot.directory.is_offline());
+        offline.map(|slot| slot.directory.id()).collect()
+    }
+
     /// Describes each log directory with its logs.
     pub fn describe(&self) -> Vec<DirectoryDescription> {
         let logs = self.logs();

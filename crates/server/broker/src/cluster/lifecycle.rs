@@ -401,10 +401,11 @@ impl Lifecycle {
             }
 
             let cordoned = cordons::unreported(&self.node, &self.node.image(), &self.storage);
+            let applied = self.node.applied_offset();
             let heartbeat = BrokerHeartbeatRequest {
                 broker_id: self.node.node_id.0,
                 broker_epoch: self.node.broker_epoch().0,
-                current_metadata_offset: self.node.applied_offset().0,
+                current_metadata_offset: applied.0,
                 want_shut_down,
                 offline_log_dirs: self.offline_directories(),
                 cordoned_log_dirs: cordoned.clone(),
@@ -468,18 +469,28 @@ impl Lifecycle {
                 tokio::time::sleep(RENEWAL_PAUSE).await;
                 self.lease.renewal_requested().await;
             };
-            let cordon_changed = self.node.wait_for_metadata(|image| {
+            let has_news = self.node.wait_for_metadata(|image| {
                 let unreported = cordons::unreported(&self.node, image, &self.storage);
-                unreported.is_some() && unreported != cordoned
+                let has_new_cordons = unreported.is_some() && unreported != cordoned;
+                has_new_cordons || self.delays_shutdown(image, applied)
             });
             tokio::select! {
                 biased;
                 () = tokio::time::sleep(pause) => {}
-                () = cordon_changed => {}
+                () = has_news => {}
                 Ok(()) = leaving.changed() => {}
                 () = renewal_requested => {}
             }
         }
+    }
+
+    /// Whether a broker that shuts down may be waiting for this one to report newer metadata. It
+    /// waits for all brokers, so in a large cluster it would lose a whole heartbeat interval.
+    fn delays_shutdown(&self, image: &MetadataImage, reported: Offset) -> bool {
+        image.last_offset() > reported
+            && image
+                .live_brokers()
+                .any(|other| other.id != self.node.node_id && other.in_controlled_shutdown)
     }
 
     /// Whether a majority of the voters confirms that this node leads. Its controller accepts
@@ -497,13 +508,10 @@ impl Lifecycle {
 
     /// Log directories that went offline while this server ran.
     fn offline_directories(&self) -> Vec<Uuid> {
-        let offline = self
-            .storage
-            .describe()
+        self.storage
+            .offline_directories()
             .into_iter()
-            .filter(|directory| directory.offline);
-        offline
-            .map(|directory| directory.directory_id.0)
+            .map(|directory| directory.0)
             .filter(|id| !id.is_nil())
             .collect()
     }
