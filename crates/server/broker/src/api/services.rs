@@ -83,10 +83,7 @@ impl Services {
                 "transactions are loading",
             ),
             (
-                self.storage
-                    .describe()
-                    .iter()
-                    .any(|directory| directory.offline),
+                !self.storage.offline_directories().is_empty(),
                 "a log directory is offline",
             ),
         ];
