@@ -46,6 +46,11 @@ pub(super) static QUERY_EXCEPTIONS: LazyLock<Policy> = LazyLock::new(|| {
             ["confluent.monitoring.*", "producer.confluent.monitoring.*", "consumer.confluent.monitoring.*"],
             "no metrics are sent to Confluent Control Center",
         )
+        .refuse_unless(
+            "windowstore.changelog.additional.retention.ms",
+            &["86400000"],
+            "RETENTION in the WINDOW clause decides how long windows are kept; remove it",
+        )
         .refuse_unless("default.deserialization.exception.handler", READ_HANDLERS, FAILS_READS)
         .refuse_unless("deserialization.exception.handler", READ_HANDLERS, FAILS_READS)
         .refuse_unless("default.production.exception.handler", SKIP_UNWRITABLE, FAILS_WRITES)
