@@ -30,6 +30,7 @@ mod plain;
 mod reader;
 mod rows;
 mod scalars;
+mod skip;
 #[cfg(test)]
 mod tests;
 mod writer;

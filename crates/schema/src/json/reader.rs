@@ -1,6 +1,10 @@
 //! Reads JSON token by token.
 
-use super::{Dialect, Error, unescaped_length};
+use super::{
+    Dialect, Error,
+    skip::{NameFilter, Skipper},
+    unescaped_length,
+};
 use std::{borrow::Cow, ops::Range};
 
 type Result<T> = std::result::Result<T, Error>;
@@ -164,6 +168,18 @@ impl<'a> Reader<'a> {
             _ => {}
         }
         Ok(start..self.position)
+    }
+
+    /// Passes over the value of a member in text, and perhaps over further members that are not
+    /// wanted.
+    #[inline]
+    pub(super) fn skip_members(&mut self, wanted: &NameFilter) -> Result<()> {
+        debug_assert!(self.text.is_some(), "the skipper does not check UTF-8");
+        let Some(rest) = Skipper::new(self.dialect, self.depth).members(self.rest(), wanted) else {
+            return self.skip().map(drop);
+        };
+        self.position = self.bytes.len() - rest.len();
+        Ok(())
     }
 
     /// Passes over the name of the next member and its colon, if they are `expected`. Otherwise

@@ -7,6 +7,7 @@ use super::{
     Dialect, Reader, Token, Writer, plain,
     reader::ExpectedKey,
     scalars::{self, Number},
+    skip::{NameFilter, Skipper, without_blank},
 };
 use crate::data::Value;
 use base::ColdSort;
@@ -320,6 +321,7 @@ pub struct RowReader {
     columns: Vec<Column>,
     /// The indexes of the columns, in the order of [`Column::compare`].
     by_name: Vec<usize>,
+    names: Box<NameFilter>,
 }
 
 impl RowReader {
@@ -340,7 +342,16 @@ impl RowReader {
         let is_ambiguous = by_name
             .windows(2)
             .any(|pair| columns[pair[0]].name == columns[pair[1]].name);
-        (!is_ambiguous && columns.len() <= MAX_COLUMNS).then_some(Self { columns, by_name })
+
+        let mut names = Box::<NameFilter>::default();
+        for column in &columns {
+            names.insert(&column.name);
+        }
+        (!is_ambiguous && columns.len() <= MAX_COLUMNS).then_some(Self {
+            columns,
+            by_name,
+            names,
+        })
     }
 
     /// Leaves a column of the row as it is. Its values are still checked.
@@ -362,7 +373,7 @@ impl RowReader {
         let mut next = 0;
         if bytes.starts_with(b"{") && plain::is_plain(bytes) {
             while let Some((rest @ [end @ (b',' | b'}'), ..], is_column)) =
-                self.read_plain_member(&bytes[position + 1..], next, row)
+                self.read_plain_member(&bytes[position + 1..], dialect, next, row)
             {
                 if *end == b'}' {
                     return true;
@@ -392,17 +403,10 @@ impl RowReader {
     fn read_plain_member<'a>(
         &self,
         bytes: &'a [u8],
+        dialect: &Dialect,
         next: usize,
         row: &mut [Value],
     ) -> Option<(&'a [u8], bool)> {
-        let without_blank = |bytes: &'a [u8]| {
-            if let [b' ', rest @ ..] = bytes {
-                rest
-            } else {
-                bytes
-            }
-        };
-
         let bytes = without_blank(bytes);
         let column = self.columns.get(next);
         let value =
@@ -413,10 +417,7 @@ impl RowReader {
                     return None;
                 };
                 let Some(index) = self.find(name) else {
-                    let value = without_blank(value);
-                    let rest = plain::string(value)
-                        .map(|it| it.1)
-                        .or_else(|| Some(Number::split(value)?.1))?;
+                    let rest = Skipper::new(dialect, 1).members(value, &self.names)?;
                     return Some((rest, false));
                 };
                 (index == next).then_some(value)?
@@ -453,9 +454,7 @@ impl RowReader {
                     return Some(());
                 };
                 let Some(index) = self.find(name.as_bytes()) else {
-                    if reader.plain_string().is_none() && reader.plain_integer().is_none() {
-                        reader.skip().ok()?;
-                    }
+                    reader.skip_members(&self.names).ok()?;
                     continue;
                 };
                 index
@@ -481,6 +480,9 @@ impl RowReader {
 
     #[inline]
     fn find(&self, name: &[u8]) -> Option<usize> {
+        if !self.names.may_contain(name) {
+            return None;
+        }
         let found = self
             .by_name
             .binary_search_by(|index| self.columns[*index].compare(name));
