@@ -86,8 +86,10 @@ impl Plan {
                 let Some(field) = position(&schema, &column.name) else {
                     continue;
                 };
-                // A conversion can fail, so it also runs for a column that nobody wants.
-                let is_converted = !is_same(&fields[field].schema, &column.kind);
+                // A conversion that can fail also runs for a column that nobody wants.
+                let written = &fields[field].schema;
+                let is_converted = !is_same(written, &column.kind)
+                    && (wanted[index] || !always_fits(written, &column.kind));
                 converted.extend(is_converted.then_some(field));
                 if (is_converted || wanted[index]) && found[field].replace(index).is_some() {
                     return None;
@@ -114,6 +116,32 @@ impl Plan {
             row[index] = column(schema, &row[index], &columns[index].kind).ok()?;
         }
         Some(())
+    }
+}
+
+/// Whether [`column()`] accepts each value of a schema, and its default.
+fn always_fits(schema: &Schema, kind: &SqlType) -> bool {
+    if schema.is_json() || column(schema, &Value::Null, kind).is_err() {
+        return false;
+    }
+    match (kind, schema.kind(), schema.logical()) {
+        (SqlType::Boolean, Kind::Boolean, None)
+        | (SqlType::Integer, Kind::Int8 | Kind::Int16 | Kind::Int32, None)
+        | (SqlType::Bigint, Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64, None)
+        | (SqlType::Double, Kind::Float32 | Kind::Float64, None)
+        | (SqlType::String, Kind::String, None)
+        | (SqlType::Bytes, Kind::Bytes, None)
+        | (SqlType::Date, Kind::Int32, None | Some(Logical::Date))
+        | (SqlType::Timestamp, Kind::Int64, None | Some(Logical::Timestamp)) => true,
+        (SqlType::Array(kind), Kind::Array(items), _) => always_fits(items, kind),
+        (SqlType::Map(key, value), Kind::Map(keys, values), _) => {
+            always_fits(keys, key) && always_fits(values, value)
+        }
+        (SqlType::Struct(columns), Kind::Struct(fields), _) => columns.iter().all(|column| {
+            position(schema, &column.name)
+                .is_none_or(|index| always_fits(&fields[index].schema, &column.kind))
+        }),
+        _ => false,
     }
 }
 

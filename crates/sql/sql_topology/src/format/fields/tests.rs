@@ -185,3 +185,16 @@ fn an_unused_column_is_not_built() {
         assert!(row[2..6].iter().all(Value::is_null), "{format}: {row:?}");
     }
 }
+
+#[test]
+fn an_unused_column_is_not_converted_if_that_cannot_fail() {
+    for format in [Format::Avro, Format::Protobuf] {
+        let registry: Arc<dyn Registry> = Arc::new(Memory::default());
+        let codec =
+            codec(format, &registry, "A BIGINT, F STRUCT<H BOOLEAN>").reading_only(&|_| false);
+        for record in records(format, &registry) {
+            let [_, row] = [(); 2].map(|()| codec.read(Some(&record)).unwrap().unwrap());
+            assert!(row.iter().all(Value::is_null), "{format}: {row:?}");
+        }
+    }
+}
