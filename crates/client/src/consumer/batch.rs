@@ -66,6 +66,12 @@ impl FetchedBatch {
         self.records.share(part)
     }
 
+    /// Returns all records of the batch, decompressed. Unlike [`records`](Self::records), they
+    /// include those before the consumer's position and beyond its end.
+    pub fn decompressed(&self) -> &Records {
+        &self.records
+    }
+
     /// Returns the position after the whole batch. Commit it when your program has finished the
     /// batch, also if it has polled others since.
     ///

@@ -3,9 +3,10 @@
 //! A query runs on a thread of its own, and blocks while it waits for records. Its `control` ends
 //! it, and limits how many queries compute at a time. `execution` checks rights and `limits`, and
 //! scans what `pushdown` has chosen. `tables` has names and types. `http_query` runs the queries of
-//! the prompt and the console.
+//! the prompt and the console. A long scan has a `read_ahead`, whose workers decode `chunk`s.
 
 mod batch;
+mod chunk;
 pub(crate) mod control;
 pub(crate) mod execution;
 pub(crate) mod http_query;
@@ -13,6 +14,8 @@ pub(crate) mod limits;
 pub(crate) mod metrics;
 mod pushdown;
 pub(crate) mod queries;
+mod read_ahead;
+mod record_decoder;
 pub(crate) mod rights_watch;
 pub(crate) mod sessions;
 mod spill;

@@ -188,7 +188,7 @@ pub struct ScanRequest {
 /// A condition on one column.
 #[derive(Clone, Debug)]
 pub struct Constraint {
-    /// The index of the column.
+    /// The index of the column, which is one of those that are read.
     pub column: usize,
     /// What its value satisfies.
     pub condition: Condition,
@@ -200,7 +200,7 @@ pub struct Constraint {
 /// precision.
 #[derive(Clone, Debug)]
 pub enum Condition {
-    /// Equal to one of these distinct values. There is at least one.
+    /// Equal to one of these distinct values, which are in ascending order. There is at least one.
     In(Vec<Value>),
     /// Greater than this.
     Greater(Value),
@@ -210,6 +210,21 @@ pub enum Condition {
     Less(Value),
     /// Less than or equal to this.
     AtMost(Value),
+}
+
+impl Condition {
+    /// Returns whether a value of the column satisfies it.
+    #[inline]
+    pub fn accepts(&self, value: &Value) -> bool {
+        !value.is_null()
+            && match self {
+                Self::In(values) => values.binary_search(value).is_ok(),
+                Self::Greater(bound) => value > bound,
+                Self::AtLeast(bound) => value >= bound,
+                Self::Less(bound) => value < bound,
+                Self::AtMost(bound) => value <= bound,
+            }
+    }
 }
 
 /// The settings of one statement.

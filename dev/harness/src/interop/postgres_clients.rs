@@ -128,6 +128,11 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         "queries larger than their memory spill",
         "test_spill",
     );
+    check(
+        session,
+        "scans on several threads give the same results",
+        "test_scans",
+    );
     check(session, "connectors infer the same types", "test_inference");
     check(
         session,

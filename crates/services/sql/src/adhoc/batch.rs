@@ -1,49 +1,54 @@
 //! The records that a scan has in memory. Each is written in place, since moving it through
 //! iterators costs more than its JSON.
-use crate::cluster::{interface::ClusterError, kafka::received};
+use crate::cluster::interface::ClusterError;
+use bytes::Bytes;
 use client::consumer::FetchedBatch;
 use postgres_wire::codes;
 use query::{Error, Result};
 use streams::InputRecord;
+
+/// About what a batch takes besides its records.
+const OVERHEAD_BYTES: usize = 256;
 
 /// Fills an empty record, or returns `false` at the end.
 type NextRecord = Box<dyn FnMut(&mut InputRecord) -> Result<bool> + Send>;
 
 pub(super) struct Batch {
     pub partition: i32,
+    pub memory_bytes: usize,
     pub next: NextRecord,
 }
 
 impl Batch {
-    pub(super) fn empty() -> Self {
-        Self {
-            partition: 0,
-            next: Box::new(|_| Ok(false)),
-        }
-    }
-
     pub(super) fn of_records(partition: i32, records: Vec<InputRecord>) -> Self {
+        let content_bytes: usize = records.iter().map(record_bytes).sum();
+        let memory_bytes = OVERHEAD_BYTES + size_of_val(records.as_slice()) + content_bytes;
         let mut records = records.into_iter();
         Self {
             partition,
+            memory_bytes,
             next: Box::new(move |into| Ok(records.next().map(|record| *into = record).is_some())),
         }
     }
 
     /// Takes the records before the offset `end`.
-    pub(super) fn of_fetched(batch: FetchedBatch, end: i64) -> Result<Self> {
-        let partition = batch.at.partition;
-        let next = if batch.batch().uncompressed_records().is_some() {
-            read_directly(&batch, end)?
-        } else {
-            read_inflated(batch, end)
-        };
-        Ok(Self { partition, next })
+    pub(super) fn of_fetched(batch: &FetchedBatch, end: i64) -> Result<Self> {
+        Ok(Self {
+            partition: batch.at.partition,
+            memory_bytes: OVERHEAD_BYTES + batch.decompressed().body().len(),
+            next: read_fetched(batch, end)?,
+        })
     }
 }
 
-/// Reads an uncompressed batch. Keys and values share its buffer.
-fn read_directly(batch: &FetchedBatch, end: i64) -> Result<NextRecord> {
+/// Returns the size of the key and the value.
+#[inline]
+pub(super) fn record_bytes(record: &InputRecord) -> usize {
+    record.key.as_ref().map_or(0, Bytes::len) + record.value.as_ref().map_or(0, Bytes::len)
+}
+
+/// Keys and values share the buffer of the batch.
+fn read_fetched(batch: &FetchedBatch, end: i64) -> Result<NextRecord> {
     let at = batch.at.clone();
     let base_offset = batch.batch().base_offset.0;
     let damaged = move |error| {
@@ -59,14 +64,18 @@ fn read_directly(batch: &FetchedBatch, end: i64) -> Result<NextRecord> {
         .transpose()
         .map_err(failed)?
         .map_or(end, |record| record.offset.0);
-    let records = batch.batch().records(0).map_err(&damaged)?;
+
+    // The batches of one fetch share a reference count, for which threads would contend at every
+    // record. This gives the batch a count of its own.
+    let records = batch.decompressed().clone();
+    let body = Bytes::from_owner(records.body().clone());
     let mut cursor = Default::default();
     Ok(Box::new(move |into| {
         loop {
             match records.next_at(&mut cursor) {
                 Some(Ok(ref record)) if record.offset.0 < first => {}
                 Some(Ok(ref mut record)) if record.offset.0 < end => {
-                    let share = |part: &[u8]| records.share(part);
+                    let share = |part: &[u8]| body.slice_ref(part);
                     into.offset = record.offset.0;
                     into.timestamp = record.timestamp;
                     into.key = record.key.map(share);
@@ -90,18 +99,6 @@ fn read_directly(batch: &FetchedBatch, end: i64) -> Result<NextRecord> {
             }
         }
     }))
-}
-
-fn read_inflated(batch: FetchedBatch, end: i64) -> NextRecord {
-    let mut records = batch.into_records();
-    Box::new(move |into| match records.next() {
-        Some(Ok(record)) if record.offset < end => {
-            *into = received(record).record;
-            Ok(true)
-        }
-        Some(Err(error)) => Err(failed(error)),
-        _ => Ok(false),
-    })
 }
 
 fn failed(error: client::Error) -> Error {

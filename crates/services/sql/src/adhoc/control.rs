@@ -7,7 +7,6 @@ use crate::{
         object_changes::Edit,
         objects::{View, ViewId},
     },
-    eval::LogEntry,
     reading::omissions::Omission,
     request::{
         failure::{Failure, FailureKind},
@@ -19,7 +18,6 @@ use parking_lot::Mutex;
 use postgres_wire::{QueryProgress, codes};
 use query::{Error, Result, SqlState};
 use std::{
-    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     pin::pin,
     sync::{
@@ -64,6 +62,8 @@ pub(crate) struct Control {
     /// The number of unreadable records that the client has not been told of, and why the first one
     /// is.
     skipped: Mutex<Option<(u64, String)>>,
+    /// The same for fractions that integer columns have cut off.
+    cut_fractions: Mutex<Option<(u64, String)>>,
     /// The same for records that are read in part, by what is wrong with them.
     misfits: Mutex<BTreeMap<String, (u64, String)>>,
 }
@@ -95,13 +95,6 @@ impl Wake for ThreadWaker {
 
 thread_local! {
     static WAKER: Waker = Arc::new(ThreadWaker(thread::current())).into();
-    /// The number of cut fractions that the client has not been told of, and the first one.
-    /// Statements share their scanners, so only the thread tells whose they are.
-    static CUT_FRACTIONS: RefCell<Option<(u64, String)>> = const { RefCell::new(None) };
-}
-
-pub(super) fn count_cut_fraction(entry: LogEntry) {
-    CUT_FRACTIONS.with_borrow_mut(|cut| cut.get_or_insert((0, entry.message)).0 += 1);
 }
 
 impl Control {
@@ -127,6 +120,7 @@ impl Control {
             turns,
             turn: Mutex::default(),
             skipped: Mutex::default(),
+            cut_fractions: Mutex::default(),
             misfits: Mutex::default(),
         })
     }
@@ -138,7 +132,7 @@ impl Control {
             .with_edits(edits)
     }
 
-    /// Starts the thread.
+    /// Starts the thread, or a worker of one of its scans.
     pub(crate) fn spawn(&self, work: Box<dyn FnOnce() + Send>) -> std::io::Result<()> {
         let runtime = self.runtime.clone();
         let run = move || {
@@ -253,12 +247,12 @@ impl Control {
         self.skipped.lock().get_or_insert_with(|| (0, reason())).0 += count;
     }
 
-    pub(super) fn count_misfit(&self, what: String, place: &dyn Fn() -> String) {
-        self.misfits
-            .lock()
-            .entry(what)
-            .or_insert_with(|| (0, place()))
-            .0 += 1;
+    pub(super) fn count_cut_fraction(&self, message: String) {
+        self.cut_fractions.lock().get_or_insert((0, message)).0 += 1;
+    }
+
+    pub(super) fn count_misfit(&self, what: String, place: String) {
+        self.misfits.lock().entry(what).or_insert((0, place)).0 += 1;
     }
 
     /// Adds warnings for the records that were skipped or read in part since the previous call.
@@ -275,7 +269,7 @@ impl Control {
             )
         };
 
-        if let Some((count, first)) = CUT_FRACTIONS.take().map(shown) {
+        if let Some((count, first)) = self.cut_fractions.lock().take().map(shown) {
             self.warnings
                 .push(Omission::CutFraction.warning(count, &first));
         }

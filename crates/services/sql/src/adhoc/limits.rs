@@ -22,6 +22,9 @@ pub(crate) struct AdHocLimits {
     pub timeout: Duration,
     /// A long query computes only while it has one of these permits.
     pub turns: Arc<Semaphore>,
+    /// A thread that decodes records for a scan holds one of these permits.
+    pub scan_workers: Arc<Semaphore>,
+    pub max_scan_workers: usize,
     /// A query over HTTP holds one of these permits for as long as its thread lives.
     pub http_threads: Arc<Semaphore>,
 }
@@ -30,11 +33,12 @@ impl AdHocLimits {
     /// Reads the settings of the server. A session cannot change them.
     pub(crate) fn new(engine: &Engine, settings: &BTreeMap<String, String>) -> Self {
         let session = Session::default();
-        let half_of_cores =
-            || std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
-        let threads = engine
-            .number(&session, "mainstem.sql.adhoc.threads")
-            .unwrap_or_else(half_of_cores);
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let threads: Option<usize> = engine.number(&session, "mainstem.sql.adhoc.threads");
+        // Whoever has limited the threads does not want one query to take more.
+        let max_scan_workers = engine
+            .number(&session, "mainstem.sql.adhoc.scan.workers")
+            .unwrap_or(threads.unwrap_or(cores).clamp(1, cores) - 1);
 
         Self {
             max_memory_bytes: engine.number(&session, MEMORY).unwrap_or(usize::MAX),
@@ -43,7 +47,9 @@ impl AdHocLimits {
                 .number(&session, TIMEOUT)
                 .map_or(Duration::MAX, Duration::from_millis),
             spill: Arc::new(SpillFolder::new(engine, settings)),
-            turns: Arc::new(Semaphore::new(threads)),
+            turns: Arc::new(Semaphore::new(threads.unwrap_or(cores.div_ceil(2)))),
+            scan_workers: Arc::new(Semaphore::new(max_scan_workers)),
+            max_scan_workers,
             http_threads: Arc::new(Semaphore::new(MAX_THREADS)),
         }
     }

@@ -131,7 +131,7 @@ impl RowMemory {
 
     /// The limits of a process can change while it runs. Stacks and the allocator map much that
     /// they never use.
-    fn limit(&self) -> usize {
+    pub(crate) fn limit(&self) -> usize {
         self.configured_limit.unwrap_or_else(|| {
             let of_mappings = machine::mapping_limit(&OsFileSystem).unwrap_or(u64::MAX) / 6;
             usize::try_from(of_mappings.min(machine::memory(&OsFileSystem) / 2))

@@ -147,4 +147,10 @@ impl RowScanner {
         row[*time_index + 1] = Value::Int32(partition);
         Ok(Some(row))
     }
+
+    /// Returns the row that [`read`](Self::read) has just returned.
+    #[inline]
+    pub fn last_row(&mut self) -> &mut [Value] {
+        &mut self.row
+    }
 }

@@ -1,18 +1,17 @@
-//! Makes rows of the records of a stream or table.
+//! Reads a stream or a table for a query: fetches its records, has them decoded, keeps the limits,
+//! and reports what is wrong with them.
 use super::Execution;
 use crate::{
     adhoc::{
-        batch::Batch,
-        control::count_cut_fraction,
+        batch::{Batch, record_bytes},
+        chunk::{Chunk, MAX_DECODED_BYTES, Outcome},
         pushdown::{StreamBounds, key_filter},
+        read_ahead::{Action, ReadAhead},
+        record_decoder::{Problem, RecordDecoder},
         tables::{Origin, SourceTable},
-        topic_columns::Part,
         topic_read::TopicRead,
-        topic_rows::{PartReader, column_value},
     },
     cluster::interface::{Read, Reader, StartAt, TopicRecord},
-    eval::RowError,
-    format::format_of,
     request::failure::Failure,
     rights::credentials::PeerCredentials,
     runtime::{outage::RegistryWait, row_memory::Reservation},
@@ -21,11 +20,9 @@ use crate::{
         reader::TableRead,
     },
     text::SourceKind,
-    topology::{Host, RowScanner},
 };
-use postgres_wire::{Database, codes};
+use postgres_wire::Database;
 use query::{Error, Result, Scan, ScanRequest, SqlState, Value};
-use schema::data::Value as SqlValue;
 use std::{
     pin::pin,
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -38,6 +35,11 @@ const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 const CHECK_BYTES: u64 = 64 << 10;
 /// The progress looks at every partition, so it is reported only after so many bytes.
 const PROGRESS_BYTES: u64 = 1 << 20;
+/// A chunk takes batches until it has this size.
+const CHUNK_BYTES: usize = 256 << 10;
+/// A scan reads one more chunk ahead each time that it has read so much. So a short scan starts no
+/// thread, and one that a `LIMIT` ends has wasted little.
+const RAMP_UP_BYTES: u64 = 512 << 10;
 
 enum Input {
     Topic(Box<TopicRead>),
@@ -60,7 +62,7 @@ impl Input {
             Self::Topic(read) => read
                 .next(topic)
                 .await?
-                .map(|(batch, end)| Batch::of_fetched(batch, end)),
+                .map(|(batch, end)| Batch::of_fetched(&batch, end)),
             Self::Table(read) => {
                 let records = read.next().await.map_err(Failure::internal)?;
                 records.map(|all| Ok(Batch::of_records(0, all)))
@@ -83,16 +85,15 @@ impl Input {
 pub(super) struct RecordScan {
     execution: Arc<Execution>,
     table: Arc<SourceTable>,
-    /// The wanted columns that the scanner reads.
-    columns: Vec<usize>,
-    /// The other wanted columns.
-    part_columns: Vec<usize>,
-    /// Set for a topic.
-    parts: Option<PartReader>,
     input: Input,
-    batch: Batch,
-    scanner: RowScanner,
-    registry_wait: Arc<RegistryWait>,
+    decoder: RecordDecoder,
+    /// The one that the query is reading.
+    chunk: Chunk,
+    read_ahead: ReadAhead,
+    read_ahead_memory: Reservation,
+    /// The limit of that memory. Only a long scan looks it up.
+    read_ahead_budget: Option<usize>,
+    counted_bytes: u64,
     uncounted_bytes: u64,
     /// The bytes since the last report of the progress, and the offsets that were left then.
     unreported_bytes: u64,
@@ -106,31 +107,13 @@ impl RecordScan {
         request: &ScanRequest,
         execution: Arc<Execution>,
     ) -> Result<Self> {
-        let control = Arc::clone(&execution.control);
-        let may_wait = move |waited| {
-            control.end_turn();
-            waited < REGISTRY_TIMEOUT
-                && !control.is_canceled.load(Relaxed)
-                && control.check_not_stopped().is_ok()
-        };
-        let registry_wait = RegistryWait::new(may_wait, drop);
-        let scanner = scanner(&table, &request.columns, &execution, &registry_wait)?;
+        let decoder = decoder(&table, &Arc::new(request.clone()), &execution)?;
         let input = open_input(&table, request, &execution)?;
         let mut buffer = Reservation::default();
         if let Input::Topic(read) = &input {
             execution.reserve(&mut buffer, read.buffer_bytes)?;
         }
 
-        let mut parts = None;
-        if table.origin != Origin::Declaration {
-            let registry = execution.adhoc.environment.host.registry.as_ref();
-            let reader = PartReader::new(
-                &table,
-                &request.columns,
-                registry.map(|it| registry_wait.around(it)),
-            );
-            parts = Some(reader.map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?);
-        }
         for warning in request
             .columns
             .iter()
@@ -139,24 +122,19 @@ impl RecordScan {
             execution.control.warnings.push(warning);
         }
 
-        let (columns, part_columns) = request
-            .columns
-            .iter()
-            .partition(|it| table.fields[**it].is_scanned);
         let remaining_offsets = input.remaining_offsets();
         execution.progress.lock().offsets_total += remaining_offsets;
 
-        let batch = Batch::empty();
         Ok(Self {
             execution,
             table,
-            columns,
-            part_columns,
-            parts,
             input,
-            batch,
-            scanner,
-            registry_wait,
+            decoder,
+            chunk: Chunk::default(),
+            read_ahead: ReadAhead::default(),
+            read_ahead_memory: Reservation::default(),
+            read_ahead_budget: None,
+            counted_bytes: 0,
             uncounted_bytes: 0,
             unreported_bytes: 0,
             remaining_offsets,
@@ -174,6 +152,7 @@ impl RecordScan {
     }
 
     fn check_limits(&mut self) -> Result<()> {
+        self.counted_bytes += self.uncounted_bytes;
         self.unreported_bytes += self.uncounted_bytes;
         if self.unreported_bytes >= PROGRESS_BYTES {
             self.report_progress();
@@ -184,75 +163,132 @@ impl RecordScan {
         self.execution.check_interrupt()
     }
 
-    /// Returns `false` at the end.
-    #[inline(never)]
-    fn next_batch(&mut self) -> Result<bool> {
-        self.check_limits()?;
-        let Some(batch) = self
-            .execution
-            .wait(pin!(self.input.next(&self.table.source.topic)))?
-        else {
+    /// Returns `None` at the end, also if it is called again.
+    fn fetch(&mut self) -> Result<Option<Batch>> {
+        let topic = &self.table.source.topic;
+        let batch = self.execution.wait(pin!(self.input.next(topic)))?;
+        if batch.is_none() {
             self.input = Input::Finished;
             self.report_progress();
-            self.batch = Batch::empty();
-            return self.execution.reserve(&mut self.buffer, 0).map(|()| false);
+            self.execution.reserve(&mut self.buffer, 0)?;
+        }
+        batch.transpose()
+    }
+
+    /// Replaces the chunk that the query has finished. Returns `false` at the end.
+    #[inline(never)]
+    fn next_chunk(&mut self) -> Result<bool> {
+        self.check_limits()?;
+        while self.reserve_chunk() && self.fetch_ahead()? {}
+
+        if let Some(chunk) = self.take_pending_chunk()? {
+            self.uncounted_bytes += chunk.read_bytes;
+            self.chunk = chunk;
+            return Ok(true);
+        }
+
+        self.read_ahead_memory = Reservation::default();
+        let Some(batch) = self.fetch()? else {
+            self.chunk = Chunk::default();
+            return Ok(false);
         };
-        self.batch = batch?;
+        self.chunk.batches.push_back(batch);
         Ok(true)
     }
 
-    /// An outage of the registry is no fault of a record.
-    fn check_registry(&self) -> Result<()> {
-        let Some(failure) = self.registry_wait.failure() else {
-            return Ok(());
-        };
-        self.execution.control.check()?;
-        Err(Error::new(
-            codes::SYSTEM_ERROR,
-            format!("the schema registry has failed: {failure}"),
-        ))
+    /// Returns whether to read one more chunk ahead, and reserves its memory if so.
+    fn reserve_chunk(&mut self) -> bool {
+        let limits = &self.execution.adhoc.limits;
+        // Each thread has a chunk to work on, and one that waits for it.
+        let useful_chunks = 2 * (limits.max_scan_workers as u64 + 1);
+        let max_chunks = useful_chunks.min(self.counted_bytes / RAMP_UP_BYTES);
+        if limits.max_scan_workers == 0 || self.read_ahead.chunk_count() as u64 >= max_chunks {
+            return false;
+        }
+
+        // No query needs this memory, so it must not take much of what queries do need.
+        let shared = &self.execution.row_memory;
+        let budget = *self
+            .read_ahead_budget
+            .get_or_insert_with(|| (limits.max_memory_bytes / 4).min(shared.limit() / 16));
+        let bytes = self.read_ahead.memory_bytes() + CHUNK_BYTES + MAX_DECODED_BYTES;
+        bytes <= budget && self.read_ahead_memory.resize(shared, bytes)
     }
 
-    /// Fills the columns that the scanner does not read.
-    fn read_parts(&self, record: Option<&InputRecord>, row: &mut [Value]) -> Result<()> {
-        let (Some(parts), Some(record), false) =
-            (&self.parts, record, self.part_columns.is_empty())
-        else {
+    /// Offers a further chunk to the workers. Returns `false` at the end.
+    fn fetch_ahead(&mut self) -> Result<bool> {
+        let mut chunk = Chunk::default();
+        let mut bytes = 0;
+        while bytes < CHUNK_BYTES
+            && let Some(batch) = self.fetch()?
+        {
+            bytes += batch.memory_bytes;
+            chunk.batches.push_back(batch);
+        }
+        if chunk.batches.is_empty() {
+            return Ok(false);
+        }
+
+        let needs_worker = self.read_ahead.push(chunk);
+        if needs_worker {
+            self.start_worker()?;
+        }
+        Ok(true)
+    }
+
+    /// Starts a worker if one is free. The query can do without.
+    fn start_worker(&self) -> Result<()> {
+        let permits = Arc::clone(&self.execution.adhoc.limits.scan_workers);
+        let Ok(permit) = permits.try_acquire_owned() else {
             return Ok(());
         };
 
-        let partition = self.batch.partition;
-        let misfits = parts.read((partition, record), &self.part_columns, row);
-        self.check_registry()?;
-        for misfit in misfits {
-            let place = || {
-                format!(
-                    "offset {} of {}-{partition}: {}",
-                    record.offset, self.table.source.topic, misfit.detail
-                )
-            };
-            self.execution.control.count_misfit(misfit.what, &place);
+        let decoder = decoder(&self.table, &self.decoder.request, &self.execution)?;
+        let work = self.read_ahead.worker(decoder);
+        let started = self.execution.control.spawn(Box::new(move || {
+            work();
+            drop(permit);
+        }));
+        if let Err(error) = started {
+            tracing::debug!("a scan goes on without a further thread: {error}");
         }
         Ok(())
     }
 
-    /// Reads a record that differs from the sample, if the wanted columns hold it unchanged.
+    fn take_pending_chunk(&mut self) -> Result<Option<Chunk>> {
+        loop {
+            match self.read_ahead.next_action() {
+                None => return Ok(None),
+                Some(Action::Read(chunk)) => return Ok(Some(chunk)),
+                Some(Action::Help(job)) => {
+                    self.execution.check_interrupt()?;
+                    job.run(&mut self.decoder);
+                }
+                Some(Action::Wait(decoded)) => {
+                    let failed = |_| Failure::internal("a thread that decodes records has failed");
+                    let chunk = async { decoded.await.map(Some).map_err(failed) };
+                    return self.execution.wait(pin!(chunk));
+                }
+            }
+        }
+    }
+
+    /// Counts a problem for the warnings of the query, or fails.
     #[cold]
-    fn read_unsampled(&self, record: Option<&InputRecord>, row: &mut [Value]) -> bool {
-        self.parts
-            .as_ref()
-            .zip(record)
-            .is_some_and(|(parts, record)| {
-                parts.has_object(record)
-                    && parts
-                        .read((self.batch.partition, record), &self.columns, row)
-                        .is_empty()
-            })
+    fn report(&self, problem: Problem) -> Result<()> {
+        let control = &self.execution.control;
+        match problem {
+            Problem::CutFraction(message) => control.count_cut_fraction(message),
+            Problem::Misfit { what, place } => control.count_misfit(what, place),
+            Problem::Unreadable(reason) => self.skip(&reason)?,
+            // A cancel also ends the wait for the registry, and is then the real cause.
+            Problem::Failure(error) => return control.check().and(Err(error)),
+        }
+        Ok(())
     }
 
     /// Counts a record that cannot be read, or fails.
-    #[cold]
-    fn skip(&self, partition: i32, offset: i64, error: &RowError) -> Result<()> {
+    fn skip(&self, reason: &str) -> Result<()> {
         let Execution {
             adhoc,
             engine,
@@ -261,83 +297,41 @@ impl RecordScan {
             ..
         } = &*self.execution;
 
-        self.check_registry()?;
-
-        let reason = || {
-            format!(
-                "offset {offset} of {}-{partition}: {error}",
-                self.table.source.topic
-            )
-        };
-
         // A record that does not fit inferred columns is not a bad one.
         let may_be_good = self.table.origin == Origin::Topic
             && !session.properties.contains_key(FAILS_ON_BAD_RECORD);
         if may_be_good || engine.is_enabled(session, FAILS_ON_BAD_RECORD) {
-            return Err(Error::new(
-                SqlState::DATA_EXCEPTION,
-                format!("cannot read {}", reason()),
-            )
-            .with_hint(HOW_TO_SKIP));
+            return Err(
+                Error::new(SqlState::DATA_EXCEPTION, format!("cannot read {reason}"))
+                    .with_hint(HOW_TO_SKIP),
+            );
         }
 
         adhoc.counters.skipped_records.fetch_add(1, Relaxed);
-        control.count_skipped(1, &reason);
+        control.count_skipped(1, &|| reason.to_owned());
         Ok(())
     }
 }
 
-fn scanner(
-    table: &SourceTable,
-    columns: &[usize],
+/// Returns a decoder for one thread. It shares no lock with those of other threads.
+fn decoder(
+    table: &Arc<SourceTable>,
+    request: &Arc<ScanRequest>,
     execution: &Execution,
-    wait: &Arc<RegistryWait>,
-) -> Result<RowScanner> {
-    if let Some((_, scanner)) = table
-        .scanner
-        .lock()
-        .as_ref()
-        .filter(|(known, _)| known == columns)
-    {
-        return Ok(scanner.clone());
-    }
-
-    let formats = &table.source.formats;
-    let has_schemas = [&formats.key_format, &formats.value_format]
-        .iter()
-        .any(|it| format_of(it.format).is_some());
-    let registry = execution
-        .adhoc
-        .environment
-        .host
-        .registry
-        .as_ref()
-        .filter(|_| has_schemas)
-        .map(|it| wait.around(it));
-
-    let host = Host {
-        now: Box::new(|| 0),
-        log: Box::new(drop),
-        registry,
+) -> Result<RecordDecoder> {
+    // A worker can outlive its session by a moment, and must not keep the connection open.
+    let control = Arc::downgrade(&execution.control);
+    let may_wait = move |waited: Duration| {
+        control.upgrade().is_some_and(|control| {
+            control.end_turn();
+            waited < REGISTRY_TIMEOUT
+                && !control.is_canceled.load(Relaxed)
+                && control.check_not_stopped().is_ok()
+        })
     };
-    let is_wanted = |name: &str| {
-        columns
-            .iter()
-            .any(|index| table.fields[*index].name == name)
-    };
-    let scanner = RowScanner::watching_fractions(
-        &table.source,
-        &host,
-        &is_wanted,
-        Arc::new(count_cut_fraction),
-    )
-    .map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
 
-    // A scanner that waits for the registry belongs to its statement.
-    if !has_schemas {
-        *table.scanner.lock() = Some((columns.to_vec(), scanner.clone()));
-    }
-    Ok(scanner)
+    let registry = execution.adhoc.environment.host.registry.as_ref();
+    RecordDecoder::new(table, request, registry, RegistryWait::new(may_wait, drop))
 }
 
 fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution) -> Result<Input> {
@@ -394,76 +388,37 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
 impl Scan for RecordScan {
     fn next(&mut self, row: &mut [Value]) -> Result<bool> {
         loop {
+            while let Some(outcome) = self.chunk.outcomes.pop_front() {
+                match outcome {
+                    Outcome::Problem(problem) => self.report(*problem)?,
+                    Outcome::Row => {
+                        self.chunk.take_row(&self.decoder.request.columns, row);
+                        return Ok(true);
+                    }
+                }
+            }
+
+            // What was not decoded ahead goes straight into the query's row.
             let mut record = InputRecord::default();
-            if !(self.batch.next)(&mut record)? {
-                if self.next_batch()? {
+            let Some(partition) = self.chunk.next_record(&mut record)? else {
+                if self.next_chunk()? {
                     continue;
                 }
                 return Ok(false);
-            }
+            };
 
-            let length =
-                |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, |bytes| bytes.len() as u64);
-            self.uncounted_bytes += length(&record.key) + length(&record.value);
+            self.uncounted_bytes += record_bytes(&record) as u64;
             if self.uncounted_bytes >= CHECK_BYTES {
                 self.check_limits()?;
             }
 
-            if self.table.origin == Origin::Records {
-                return self.read_parts(Some(&record), row).map(|()| true);
+            let has_row = self.decoder.decode(partition, record, row);
+            while !self.decoder.problems.is_empty() {
+                let problem = self.decoder.problems.remove(0);
+                self.report(problem)?;
             }
-
-            let partition = self.batch.partition;
-            let offset = record.offset;
-            let copy = self.parts.as_ref().map(|_| record.clone());
-            match self.scanner.read(partition, record) {
-                Ok(Some(values)) => {
-                    for column in &self.columns {
-                        let field = &self.table.fields[*column];
-                        // A column mostly has the variant of the previous row, which is then
-                        // reused.
-                        match &mut values[field.index] {
-                            SqlValue::Int64(number)
-                                if !field.is_time
-                                    && let Value::Int(old) = &mut row[*column] =>
-                            {
-                                *old = *number;
-                            }
-                            SqlValue::Int32(number) if let Value::Int(old) = &mut row[*column] => {
-                                *old = (*number).into();
-                            }
-                            SqlValue::String(text)
-                                if !field.is_json
-                                    && !text.as_utf8().contains(&0)
-                                    && let Value::Text(old) = &mut row[*column] =>
-                            {
-                                std::mem::swap(old, text);
-                            }
-                            SqlValue::Null
-                                if let Some(Part::Decoded(_, default)) = &field.part
-                                    && !default.is_null() =>
-                            {
-                                row[*column] = Value::Null;
-                                let what = format!(
-                                    "{} is NULL, where the schema topics has its default",
-                                    field.name
-                                );
-                                self.execution.control.count_misfit(what, &|| {
-                                    format!("offset {offset} of partition {partition}")
-                                });
-                            }
-                            value => row[*column] = column_value(field, value)?,
-                        }
-                    }
-                    return self.read_parts(copy.as_ref(), row).map(|()| true);
-                }
-                Ok(None) => {}
-                Err(error) => {
-                    if self.read_unsampled(copy.as_ref(), row) {
-                        return self.read_parts(copy.as_ref(), row).map(|()| true);
-                    }
-                    self.skip(partition, offset, &error)?;
-                }
+            if has_row {
+                return Ok(true);
             }
         }
     }
