@@ -38,6 +38,16 @@ QUERIES = [
         " WHERE repeat('x', 50) || b.id = repeat('x', 50) || a.id AND b.tag > a.tag)"
     ),
     "SELECT id, tag FROM events EXCEPT ALL SELECT id, tag FROM events WHERE shop > 9",
+    "SELECT tag FROM events WHERE shop < 9 AND id IN (SELECT id + 1 FROM events)",
+    "SELECT tag, price NOT IN (SELECT price + 1 FROM events) FROM events WHERE shop = 1",
+    (
+        "SELECT tag, (id, price) IN (SELECT id, price FROM events WHERE shop < 50)"
+        " FROM events WHERE id < 200"
+    ),
+    (
+        "SELECT a.tag, b.tag FROM events a LEFT JOIN events b"
+        " ON b.shop < 20 AND (a.id = b.id OR a.price = b.price) WHERE a.id < 200"
+    ),
 ]
 
 
@@ -91,6 +101,13 @@ class Results(unittest.TestCase):
                 self.assertTrue(theirs)
                 for own, other in zip(ours, theirs, strict=True):
                     self.assertEqual(own, other)
+
+    def test_a_subquery_with_many_outer_values_does_not_run_for_each_row(self) -> None:
+        # Results of this length soon fill the memory in which they are remembered.
+        longest = "SELECT repeat(max(tag), 2000) FROM events WHERE shop = a.shop"
+        plan = analyze(self.dev, f"SELECT count(*) FROM events a WHERE tag < ({longest})")
+        self.assertRegex(plan, rf"Scan events .*rows={COUNT} loops=1\)\nSubquery")
+        self.assertRegex(plan, r"Hash .*loops=\d{3}\)")
 
     def test_explain_analyze_shows_rows_and_spilled_bytes(self) -> None:
         plan = analyze(self.dev, QUERIES[0])

@@ -15,12 +15,14 @@ mod join;
 mod memo;
 mod memory;
 mod newest;
+mod outer_order;
 mod pipeline;
 mod row_evaluator;
 mod scan;
 mod sets;
 mod sort;
 mod spill;
+mod summary;
 mod window;
 
 pub(crate) use memory::Memory;
@@ -34,7 +36,7 @@ use crate::{
     syntax::tree::JoinKind,
 };
 use memory::Reservation;
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// Moves to the next row, or returns `false`. It is not called again after that.
 pub(crate) type Rows = Box<dyn FnMut(&mut Execution) -> Result<bool> + Send>;
@@ -56,6 +58,8 @@ pub(crate) struct Execution {
     /// The hash table of each [`Step::Index`], once it has been built.
     indexes: Vec<Option<Arc<index::Index>>>,
     memo: memo::Memo,
+    /// By the index of the subquery whose last run has left them.
+    large_sets: BTreeMap<usize, summary::LargeSet>,
     /// The next scan that is opened takes this.
     offset_range: Option<newest::OffsetRange>,
     /// Set for `EXPLAIN ANALYZE`.
@@ -77,7 +81,8 @@ impl Execution {
             constant_memory: Reservation::new(&session.memory),
             operand_bytes: 0,
             indexes: vec![None; program.index_count],
-            memo: memo::Memo::default(),
+            memo: memo::Memo::new(program.queries.len()),
+            large_sets: BTreeMap::new(),
             offset_range: None,
             analysis: None,
             program,
@@ -122,9 +127,9 @@ impl Execution {
         let shared = Arc::clone(plan);
         match &plan.step {
             Step::OneRow | Step::Values => Ok(pipeline::values(shared)),
-            Step::Scan(table) => self.scan(shared, table, limit),
+            Step::Scan(table) => self.scan(plan, table, limit),
             Step::CommonTable(index) => self.common_table(shared, *index),
-            Step::Filter => self.filter(shared),
+            Step::Filter => self.filter(shared, limit),
             Step::Project => self.project(shared, limit),
             Step::Expand => self.expand(shared),
             Step::Join(kind @ (JoinKind::Right | JoinKind::Full)) => {

@@ -3,6 +3,7 @@
 //!
 //! The binder builds a plan as the query was written. [`optimize`] then pushes conditions down,
 //! orders joins, drops unused columns and hoists constants.
+mod alternatives;
 mod bounds;
 pub(crate) mod conditions;
 pub(crate) mod constants;
@@ -12,11 +13,13 @@ pub(crate) mod inference;
 mod joins;
 mod pruning;
 mod pushdown;
+mod quantified;
 mod sizes;
 
 pub(crate) use bounds::{Bound, bounds};
 pub(crate) use expr::{Comparison, Expr, Op};
 pub(crate) use pushdown::optimize;
+pub(crate) use quantified::Summary;
 
 use crate::{
     Table,
@@ -36,6 +39,8 @@ pub(crate) type Slots = BTreeSet<Slot>;
 pub(crate) struct Program {
     /// Subqueries and common tables. The last is the statement itself.
     pub queries: Vec<Subplan>,
+    /// For the subqueries of `IN`, `ANY` and `ALL`, by their index.
+    pub summaries: BTreeMap<usize, Summary>,
     /// The expressions of [`Op::Once`].
     pub constants: Vec<Expr>,
     /// The constants that are evaluated even if no row needs them, as PostgreSQL does when it

@@ -225,6 +225,26 @@ fn joins_and_subqueries_scan_once_and_hash() {
     );
 }
 
+/// As above, comparing all pairs would take too long.
+#[test]
+fn alternatives_and_quantifiers_do_not_compare_all_pairs() {
+    for (rest, expected) in [
+        ("join t y on x.a = y.a or x.b = y.c", "1000"),
+        (
+            "where exists (select from t where a = x.a and b < 5 or a = x.a and c = 9)",
+            "6",
+        ),
+        ("where a + 999 >= all (select b from t)", "1000"),
+        ("where -a <> all (select b from t)", "999"),
+    ] {
+        check(&format!("select count(*) from t x {rest}"), expected);
+    }
+    check_scans(
+        "select 1 from t where a in (select 2 union select 1)",
+        &["[0] 0:In([Int(1), Int(2)])"],
+    );
+}
+
 #[test]
 fn a_stream_is_not_kept_for_a_join() {
     for join in ["join", "left join"] {

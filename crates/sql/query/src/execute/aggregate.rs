@@ -263,7 +263,7 @@ impl Execution {
         grouping: &Grouping,
         groups_by_set: &mut [Groups],
     ) -> Result<()> {
-        let mut input = self.open(&grouping.plan.inputs[0], None)?;
+        let mut input = self.open_input(&grouping.plan, None)?;
         let keys = grouping.keys();
         let mut computed_key = Vec::new();
 

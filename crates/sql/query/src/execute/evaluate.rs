@@ -7,7 +7,7 @@ use super::{
 use crate::{
     Field, Result, Value,
     functions::{Call, too_many_rows},
-    plan::{Expr, Op},
+    plan::{Expr, Op, Summary},
     syntax::tree::{Quantifier, SubqueryKind},
 };
 use std::sync::Arc;
@@ -165,6 +165,14 @@ impl Execution {
                 outer @ [_, ..],
             ) => self.memoized(*kind, *index, outer),
             (Op::Subquery { kind, index, .. }, _) => self.subquery(*kind, *index),
+            (Op::InQuery(query), [value, subquery]) => {
+                // The set is no operand, because measuring it for each row would be quadratic.
+                let value = self.operand(value)?;
+                match self.evaluate(subquery)? {
+                    Value::Null => self.is_in_large_set(*query, &value),
+                    set => Ok(is_in_set(&value, set.items())),
+                }
+            }
             (op, operands) => {
                 // One or two operands stay on the stack, which saves an allocation per row.
                 let values: &[Value] = match operands {
@@ -246,6 +254,13 @@ impl Execution {
         // A second row is enough to tell that a scalar subquery has too many.
         let limit = (kind != SubqueryKind::Array).then_some(2);
         let mut rows = self.open(&query.plan, limit)?;
+
+        if let Some(summary) = program.summaries.get(&index) {
+            return match summary {
+                Summary::Set => self.set_of(index, rows, query.outputs[0]),
+                Summary::Extremes => self.extremes_of(rows, query.outputs[0]),
+            };
+        }
 
         match kind {
             SubqueryKind::Exists => rows(self).map(Value::Bool),

@@ -2,7 +2,7 @@
 use super::{
     Execution, Rows,
     buffers::{KeyTable, RowBuffer},
-    spill::{Access, BlockStore, Sorter},
+    spill::{Access, BlockStore, FIND_STEPS, Sorter},
 };
 use crate::{
     Result, Value,
@@ -137,6 +137,9 @@ impl Execution {
         // NULL equals nothing in a join, although it equals NULL in the hash table.
         if key.iter().any(Value::is_null) {
             return Ok(None);
+        }
+        if index.is_sorted() {
+            self.session.steps(FIND_STEPS)?;
         }
         index.first(&key)
     }

@@ -18,8 +18,9 @@ pub(super) fn values(plan: Arc<Plan>) -> Rows {
 }
 
 impl Execution {
-    pub(super) fn filter(&mut self, plan: Arc<Plan>) -> Result<Rows> {
-        let mut input = self.open(&plan.inputs[0], None)?;
+    pub(super) fn filter(&mut self, plan: Arc<Plan>, limit: Option<usize>) -> Result<Rows> {
+        let input = self.open(&plan.inputs[0], None)?;
+        let mut input = self.in_cheapest_order(input, &plan.inputs[0], &plan.exprs, limit);
         Ok(Box::new(move |run| {
             while input(run)? {
                 if run.satisfies(&plan.exprs)? {
@@ -31,7 +32,7 @@ impl Execution {
     }
 
     pub(super) fn project(&mut self, plan: Arc<Plan>, limit: Option<usize>) -> Result<Rows> {
-        let mut input = self.open(&plan.inputs[0], limit)?;
+        let mut input = self.open_input(&plan, limit)?;
         let mut memory = self.reservation();
         Ok(Box::new(move |run| {
             if !input(run)? {

@@ -1,16 +1,19 @@
 //! Reads a table, and tells its scan which columns and rows are wanted.
 use super::{Execution, Rows, newest::OffsetRange, no_rows};
 use crate::{
-    Condition, Constraint, Result, ScanRequest, Table,
-    plan::{Bound, Comparison, Plan, bounds},
+    Condition, Constraint, Result, ScanRequest, Table, Value,
+    plan::{Bound, Comparison, Expr, Plan, bounds},
 };
 use base::ColdSort;
 use std::sync::Arc;
 
+/// The rows of a scan are sorted at most so many times for its subqueries.
+const MAX_ORDERS: usize = 4;
+
 impl Execution {
     pub(super) fn scan(
         &mut self,
-        plan: Arc<Plan>,
+        plan: &Arc<Plan>,
         table: &Arc<Table>,
         limit: Option<usize>,
     ) -> Result<Rows> {
@@ -26,8 +29,11 @@ impl Execution {
         // The slots of a scan are consecutive, so a column's index is its distance from the first.
         let first = plan.slots.first().copied().unwrap_or(0);
         let mut constraints = Vec::new();
-        for bound in bounds(&plan) {
-            let Some(condition) = self.condition(&bound)? else {
+        for bound in bounds(plan) {
+            let Some(values) = self.bound_values(&bound)? else {
+                continue;
+            };
+            let Some(condition) = condition(bound.comparison, values) else {
                 return Ok(no_rows());
             };
             constraints.push(Constraint {
@@ -55,41 +61,77 @@ impl Execution {
         };
         let mut scan = self.session.environment.scan(&request)?;
 
-        // A scan may ignore constraints, so each row is checked against all conditions.
-        Ok(Box::new(move |run| {
-            while scan.next(&mut run.slots[first..first + plan.slots.len()])? {
+        // A scan may ignore constraints, so each row is checked against all conditions. Those with
+        // subqueries come last.
+        let first_subquery = plan.exprs.iter().position(Expr::probes_subquery);
+        let cheap_count = first_subquery.unwrap_or(plan.exprs.len());
+        let shared = Arc::clone(plan);
+        let rows: Rows = Box::new(move |run| {
+            while scan.next(&mut run.slots[first..first + shared.slots.len()])? {
                 run.session.step()?;
                 let is_in_range = range
                     .as_ref()
                     .is_none_or(|range| range.offsets.contains(&run.slots[range.slot].as_int()));
-                if is_in_range && run.satisfies(&plan.exprs)? {
+                if is_in_range && run.satisfies(&shared.exprs[..cheap_count])? {
                     return Ok(true);
                 }
             }
             Ok(false)
-        }))
+        });
+        Ok(self.check_subqueries(rows, plan, cheap_count, limit))
     }
 
-    /// Evaluates the values of a bound. Returns `None` if no row can be within the bound.
-    fn condition(&mut self, bound: &Bound<'_>) -> Result<Option<Condition>> {
+    /// Checks the conditions of a scan from `start` on. Each may need the rows in another order.
+    fn check_subqueries(
+        &self,
+        mut rows: Rows,
+        scan: &Arc<Plan>,
+        start: usize,
+        limit: Option<usize>,
+    ) -> Rows {
+        let count = scan.exprs.len();
+        let group_size = (count - start).div_ceil(MAX_ORDERS).max(1);
+        for first in (start..count).step_by(group_size) {
+            let end = count.min(first + group_size);
+            let mut input = self.in_cheapest_order(rows, scan, &scan.exprs[first..end], limit);
+            let scan = Arc::clone(scan);
+            rows = Box::new(move |run| {
+                while input(run)? {
+                    if run.satisfies(&scan.exprs[first..end])? {
+                        return Ok(true);
+                    }
+                }
+                Ok(false)
+            });
+        }
+        rows
+    }
+
+    /// Evaluates the values of a bound. Returns `None` if they are too many to list.
+    fn bound_values(&mut self, bound: &Bound<'_>) -> Result<Option<Vec<Value>>> {
         let mut values = Vec::new();
         for expr in &bound.values {
             match self.evaluate(expr)? {
-                crate::Value::Array(items) => values.extend_from_slice(&items),
+                Value::Null if bound.has_subquery => return Ok(None),
+                Value::Array(items) => values.extend_from_slice(&items),
                 value => values.push(value),
             }
         }
-
-        values.retain(|value| !value.is_null());
-        values.cold_sort();
-        values.dedup();
-
-        Ok(values.first().cloned().map(|first| match bound.comparison {
-            Comparison::Less => Condition::Less(first),
-            Comparison::AtMost => Condition::AtMost(first),
-            Comparison::Greater => Condition::Greater(first),
-            Comparison::AtLeast => Condition::AtLeast(first),
-            Comparison::Equal | Comparison::NotEqual => Condition::In(values),
-        }))
+        Ok(Some(values))
     }
+}
+
+/// Returns `None` if no row can meet the condition.
+fn condition(comparison: Comparison, mut values: Vec<Value>) -> Option<Condition> {
+    values.retain(|value| !value.is_null());
+    values.cold_sort();
+    values.dedup();
+
+    values.first().cloned().map(|first| match comparison {
+        Comparison::Less => Condition::Less(first),
+        Comparison::AtMost => Condition::AtMost(first),
+        Comparison::Greater => Condition::Greater(first),
+        Comparison::AtLeast => Condition::AtLeast(first),
+        Comparison::Equal | Comparison::NotEqual => Condition::In(values),
+    })
 }

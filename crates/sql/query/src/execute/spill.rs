@@ -20,6 +20,9 @@ pub(super) use sorter::{Sorted, Sorter, encode_sort_key};
 use crate::Result;
 use std::ops::Range;
 
+/// [`BlockStore::find`] at a random place costs about so many steps.
+pub(super) const FIND_STEPS: usize = 128;
+
 /// Returns the first number for which `is_before` is false, by a binary search.
 pub(super) fn partition_point(
     mut range: Range<usize>,

@@ -7,7 +7,7 @@ use std::{
 };
 
 /// A step is about the work for one row or one expression.
-const STEPS_BETWEEN_CHECKS: usize = 1024;
+const STEPS_BETWEEN_CHECKS: u64 = 1024;
 /// The length of a string whose processing counts as one step.
 pub(super) const BYTES_PER_STEP: usize = 256;
 
@@ -18,7 +18,7 @@ pub(crate) struct Session {
     pub(super) options: Options,
     pub(super) scratch: RefCell<Scratch>,
     pub(super) regexes: RefCell<super::regex::Cache>,
-    steps: Cell<usize>,
+    steps: Cell<u64>,
 }
 
 impl Session {
@@ -41,13 +41,19 @@ impl Session {
     /// Counts work, and looks for an interrupt from time to time.
     #[inline]
     pub(crate) fn steps(&self, count: usize) -> Result<()> {
-        let total = self.steps.get() + count;
-        self.steps.set(total % STEPS_BETWEEN_CHECKS);
-        if total < STEPS_BETWEEN_CHECKS {
+        let before = self.steps.get();
+        let after = before.wrapping_add(count as u64);
+        self.steps.set(after);
+        if before / STEPS_BETWEEN_CHECKS == after / STEPS_BETWEEN_CHECKS {
             Ok(())
         } else {
             self.environment.check_interrupt()
         }
+    }
+
+    /// Returns the work so far.
+    pub(crate) fn step_count(&self) -> u64 {
+        self.steps.get()
     }
 
     /// Casts a value. Unlike [`cast::convert`], it also handles NULL, arrays and types such as

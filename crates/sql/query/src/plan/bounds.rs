@@ -7,6 +7,8 @@ pub(crate) struct Bound<'a> {
     pub comparison: Comparison,
     /// Alternatives. Only an equality has several, and then each may be an array of them.
     pub values: Vec<&'a Expr>,
+    /// Whether one of them is the set of an [`Op::InQuery`], so that NULL can stand for any values.
+    pub has_subquery: bool,
 }
 
 /// Returns the bounds that a scan's conditions put on its own columns.
@@ -38,6 +40,7 @@ fn either<'a>(left: Vec<Bound<'a>>, mut right: Vec<Bound<'a>>) -> Vec<Bound<'a>>
             .iter()
             .position(|other| other.slot == bound.slot && is_equality(other));
         if let Some(index) = partner {
+            bound.has_subquery |= right[index].has_subquery;
             bound.values.append(&mut right.swap_remove(index).values);
             common.push(bound);
         }
@@ -52,7 +55,7 @@ fn bound(condition: &Expr) -> Option<Bound<'_>> {
             (column, *comparison, value)
         }
         (Op::Compare(comparison), [value, column]) => (column, comparison.mirrored(), value),
-        (Op::InSet, [column, set]) => (column, Comparison::Equal, set),
+        (Op::InSet | Op::InQuery(_), [column, set]) => (column, Comparison::Equal, set),
         _ => return None,
     };
 
@@ -65,5 +68,6 @@ fn bound(condition: &Expr) -> Option<Bound<'_>> {
         slot,
         comparison,
         values: vec![value],
+        has_subquery: matches!(condition.op, Op::InQuery(_)),
     })
 }

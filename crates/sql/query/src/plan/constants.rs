@@ -15,6 +15,7 @@ impl Program {
     /// Returns whether the expression is constant. If it is not, its constant parts are hoisted.
     pub(super) fn simplify(&mut self, expr: &mut Expr, evaluation: Evaluation) -> bool {
         split_row_equality(expr);
+        self.summarize_subquery(expr);
 
         let evaluation = match expr.op {
             // These may never reach some of their operands.

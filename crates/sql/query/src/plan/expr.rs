@@ -88,6 +88,10 @@ pub(crate) enum Op {
         index: usize,
         is_volatile: bool,
     },
+    /// Like [`Op::InSet`], for the result of the subquery with this index. That is NULL if its
+    /// values are too many for an array. The execution then has them.
+    #[serde(skip)]
+    InQuery(usize),
 }
 
 #[derive(Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
@@ -246,6 +250,12 @@ impl Expr {
 
     pub(crate) fn has_subquery(&self) -> bool {
         self.find(&|part| matches!(part.op, Op::Subquery { .. }))
+            .is_some()
+    }
+
+    /// Whether it runs or searches a subquery for each row, once constants have been hoisted.
+    pub(crate) fn probes_subquery(&self) -> bool {
+        self.find(&|part| matches!(part.op, Op::Subquery { .. } | Op::InQuery(_)))
             .is_some()
     }
 

@@ -5,6 +5,7 @@
 //! another condition, and that before a cross join.
 use super::{
     Comparison, Expr, Op, Plan, Program, Slot, Slots, Step,
+    alternatives::alternatives,
     conditions::{conjuncts, extract, extract_keys, factored},
     inference::{carry_constants, rejects_nulls},
     pushdown::Frequency,
@@ -77,8 +78,12 @@ impl Program {
         });
         on.append(&mut carry_constants(&on, &left_conditions));
 
-        // For `small LEFT JOIN large`, a right join keeps the small input instead of the large.
+        // For `small LEFT JOIN large`, a right join keeps the small input instead of the large. But
+        // it cannot look up the branches of an `OR`.
+        let needs_alternatives = on.iter().any(|it| alternatives(it, &nullable).is_some())
+            && on.iter().all(|it| it.op != Op::Compare(Comparison::Equal));
         if frequency == Frequency::Once
+            && !needs_alternatives
             && self.stream_rows(&right) > self.stream_rows(&left)
             && right.outer_slots().is_empty()
         {
@@ -118,17 +123,18 @@ impl Program {
             let Input { plan, own, .. } =
                 inputs.remove(self.choose_next_input(&inputs, &conditions, &available, &pending));
             pending.retain(|slot| !own.contains(slot));
-            let ready = extract(&mut conditions, &|condition| {
+            let mut ready = extract(&mut conditions, &|condition| {
                 !condition.reads_any_of(&pending)
             });
 
             joined = Some(match joined {
                 None => self.push_down(plan, ready, frequency),
-                Some(left) => Plan::new(
-                    Step::Join(JoinKind::Inner),
-                    vec![left, self.second_input(plan, ready, &available)],
-                    Vec::new(),
-                ),
+                Some(left) => {
+                    let with_subqueries = extract_subqueries(&mut ready, &own);
+                    let inputs = vec![left, self.second_input(plan, ready, &available)];
+                    Plan::new(Step::Join(JoinKind::Inner), inputs, Vec::new())
+                        .filtered(with_subqueries)
+                }
             });
             available.extend(&own);
         }
@@ -188,6 +194,16 @@ impl Program {
             .min_by_key(|index| Reverse(priority(&inputs[*index])))
             .unwrap_or(0)
     }
+}
+
+/// Removes the conditions with a subquery that can neither filter an input nor be a key of its hash
+/// table. Above the join, their rows can be sorted to suit the subquery.
+fn extract_subqueries(conditions: &mut Vec<Expr>, own: &Slots) -> Vec<Expr> {
+    extract(conditions, &|condition| {
+        condition.has_subquery()
+            && !condition.reads_only(own)
+            && !matches!(condition.op, Op::Compare(Comparison::Equal) | Op::Or)
+    })
 }
 
 /// Collects the inputs and the conditions of nested inner joins.

@@ -6,7 +6,8 @@
 //! with outer columns. That one rule gives hash joins and hashed subqueries.
 use super::{
     Expr, Plan, Program, Step, Usage,
-    conditions::{conjuncts, extract, extract_for_input, extract_keys, extract_on_keys},
+    alternatives::alternatives,
+    conditions::{conjuncts, extract, extract_for_input, extract_keys, extract_on_keys, factored},
 };
 use crate::Type;
 use base::{ColdSort, CollectOrdered};
@@ -145,11 +146,19 @@ impl Program {
 
     /// Puts a plan into a hash table. Conditions on its own columns apply before that, equalities
     /// with outer columns become the keys, and the rest filters the rows that a lookup finds.
-    pub(super) fn lookup(&mut self, plan: Plan, mut conditions: Vec<Expr>) -> Plan {
+    pub(super) fn lookup(&mut self, plan: Plan, conditions: Vec<Expr>) -> Plan {
+        let mut conditions = factored(conditions);
         let own = plan.written_slots();
         let local = extract(&mut conditions, &|condition| condition.reads_only(&own));
         let keys = extract_keys(&mut conditions, &own);
-        self.index(plan, local, keys).filtered(conditions)
+        let mut index = self.index(plan, local, keys);
+
+        if index.exprs.is_empty()
+            && let Some(all) = conditions.iter().find_map(|it| alternatives(it, &own))
+        {
+            index = self.look_up_alternatives(index, &all);
+        }
+        index.filtered(conditions)
     }
 
     /// Returns a [`Step::Index`] with these keys, over the rows of `plan` that meet the conditions.
