@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable
 
 import duckdb
-from bench_large import measure_large_queries, measure_tpch
+from bench_large import measure_large_queries, measure_tpch, measure_wide_records
 from servers import POSTGRES, Dev, Server, folder, start_postgres, until
 
 from suitekit.measurements import cpu_seconds, report
@@ -180,13 +180,20 @@ def main() -> None:
     parser.add_argument("--records", type=int, default=1_000_000)
     parser.add_argument("--seconds", type=int, default=5)
     parser.add_argument("--tpch-scale", type=float, default=0.1)
-    options, dev = parser.parse_args(), Dev()
-    measure_scans(dev, options.records)
-    measure_lookups(dev, options.seconds)
-    measure_neighbours(dev, options.records, options.seconds)
-    measure_tpch(options.tpch_scale)
-    for count in [options.records, 10 * options.records]:
-        measure_large_queries(count)
+    parser.add_argument("--only", choices=["scans", "tpch", "large"])
+    options = parser.parse_args()
+
+    if options.only in (None, "scans"):
+        measure_wide_records(options.records // 4)
+        dev = Dev()
+        measure_scans(dev, options.records)
+        measure_lookups(dev, options.seconds)
+        measure_neighbours(dev, options.records, options.seconds)
+    if options.only in (None, "tpch"):
+        measure_tpch(options.tpch_scale)
+    if options.only in (None, "large"):
+        for count in [options.records, 10 * options.records]:
+            measure_large_queries(count)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Measures TPC-H beside DuckDB on the same JSON lines, and queries that exceed their memory."""
+"""Measures TPC-H and wide records beside DuckDB, and queries that exceed their memory."""
 
 import math
 import subprocess
@@ -23,7 +23,12 @@ LARGE_QUERIES = {
     " (SELECT row_number() OVER (PARTITION BY id ORDER BY shop) n FROM events) numbered",
     "`count(DISTINCT)`": "SELECT count(DISTINCT id) FROM events",
     "a median": "SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY price) FROM events",
+    "`IN (SELECT ...)`": "SELECT count(*) FROM events WHERE id IN (SELECT id + shop FROM events)",
 }
+WIDE_QUERY = (
+    "SELECT shop, sum(price) FROM {} WHERE placed >= '2026-01-25' GROUP BY shop ORDER BY shop"
+)
+WIDE_ROUNDS = 3
 
 
 def connect_to_duckdb() -> duckdb.DuckDBPyConnection:
@@ -45,7 +50,7 @@ def timed(dev: Dev, query: str) -> tuple[Rows, float]:
     """Returns the rows and the CPU seconds. The broker is in the same process, so it counts."""
     before = cpu_seconds(dev.process.pid)
     rows = dev.query(query)
-    return rows, cpu_seconds(dev.process.pid) - before
+    return rows, max(cpu_seconds(dev.process.pid) - before, 0.01)
 
 
 def check_equal(number: int, ours: Rows, theirs: Rows) -> None:
@@ -88,6 +93,41 @@ def measure_tpch(scale: float) -> None:
 
     for side, seconds in totals.items():
         report(f"CPU of TPC-H's 22 queries at scale {scale}", "s", seconds, side)
+
+
+def measure_wide_records(count: int) -> None:
+    """Reads 3 of 35 fields, with the default threads and with one."""
+    others = ", ".join(
+        f"n / 8 AS rate_{i}, md5(n::text) AS tag_{i}, n % 3 = 0 AS flag_{i}, [n, {i}] AS pair_{i}"
+        for i in range(8)
+    )
+    rows = (
+        f"SELECT n % 50 AS shop, {others}, (n % 99999 / 100)::decimal(8, 2) AS price,"
+        " TIMESTAMP '2026-01-01' + to_seconds(n * 7919 % 2678400) AS placed"
+        f" FROM range({count}) AS numbers(n)"
+    )
+    types = {"shop": "INT", "price": "DECIMAL(8, 2)", "placed": "TIMESTAMP"}
+    columns = ", ".join(f"{column} {kind}" for column, kind in types.items())
+
+    for label, settings in [("", []), (", one thread", ["mainstem.sql.adhoc.scan.workers=0"])]:
+        name = f"filter and `GROUP BY` over wide records{label}"
+        dev = Dev(*settings)
+        file = load(dev, "sales", columns, rows)
+        duck = connect_to_duckdb()
+        of_file = WIDE_QUERY.format(f"read_json('{file}', columns={types})")
+
+        for _ in range(WIDE_ROUNDS):
+            before = time.perf_counter()
+            ours, seconds = timed(dev, WIDE_QUERY.format("sales"))
+            report(name, "thousand records/s", count / (time.perf_counter() - before) / 1e3)
+            report(name, "thousand records per CPU-s", count / seconds / 1e3)
+
+            before = time.process_time()
+            assert ours == duck.execute(of_file).fetchall()
+            seconds = time.process_time() - before
+            report(name, "thousand records per CPU-s", count / seconds / 1e3, "limit")
+        dev.process.terminate()
+        file.unlink()
 
 
 def measure_large_queries(count: int) -> None:

@@ -6,6 +6,7 @@
 //! first, and figures of different binaries never meet.
 
 mod groups;
+mod headlines;
 
 use super::{
     report,
@@ -101,7 +102,7 @@ pub(super) fn run(options: &Options) -> Result<()> {
             println!("--- {}: skipped for lack of time", group.name);
             continue;
         }
-        let timeout_seconds = left.map(|left| left.min(group.seconds * 3 / 2 + 60));
+        let timeout_seconds = left.map(|left| left.min(group.seconds * 2 + 60));
         if let Err(error) = steps::step(group.name, || run.measure(group, timeout_seconds)) {
             println!("    {error:#}");
             failed.push(group.name);
@@ -121,17 +122,26 @@ pub(super) fn run(options: &Options) -> Result<()> {
     report::write_chart(&sections, &run.folder)?;
 
     if options.for_docs {
-        if let Some(group) = GROUPS.iter().find(|group| !run.is_complete(group)) {
-            bail!(
-                "the manual would lose the rows of `{}`; run the command again to measure them",
-                group.name
-            );
-        }
-        report::write_docs(&sections, &setup)?;
+        report::write_docs(&sections, &setup, &summary(&run, &sections, options)?)?;
     }
 
     ensure!(failed.is_empty(), "failed: {}", failed.join(","));
     Ok(())
+}
+
+/// Returns the beginning of the page. Only a run with a time limit may lack groups, and says so.
+fn summary(run: &Run, sections: &[Results], options: &Options) -> Result<String> {
+    let mut summary = headlines::table(sections) + "\n## All rows\n\n";
+    let missing = GROUPS.iter().filter(|group| !run.is_complete(group));
+    let missing = Vec::from_iter(missing.map(|group| group.title)).join("; ");
+    if !missing.is_empty() {
+        ensure!(
+            options.time_limit.is_some(),
+            "the manual would lose rows ({missing}); run the command again to measure them"
+        );
+        summary += &format!("This run did not finish these groups: {missing}.\n\n");
+    }
+    Ok(summary)
 }
 
 /// The measurements of one binary.

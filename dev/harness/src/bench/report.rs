@@ -36,7 +36,7 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
         results::folder().join(CHART).display()
     );
     if for_docs {
-        write_docs(&parts, "in separate runs")
+        write_docs(&parts, "in separate runs", "")
     } else {
         Ok(())
     }
@@ -60,11 +60,11 @@ fn read_parts() -> Result<Vec<Results>> {
 }
 
 /// Replaces the marked part of `docs/performance.md`, and the chart and the values beside that
-/// page.
-pub(super) fn write_docs(parts: &[Results], setup: &str) -> Result<()> {
+/// page. The summary stands before the table.
+pub(super) fn write_docs(parts: &[Results], setup: &str, summary: &str) -> Result<()> {
     let folder = workspace::root().join("docs");
     let section = format!(
-        "These rows were measured {setup}.\n\n{}\n\
+        "These rows were measured {setup}.\n\n{summary}{}\n\
          ![How many times better Mainstem is than its peers, row by row]({CHART})\n",
         table(parts)
     );
@@ -140,7 +140,7 @@ fn line(measured: &Measured) -> String {
 }
 
 /// With no more digits than a measurement has, and commas between thousands.
-fn number(value: f64) -> String {
+pub(super) fn number(value: f64) -> String {
     match value {
         ..9.995 => format!("{value:.2}"),
         ..99.95 => format!("{value:.1}"),

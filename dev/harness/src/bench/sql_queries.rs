@@ -10,10 +10,14 @@
 //! compilers, because each job generates new classes. It writes only the final result of a window,
 //! and Mainstem one for each commit.
 //!
+//! A second row for each query adds the time of the broker to both sides, because only Mainstem
+//! uses it for changelogs and repartitioning.
+//!
 //! With `--format avro` or `protobuf`, Mainstem alone reads and writes that format, with schemas in
 //! a registry.
 
 mod format;
+mod width;
 mod workload;
 
 use super::{
@@ -43,6 +47,7 @@ use std::{
     thread,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
+use width::Width;
 use workload::{AUCTION_COLUMNS, BID_COLUMNS, Digest, QUERIES, Query};
 
 /// The bids of a job that shows what Flink's start costs.
@@ -63,6 +68,7 @@ pub(crate) struct Options {
     /// The interval of commits and of Flink's checkpoints, if not the default.
     commit_ms: Option<u32>,
     format: Format,
+    width: Width,
     idle: u32,
     idle_seconds: u64,
     only: Option<String>,
@@ -77,6 +83,7 @@ impl Options {
             events: 1_000_000,
             commit_ms: None,
             format: Format::Json,
+            width: Width::Narrow,
             idle: 1000,
             idle_seconds: 20,
             only: None,
@@ -95,6 +102,8 @@ impl Options {
                 ("--format", "json") => options.format = Format::Json,
                 ("--format", "avro") => options.format = Format::Avro,
                 ("--format", "protobuf") => options.format = Format::Protobuf,
+                ("--bids", "narrow") => options.width = Width::Narrow,
+                ("--bids", "wide") => options.width = Width::Wide,
                 ("--idle", _) => options.idle = value.parse()?,
                 ("--idle-seconds", _) => options.idle_seconds = value.parse()?,
                 ("--only", _) => options.only = Some(value.clone()),
@@ -107,6 +116,11 @@ impl Options {
         if options.format != Format::Json {
             (options.sides, options.idle) = (vec![Side::Mainstem], 0);
         }
+        ensure!(
+            options.width == Width::Narrow
+                || (options.format == Format::Json && !options.wants("pass-through")),
+            "`--bids wide` needs JSON, and an `--only` without the pass-through"
+        );
         ensure!(
             options.events >= 10 * FEW,
             "`--events` must be at least {}",
@@ -162,6 +176,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         folder,
         commit_ms,
         format,
+        width: options.width,
         outputs: 0,
         flink: None,
         peak_mib: 0.0,
@@ -188,6 +203,7 @@ struct Bench {
     folder: PathBuf,
     commit_ms: Option<u32>,
     format: Format,
+    width: Width,
     /// How many output topics there have been.
     outputs: u32,
     /// Its process and its port.
@@ -196,16 +212,26 @@ struct Bench {
     peak_mib: f64,
 }
 
+/// The processor seconds of one run.
+#[derive(Clone, Copy, Default)]
+struct Cost {
+    engine: f64,
+    broker: f64,
+}
+
 /// Bids and auctions, in topics and in files.
 struct Input {
     name: &'static str,
     expected: Vec<Digest>,
     closed_until: u64,
+    width: Width,
 }
 
 impl Input {
     fn text_of(&self, query: &str) -> String {
-        query.replace("{closed}", &self.closed_until.to_string())
+        query
+            .replace("{closed}", &self.closed_until.to_string())
+            .replace("{wide}", self.width.condition())
     }
 }
 
@@ -217,7 +243,7 @@ impl Bench {
         results: &mut Results,
     ) -> Result<()> {
         let input = self.load("all", options.events)?;
-        let mut starts = [0.0; QUERIES.len()];
+        let mut starts = [Cost::default(); QUERIES.len()];
         if options.sides.contains(&Side::Peer) {
             let warm = self.load("warm", options.events.min(WARM_UP))?;
             let few = self.load("few", FEW)?;
@@ -232,17 +258,26 @@ impl Bench {
 
         for round in 0..options.runs {
             for &query in queries {
-                let row = Row::rate(
-                    self.format.row_name(QUERIES[query].name),
-                    "thousand events per CPU-s",
-                );
+                let name = self.format.row_name(QUERIES[query].name);
+                let row = Row::rate(&name, "thousand events per CPU-s");
+                let with_broker = Row::rate(format!("{name}, with the broker"), &row.unit);
                 for &side in in_turns(round, &options.sides) {
-                    let seconds = match side {
-                        Side::Mainstem => self.mainstem(query, &input)?,
-                        Side::Peer => self.flink(query, &input)? - starts[query],
+                    let (seconds, broker_seconds) = match side {
+                        Side::Mainstem => {
+                            let cost = self.mainstem(query, &input)?;
+                            (cost.engine, Some(cost.broker))
+                        }
+                        Side::Peer => {
+                            let cost = self.flink(query, &input)?;
+                            let start = starts[query];
+                            (
+                                cost.engine - start.engine,
+                                Some((cost.broker - start.broker).max(0.0)),
+                            )
+                        }
                         // DuckDB hardly varies.
                         Side::Limit if round > 0 => continue,
-                        Side::Limit => self.duckdb(query, &input)?,
+                        Side::Limit => (self.duckdb(query, &input)?, None),
                     };
 
                     // Leaving out a cheap round would favour the other side.
@@ -253,7 +288,11 @@ impl Bench {
                     );
 
                     if seconds > 0.0 {
-                        results.add(&row, side, options.events as f64 / 1e3 / seconds);
+                        let thousands = options.events as f64 / 1e3;
+                        results.add(&row, side, thousands / seconds);
+                        if let Some(broker_seconds) = broker_seconds {
+                            results.add(&with_broker, side, thousands / (seconds + broker_seconds));
+                        }
                     } else {
                         println!(
                             "    {}: too short to be measured; raise `--events`",
@@ -299,7 +338,7 @@ impl Bench {
         let mut auctions = Vec::new();
         let expected = workload::generate(events, start_ms, &mut bids, &mut auctions)?;
         let tables = [
-            ("bids", "auction", BID_COLUMNS, bids),
+            ("bids", "auction", BID_COLUMNS, self.width.apply(bids)?),
             ("auctions", "id", AUCTION_COLUMNS, auctions),
         ];
 
@@ -332,6 +371,7 @@ impl Bench {
             name,
             expected,
             closed_until: workload::closed_until(events, start_ms),
+            width: self.width,
         })
     }
 
@@ -385,7 +425,8 @@ impl Bench {
         execute(
             port,
             &format!(
-                "CREATE STREAM bids (auction STRING KEY, {BID_COLUMNS}) {}",
+                "CREATE STREAM bids (auction STRING KEY, {}) {}",
+                self.width.bid_columns(),
                 with("bids")
             ),
         )?;
@@ -406,13 +447,17 @@ impl Bench {
         Ok((server, port))
     }
 
-    /// Returns the processor seconds, as do the next two.
-    fn mainstem(&mut self, index: usize, input: &Input) -> Result<f64> {
+    fn broker_seconds(&self) -> Result<f64> {
+        processor_seconds(self.broker.pid())
+    }
+
+    fn mainstem(&mut self, index: usize, input: &Input) -> Result<Cost> {
         let query = &QUERIES[index];
         let output = self.new_output();
         let (mut server, port) = self.server(&output, input.name)?;
         let kind = if query.is_table { "TABLE" } else { "STREAM" };
         let before = processor_seconds(server.pid())?;
+        let mut broker_before = self.broker_seconds()?;
         let create = format!(
             "CREATE {kind} result WITH (kafka_topic='{output}') AS {};",
             input.text_of(query.mainstem)
@@ -435,15 +480,21 @@ impl Bench {
             thread::sleep(QUIET);
             let now = processor_seconds(server.pid())?;
             if now - std::mem::replace(&mut last, now) < 0.025 {
+                // Reading the result is no part of the query.
+                let before_check = self.broker_seconds()?;
                 found = self.digest(query, &output)?;
+                broker_before += self.broker_seconds()? - before_check;
             }
         }
 
-        let seconds = processor_seconds(server.pid())? - before;
+        let cost = Cost {
+            engine: processor_seconds(server.pid())? - before,
+            broker: self.broker_seconds()? - broker_before,
+        };
         self.peak_mib = self.peak_mib.max(peak_memory(&server)?);
         server.stop(RUN_TIMEOUT)?;
         self.cli(&["topic", "delete", &output, "--yes"])?;
-        Ok(seconds)
+        Ok(cost)
     }
 
     fn start_flink(&mut self) -> Result<()> {
@@ -473,7 +524,7 @@ impl Bench {
         Ok(())
     }
 
-    fn flink(&mut self, index: usize, input: &Input) -> Result<f64> {
+    fn flink(&mut self, index: usize, input: &Input) -> Result<Cost> {
         let query = &QUERIES[index];
         let output = self.new_output();
         let name = input.name;
@@ -493,8 +544,9 @@ impl Bench {
         } else {
             "'kafka'"
         };
+        let bid_columns = self.width.bid_columns();
         let statements = format!(
-            "CREATE TABLE bids (auction STRING, {BID_COLUMNS}, {time}) \
+            "CREATE TABLE bids (auction STRING, {bid_columns}, {time}) \
              WITH ('connector' = 'kafka', 'topic' = '{name}-bids', 'scan.startup.mode' = 'earliest-offset', {source})\n\
              CREATE TABLE auctions (id STRING PRIMARY KEY NOT ENFORCED, {AUCTION_COLUMNS}, {time}) \
              WITH ('connector' = 'upsert-kafka', 'topic' = '{name}-auctions', 'key.format' = 'raw', {source})\n\
@@ -506,6 +558,7 @@ impl Bench {
 
         let (flink, port) = self.flink.as_ref().context("Flink does not run")?;
         let before = processor_seconds(flink.pid())?;
+        let broker_before = self.broker_seconds()?;
         let mut response = String::new();
         let mut connection = TcpStream::connect(("127.0.0.1", *port))?;
         connection.set_read_timeout(Some(RUN_TIMEOUT))?;
@@ -515,7 +568,10 @@ impl Bench {
             connection.shutdown(Shutdown::Write)?;
             Ok(connection.read_to_string(&mut response)?)
         })?;
-        let seconds = processor_seconds(flink.pid())? - before;
+        let cost = Cost {
+            engine: (processor_seconds(flink.pid())? - before) * (1.0 - jit_share),
+            broker: self.broker_seconds()? - broker_before,
+        };
         ensure!(
             response == "done",
             "Flink has failed: {response}\n{}",
@@ -523,14 +579,15 @@ impl Bench {
         );
         check("Flink", index, input, self.digest(query, &output)?)?;
         self.cli(&["topic", "delete", &output, "--yes"])?;
-        Ok(seconds * (1.0 - jit_share))
+        Ok(cost)
     }
 
+    /// Returns the processor seconds.
     fn duckdb(&self, index: usize, input: &Input) -> Result<f64> {
         let table = |name: &str, key: &str, columns: &str| {
-            let columns = format!("{key} STRING, {columns}")
-                .replace(", ", ",")
-                .replace(' ', ": ");
+            let columns = format!("{key} STRING, {columns}'")
+                .replace(", ", "',")
+                .replace(' ', ": '");
             let path = self.file(&format!("{}-{name}", input.name));
             format!(
                 "{name} AS (FROM read_json('{path}', format = 'newline_delimited', columns = \
@@ -538,7 +595,7 @@ impl Bench {
             )
         };
 
-        let bids = table("bids", "auction", BID_COLUMNS);
+        let bids = table("bids", "auction", &self.width.bid_columns());
         let auctions = table("auctions", "id", AUCTION_COLUMNS);
         let query = &QUERIES[index];
         let output = self.file("duckdb.json");

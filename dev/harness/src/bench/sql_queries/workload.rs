@@ -20,7 +20,7 @@ const HOP: u64 = 2000;
 const SAMPLE: u64 = 16;
 
 /// A query. Each dialect reads `bids`, `auctions`, and their stream `openings`. `{closed}` is
-/// [`closed_until`].
+/// [`closed_until`], and `{wide}` a condition on the further columns of wide bids.
 pub(super) struct Query {
     pub(super) name: &'static str,
     /// Whether the result is a table of counts in the column `n`. Otherwise it is a stream with the
@@ -68,12 +68,12 @@ pub(super) const QUERIES: [Query; 15] = [
     Query {
         name: "filter",
         is_table: false,
-        mainstem: "SELECT auction, price FROM bids WHERE bidder % 123 = 0",
+        mainstem: "SELECT auction, price FROM bids WHERE {wide} bidder % 123 = 0",
         flink: (
             "auction STRING, price BIGINT",
-            "SELECT auction, price FROM bids WHERE MOD(bidder, 123) = 0",
+            "SELECT auction, price FROM bids WHERE {wide} MOD(bidder, 123) = 0",
         ),
-        duckdb: "SELECT auction, price FROM bids WHERE bidder % 123 = 0",
+        duckdb: "SELECT auction, price FROM bids WHERE {wide} bidder % 123 = 0",
     },
     Query {
         name: "tumbling count",
