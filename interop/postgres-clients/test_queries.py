@@ -16,7 +16,7 @@ from functools import cache
 
 import psycopg
 from psycopg.pq import DiagnosticField
-from queries import languages, relational, scalar
+from queries import languages, lookups, relational, scalar
 from servers import HERE, Dev, start_postgres
 
 from suitekit.seeds import SEED
@@ -150,6 +150,9 @@ class Queries(unittest.TestCase):
 
     def test_random_queries(self) -> None:
         self.compare_random(relational.query, COUNT // 4)
+
+    def test_quantifiers_and_alternatives(self) -> None:
+        self.compare_random(lookups.query, COUNT // 20)
 
     def test_paths_templates_and_patterns(self) -> None:
         self.compare_random(languages.query, COUNT // 3)
