@@ -60,16 +60,20 @@ cargo xtask COMMAND
   bench iceberg          the Iceberg sink beside Apache's
           --rows N  --batches N  --warm-up BATCHES
   bench mongodb          the connectors for MongoDB beside the original jars
-  bench adhoc            lookups beside PostgreSQL, an aggregate beside DuckDB, and the time of a LIMIT
-          --records N  --seconds N
+  bench adhoc            lookups beside PostgreSQL, scans and TPC-H beside DuckDB, and large queries
+          --records N  --seconds N  --tpch-scale N  --only scans|tpch|large
   bench views            materialized views: cost of a change, delay, large state, TPC-H beside Flink
   bench sql-queries      SQL queries beside Apache Flink and DuckDB, and idle queries
           --runs N  --events N  --commit-ms N  --idle N  --idle-seconds N  --only TEXT,TEXT  --peers yes|no
-          --format json|avro|protobuf
+          --format json|avro|protobuf  --bids narrow|wide
   bench report           a table and a chart of the last run of each single benchmark
           --docs                    put them into docs/performance.md
-  bench trickle          the README's example at 100 orders a second: processor time, writes, delay and memory
+  bench trickle          the tutorial's example at 100 orders a second: processor time, writes, delay and memory
           --seconds N  --batch N
+  bench large            twelve brokers at rest, in a failover and in a rolling restart
+          --brokers N  --partitions N  --groups N  --keep DIR
+  bench soak             the whole platform for two hours: memory, files and disk must level off
+          --minutes N
   chaos [ROW...|all]     nodes that really fail while clients write; without a row, the list of rows
           --episodes N  --minutes N  --seed N  --binary PATH
           --from PATH               the binary of an earlier release, for the row of the rolling upgrade
