@@ -36,7 +36,8 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     }
     for manifest in ["Cargo.toml", "fuzz/Cargo.toml"] {
         let update = ["update", "--workspace", "--manifest-path", manifest];
-        steps::quiet(workspace::cargo().args(update))?;
+        steps::quiet(workspace::cargo().args(update))
+            .context("cannot update a lock file; undo the changes with git before you try again")?;
     }
 
     println!("release: all files say {version}; go on with \"Releases\" in CONTRIBUTING.md");

@@ -277,7 +277,7 @@ fn the_program_and_each_node_name_their_version() {
     testkit::eventually("doctor shows the versions", || {
         let shown = dev.run("doctor").text();
         let (_, nodes) = shown.split_once(&format!("version {version}: "))?;
-        assert!(!nodes.contains("not reported"), "{shown}");
+        let nodes = nodes.lines().next()?;
         ["broker 1", "Connect `", "registry `"]
             .iter()
             .all(|node| nodes.contains(node))

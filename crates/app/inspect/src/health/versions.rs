@@ -1,7 +1,7 @@
 //! Asks each broker and server for its version of Mainstem.
 //!
-//! A node that does not respond, or denies the request, is left out: the checks report that.
-//! Controllers that are no brokers are left out too, because clients have no address for them.
+//! A node that does not tell is still listed, so that a half-done upgrade never looks complete.
+//! Controllers that are no brokers are left out, because clients have no address for them.
 use super::{CheckError, Part, Platform, Server, server::json_of};
 use crate::all_brokers;
 use base::NodeId;
@@ -20,27 +20,34 @@ use tokio::{
 const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The version of each node, by the name that findings use for it. It is `None` for other software,
-/// and for a broker or SQL server of Mainstem 0.1.
+/// for a broker or SQL server of Mainstem 0.1, and if the request fails.
 pub type Versions = BTreeMap<String, Option<String>>;
 
 type NodeVersion = Result<(String, Option<String>), CheckError>;
 
-/// Returns the versions of the nodes that respond within a few seconds.
+/// Asks all nodes at once, and waits a few seconds at most.
 pub async fn versions(platform: &Platform) -> Versions {
     let deadline = Instant::now() + TIMEOUT;
     let mut requests = JoinSet::new();
+    let mut versions = Versions::new();
     for server in &platform.servers {
-        requests.spawn(Box::pin(of_server(platform.clone(), server.clone())));
+        let is_dormant = timeout_at(deadline, Box::pin(platform.is_dormant(server))).await;
+        if matches!(is_dormant, Ok(Ok(false))) {
+            versions.insert(server.subject(), None);
+            requests.spawn(Box::pin(of_server(server.clone())));
+        }
     }
 
     let admin = Admin::new(&platform.cluster);
     if let Ok(Ok(cluster)) = timeout_at(deadline, Box::pin(all_brokers(&admin))).await {
-        for broker in cluster.brokers.iter().filter(|broker| !broker.fenced) {
-            requests.spawn(Box::pin(of_broker(platform.cluster.clone(), broker.id)));
+        for broker in &cluster.brokers {
+            versions.insert(broker_name(broker.id), None);
+            if !broker.fenced {
+                requests.spawn(Box::pin(of_broker(platform.cluster.clone(), broker.id)));
+            }
         }
     }
 
-    let mut versions = Versions::new();
     while let Ok(Some(response)) = timeout_at(deadline, requests.join_next()).await {
         if let Ok(Ok((node, version))) = response {
             versions.insert(node, version);
@@ -66,14 +73,14 @@ async fn of_broker(cluster: Cluster, broker: NodeId) -> NodeVersion {
         .into_iter()
         .find(|entry| entry.name == BROKER_VERSION)
         .and_then(|entry| entry.value);
-    Ok((format!("broker {}", broker.0), version))
+    Ok((broker_name(broker), version))
 }
 
-async fn of_server(platform: Platform, server: Server) -> NodeVersion {
-    if platform.is_dormant(&server).await? {
-        return Err(CheckError::Failed("a request would start it".to_owned()));
-    }
+fn broker_name(broker: NodeId) -> String {
+    format!("broker {}", broker.0)
+}
 
+async fn of_server(server: Server) -> NodeVersion {
     let path = match server.part {
         Part::Connectors => "/",
         Part::Queries => "/info",
