@@ -161,6 +161,9 @@ pub struct WriteMarkers {
     pub version: Version,
     /// The partitions that get a marker.
     pub partitions: Partitions,
+    /// The same without those that were only reserved. These are enough if the decision was
+    /// committed in the shard's own leader epoch.
+    pub used: Partitions,
     /// The high watermark that the coordinator's partition must reach first. A loaded decision may
     /// not be committed yet.
     pub after: Offset,
@@ -182,6 +185,7 @@ impl WriteMarkers {
             end,
             version,
             partitions: transaction.partitions.clone(),
+            used: transaction.partitions.clone(),
             after,
         }
     }

@@ -3,22 +3,26 @@
 //!
 //! The record that opens a transaction also names the partitions of the producer's previous one.
 //! They are *reserved*: a request to add one finds it in the stored state, and only waits for that
-//! record. The record that ends the transaction leaves out those that nobody has asked for.
+//! record. Those that nobody has asked for get no marker.
 //!
 //! A partition that is told to take a transaction's batches always gets its marker:
 //!
-//! 1. It is told so only when a committed record names it, as without reservations.
-//! 2. Only the shard that reserved a partition leaves it out. Until its record of the end, no other
-//!    shard has served this transaction, so it knows all requests. After that record it admits none.
-//! 3. A shard that loads an open transaction takes all its partitions for used. That also covers
-//!    what a former leader admits before it learns of its replacement.
+//! 1. It is told so only when a committed record names it, as without reservations. All later
+//!    records of the transaction name it too, up to the decision.
+//! 2. A shard that loads one of these records sends markers to all its partitions.
+//! 3. The shard that reserved a partition leaves its marker out only if the decision was committed
+//!    in the shard's own leader epoch. Then every later leader has the decision before it serves,
+//!    and admits nothing. So this shard has seen all requests.
+//!
+//! The decision itself must not leave a partition out. While it is uncommitted, a leader without it
+//! can admit that partition and write nothing, and a third leader can still commit it.
 //!
 //! So all state here may be lost at any time. That costs a record, or a marker in a partition
 //! without batches, which the protocol allows.
 //!
 //! Version 1 reserves nothing. Its transactions share an epoch, so only the stored partitions keep
 //! a late batch of the previous transaction out.
-use crate::{Action, Partitions, State, Transaction, Version};
+use crate::{Action, Inquiry, Partitions, Resolution, State, Transaction, Version};
 use planted::TransactionBug;
 use std::collections::BTreeMap;
 use wire::Text;
@@ -37,20 +41,28 @@ pub(crate) struct Reservations {
 }
 
 impl Reservations {
-    /// Changes a state that is about to be written in place of `stored`.
-    pub(crate) fn adjust(
+    /// Adds the reserved partitions to a state that is about to be written in place of `stored`, if
+    /// it opens a transaction.
+    pub(crate) fn reserve(
         &mut self,
         id: &Text,
         stored: Option<&Transaction>,
         next: &mut Transaction,
     ) {
-        let is_open = stored.is_some_and(|stored| stored.state == State::Ongoing);
-        match next.state {
-            State::Ongoing if !is_open => self.reserve(id, next),
-            State::Prepare(_) if is_open => self.remove_unused(id, next),
-            // A new producer may write elsewhere, and have other rights.
-            State::Empty => drop(self.previous.remove(id)),
-            State::Ongoing | State::Prepare(_) | State::Complete(_) => {}
+        let was_open = stored.is_some_and(|stored| stored.state == State::Ongoing);
+        if was_open {
+            return;
+        }
+
+        // Any other state forgets them: a new producer may write elsewhere, and have other rights.
+        self.unused.remove(id);
+        if let Some((id, mut reserved)) = self.previous.remove_entry(id)
+            && next.state == State::Ongoing
+            && next.version == Version::V2
+        {
+            reserved.remove_all(&next.partitions);
+            next.partitions.extend(reserved.iter());
+            self.unused.insert(id, reserved);
         }
     }
 
@@ -64,50 +76,58 @@ impl Reservations {
         }
     }
 
-    /// Returns a stored transaction with only the partitions that would get a marker now.
-    pub(crate) fn without_unused(&self, id: &Text, stored: &Transaction) -> Transaction {
-        let mut transaction = stored.clone();
-        if transaction.state == State::Ongoing {
-            self.remove_unused(id, &mut transaction);
+    /// Answers a leader that has batches of the stored transaction. After a lost tail, this shard
+    /// may not have admitted them.
+    pub(crate) fn promise_marker(
+        &mut self,
+        id: &Text,
+        state: State,
+        inquiry: &Inquiry,
+    ) -> Resolution {
+        let is_unused = self
+            .unused
+            .get(id)
+            .is_some_and(|unused| unused.contains(&inquiry.topic, inquiry.partition));
+        if is_unused {
+            // The markers are requested already.
+            if let State::Prepare(end) = state {
+                return Resolution::End(end);
+            }
+            self.unused.remove(id);
         }
-        transaction
+        Resolution::Pending
+    }
+
+    /// Returns those of a transaction's stored partitions that somebody has asked for.
+    pub(crate) fn used(&self, id: &Text, stored: &Partitions) -> Partitions {
+        let mut used = stored.clone();
+        if let Some(unused) = self.unused.get(id) {
+            used.remove_all(unused);
+        }
+        used
     }
 
     /// Takes note of a state that the log has taken.
     pub(crate) fn appended(&mut self, id: &Text, stored: &Transaction) {
-        if stored.state != State::Ongoing {
-            self.unused.remove(id);
+        match stored.state {
+            State::Empty | State::Complete(_) => drop(self.unused.remove(id)),
+            State::Prepare(_) if stored.version == Version::V2 => self.remember(id, stored),
+            State::Prepare(_) | State::Ongoing => {}
         }
+    }
 
+    fn remember(&mut self, id: &Text, ending: &Transaction) {
         // A transaction with a single partition has only one record to begin with.
-        let has_several = stored.partitions.iter().nth(1).is_some();
-        if matches!(stored.state, State::Prepare(_)) && stored.version == Version::V2 && has_several
-        {
-            // Ids that are still in use come back with their next transaction.
-            if self.previous.len() >= MAX_IDS {
-                self.previous.clear();
-            }
-            let partitions = stored.partitions.iter().take(MAX_PARTITIONS).collect();
-            self.previous.insert(id.clone(), partitions);
+        if ending.partitions.iter().nth(1).is_none() {
+            return;
         }
-    }
 
-    fn reserve(&mut self, id: &Text, opened: &mut Transaction) {
-        // The log may have refused an earlier attempt.
-        self.unused.remove(id);
-
-        if let Some((id, mut reserved)) = self.previous.remove_entry(id)
-            && opened.version == Version::V2
-        {
-            reserved.remove_all(&opened.partitions);
-            opened.partitions.extend(reserved.iter());
-            self.unused.insert(id, reserved);
+        // Only ids between two transactions are here. Those in use come back with their next one.
+        if self.previous.len() >= MAX_IDS {
+            self.previous.clear();
         }
-    }
-
-    fn remove_unused(&self, id: &Text, transaction: &mut Transaction) {
-        if let Some(unused) = self.unused.get(id) {
-            transaction.partitions.remove_all(unused);
-        }
+        let used = self.used(id, &ending.partitions);
+        self.previous
+            .insert(id.clone(), used.iter().take(MAX_PARTITIONS).collect());
     }
 }

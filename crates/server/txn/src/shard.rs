@@ -174,14 +174,10 @@ impl Shard {
             };
 
             let reply = match situation.decide(&pending.action) {
-                Ok(Decision::Reply(reply)) => {
-                    self.reservations.note_use(id, &pending.action);
-                    Ok(reply)
-                }
+                Ok(Decision::Reply(reply)) => Ok(reply),
                 Ok(Decision::Write(mut transaction, reply)) => {
                     self.reservations
-                        .adjust(id, situation.stored, &mut transaction);
-                    self.reservations.note_use(id, &pending.action);
+                        .reserve(id, situation.stored, &mut transaction);
                     batch.write(transaction);
                     initialized_by = if let Action::Init(init) = &pending.action {
                         init.current
@@ -190,9 +186,7 @@ impl Shard {
                     };
                     Ok(reply)
                 }
-                Ok(Decision::Abort(mut transaction)) => {
-                    self.reservations
-                        .adjust(id, situation.stored, &mut transaction);
+                Ok(Decision::Abort(transaction)) => {
                     batch.write(transaction);
                     queue.push_front(pending);
                     continue;
@@ -203,6 +197,9 @@ impl Shard {
                 }
                 Err(error) => Err(error),
             };
+            if reply.is_ok() {
+                self.reservations.note_use(id, &pending.action);
+            }
             batch.out.answers.push(Answer {
                 token: pending.token,
                 reply,
@@ -210,6 +207,9 @@ impl Shard {
             });
         }
 
+        for markers in &mut batch.out.effects {
+            markers.used = self.reservations.used(id, &markers.partitions);
+        }
         if batch.latest.is_some() {
             self.unconfirmed = Some(UnconfirmedBatch::Change {
                 id: id.clone(),
@@ -269,8 +269,13 @@ impl Shard {
 
         let id = id.clone();
         let after = entry.written_to;
-        let current = self.reservations.without_unused(&id, &entry.transaction);
-        let resolution = entry.history.resolve(&current, inquiry);
+        let state = entry.transaction.state;
+        let resolution = match entry.history.resolve(&entry.transaction, inquiry) {
+            Some(Resolution::Pending) => {
+                Some(self.reservations.promise_marker(&id, state, inquiry))
+            }
+            other => other,
+        };
         if resolution.is_none() {
             *out = self.abort(now, &id);
         }
@@ -283,12 +288,12 @@ impl Shard {
 
     fn abort(&mut self, now: Now, id: &Text) -> Transition {
         let mut batch = Batch::new(id, now);
-        let stored = self
-            .table
-            .get(id)
-            .expect("an open transaction has an entry");
-        let open = self.reservations.without_unused(id, stored);
-        batch.write(open.fenced(now.unix_ms));
+        batch.write(
+            self.table
+                .get(id)
+                .expect("an open transaction has an entry")
+                .fenced(now.unix_ms),
+        );
         self.run(batch, VecDeque::new())
     }
 
@@ -412,7 +417,10 @@ impl Coordinator for Shard {
             Request::Describe(id) => (
                 self.table
                     .get(&id)
-                    .map(|stored| self.reservations.without_unused(&id, stored))
+                    .map(|stored| Transaction {
+                        partitions: self.reservations.used(&id, &stored.partitions),
+                        ..*stored
+                    })
                     .map(Reply::Described)
                     .ok_or(Error::NotFound),
                 self.table.read_to(&id),

@@ -163,9 +163,17 @@ impl MarkerWriter {
             .await;
         }
 
-        let WriteMarkers {
-            id, mut partitions, ..
-        } = effect;
+        // If a later epoch has committed the decision, another leader may have served before that.
+        let epoch = shard
+            .partition
+            .inspect(|leader| leader.partition().leader_epoch);
+        let mut partitions = if epoch == Some(shard.leader_epoch) {
+            effect.used
+        } else {
+            effect.partitions
+        };
+
+        let id = effect.id;
         let begun = Instant::now();
         let mut warn_after = WARN_AFTER;
         let mut backoff = FIRST_BACKOFF;

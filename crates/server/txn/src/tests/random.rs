@@ -1,6 +1,6 @@
 //! Random histories of two transactional ids, one of them close to its last epoch.
 use super::player::*;
-use crate::{Partitions, Shard, Transaction};
+use crate::{Shard, Transaction};
 use base::Offset;
 use coordinator::{CoordinatorRecord, Producer, Refusal, Token};
 use proptest::{prelude::*, test_runner::RngSeed};
@@ -134,8 +134,6 @@ fn play(events: Vec<Event>) {
 /// transactions as they were decided.
 fn check_prefixes(records: &[CoordinatorRecord]) {
     let mut before = BTreeMap::<Text, Transaction>::new();
-    // The partitions of each id's last ended transaction, which the next one may only reserve.
-    let mut previous = BTreeMap::<Text, Partitions>::new();
     for end in 1..=records.len() {
         let mut player = Player::new();
         player.log.records = records[..end].to_vec();
@@ -154,19 +152,12 @@ fn check_prefixes(records: &[CoordinatorRecord]) {
             match before.state {
                 State::Prepare(end) => {
                     assert!(after == before || after.state == State::Complete(end));
-                    if !before.partitions.is_empty() {
-                        previous.insert(id.clone(), before.partitions.clone());
-                    }
                 }
                 State::Ongoing => {
-                    let mut kept = before.partitions.clone();
-                    if let Some(reserved) =
-                        previous.get(id).filter(|_| after.state != State::Ongoing)
-                    {
-                        kept.remove_all(reserved);
-                    }
                     assert!(
-                        kept.iter()
+                        before
+                            .partitions
+                            .iter()
                             .all(|(topic, index)| after.partitions.contains(topic, index))
                     );
                 }

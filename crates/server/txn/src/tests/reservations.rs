@@ -24,7 +24,7 @@ fn add_each(player: &mut Player, indexes: &[i32], version: Version) -> usize {
 /// Writes the requested markers, and returns their partitions.
 fn marked(player: &mut Player) -> Vec<i32> {
     let indexes = player.markers[0]
-        .partitions
+        .used
         .iter()
         .map(|(_, index)| index)
         .collect();
@@ -93,7 +93,23 @@ fn the_next_coordinator_marks_all_reserved_partitions() {
 }
 
 #[test]
-fn descriptions_inquiries_and_timeouts_leave_unused_partitions_out() {
+fn a_decision_that_outlives_a_leader_without_it_marks_what_that_has_admitted() {
+    let player = &mut after_first(V2);
+    add_each(player, &[0], V2);
+    player.log.held_at = Some(Offset(player.log.records.len() as i64));
+    player.begin(end(1, Commit, V2));
+
+    let decision = player.log.records.pop().unwrap();
+    player.reload();
+    assert_eq!(add_each(player, &[1], V2), 0);
+
+    player.log.records.push(decision);
+    player.reload();
+    assert_eq!(marked(player), [0, 1, 2]);
+}
+
+#[test]
+fn descriptions_and_timeouts_leave_unused_partitions_out() {
     let player = &mut after_first(V2);
     add_each(player, &[0, 1], V2);
     let Ok(Reply::Described(described)) = player.ask(Request::Describe(ID)) else {
@@ -101,22 +117,34 @@ fn descriptions_inquiries_and_timeouts_leave_unused_partitions_out() {
     };
     assert_eq!(described.partitions, partitions(&[0, 1]));
 
-    for (partition, resolution) in [(1, Resolution::Pending), (2, Resolution::End(Abort))] {
-        let inquiry = Inquiry {
-            producer: described.producer,
-            topic: Text::from_static("t"),
-            partition,
-            timestamp_ms: player.now.unix_ms,
-            may_lack_marker: true,
-        };
-        assert_eq!(
-            player.ask(Request::Resolve(inquiry)),
-            Ok(Reply::Resolved(resolution))
-        );
-    }
-
     player.pass(TIMEOUT_MS.into());
     assert_eq!(marked(player), [0, 1]);
+}
+
+#[test]
+fn batches_in_an_unused_partition_end_with_their_transaction() {
+    let inquire = |player: &mut Player| {
+        player.ask(Request::Resolve(Inquiry {
+            producer: producer(1, 1),
+            topic: Text::from_static("t"),
+            partition: 2,
+            timestamp_ms: player.now.unix_ms,
+            may_lack_marker: true,
+        }))
+    };
+
+    let player = &mut after_first(V2);
+    add_each(player, &[0], V2);
+    assert_eq!(inquire(player), Ok(Reply::Resolved(Resolution::Pending)));
+    assert!(commit(player, V2).contains(&2));
+
+    let player = &mut after_first(V2);
+    add_each(player, &[0], V2);
+    player.act(end(1, Commit, V2)).unwrap();
+    assert_eq!(
+        inquire(player),
+        Ok(Reply::Resolved(Resolution::End(Commit)))
+    );
 }
 
 /// Plays `(kind, partition, whether the log refuses)`, and compares the markers of each transaction
