@@ -352,14 +352,10 @@ impl WriteAheadLog {
         // The system reports a failed write of a segment only once, and somebody else may have been
         // told.
         directory.check()?;
-        if let Some(kept) = kept {
-            // Under the lock, so that files take entries in the order of their numbers.
-            let mut writer = self.writer.lock();
-            let spare = self.rename_to_spare(directory, &mut writer, kept);
-            remove_files(directory, &files)?;
-            writer.spare = spare;
-        } else {
-            remove_files(directory, &files)?;
+        let spare = kept.and_then(|kept| self.rename_to_spare(directory, kept));
+        remove_files(directory, &files)?;
+        if let Some(spare) = spare {
+            self.offer_spare(spare);
         }
 
         let mut contents = self.contents.lock();

@@ -26,12 +26,20 @@ fn fill(logs: &[Arc<Log>]) {
     produce(&logs[0]).unwrap();
 }
 
-/// Lets a minute pass, and waits until the oldest file is gone.
+/// Lets a minute pass, and waits for the drain.
 fn drain(fs: &MemoryFileSystem, manager: &LogManager) {
+    let third = make(manager, 2, 1);
+    (0..2).for_each(|_| produce(&third).unwrap());
+
     let oldest = names(fs).remove(0);
     manager.maintain(NOW);
     manager.maintain(NOW + MINUTE_MS);
     wait_until(|| !names(fs).contains(&oldest));
+
+    // This waits for the end of the drain, because the log has entries until then.
+    manager
+        .delete(&TopicPartition::new("orders", 2), NOW)
+        .unwrap();
 }
 
 /// With a spare file that has the former entries of all records.
