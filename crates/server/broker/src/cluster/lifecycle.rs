@@ -31,8 +31,8 @@ use wire::Text;
 const REGISTRATION_BACKOFF: Duration = Duration::from_millis(200);
 /// Pause between heartbeats while the broker waits for what the next one brings.
 const SHORT_INTERVAL: Duration = Duration::from_millis(100);
-/// Shortest pause before a heartbeat that was requested for the lease.
-const RENEWAL_PAUSE: Duration = Duration::from_millis(10);
+/// Shortest pause before a heartbeat that is sent early, for the lease or for new metadata.
+const MIN_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a broker that stops waits for an answer that probably does not come.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the controller may take to hand over all partitions of a broker that stops. Kafka's
@@ -466,18 +466,22 @@ impl Lifecycle {
                 config.broker_heartbeat_interval_ms
             };
             let renewal_requested = async {
-                tokio::time::sleep(RENEWAL_PAUSE).await;
+                tokio::time::sleep(MIN_INTERVAL).await;
                 self.lease.renewal_requested().await;
             };
-            let has_news = self.node.wait_for_metadata(|image| {
+            let has_news = |image: &MetadataImage| {
                 let unreported = cordons::unreported(&self.node, image, &self.storage);
                 let has_new_cordons = unreported.is_some() && unreported != cordoned;
                 has_new_cordons || self.delays_shutdown(image, applied)
-            });
+            };
+            let news = async {
+                tokio::time::sleep(MIN_INTERVAL).await;
+                self.node.wait_for_metadata(has_news).await;
+            };
             tokio::select! {
                 biased;
                 () = tokio::time::sleep(pause) => {}
-                () = has_news => {}
+                () = news => {}
                 Ok(()) = leaving.changed() => {}
                 () = renewal_requested => {}
             }
