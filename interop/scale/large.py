@@ -35,6 +35,8 @@ from suitekit.waiting import TIMEOUT_S, until
 
 PARTITIONS_PER_TOPIC = 100
 REST_S = 10
+# These commit once. A member's next commit would hide a loss.
+IDLE_GROUPS = [f"idle-{n}" for n in range(100)]
 
 Partition = tuple[str, int]
 
@@ -70,6 +72,7 @@ class Benchmark:
 
         start_members(self.members, [node.port for node in self.cluster.brokers])
         self.wait_for_commits()
+        self.commit_idle_groups()
         self.rest("with groups")
 
         broker = self.cluster.brokers[0]
@@ -123,11 +126,17 @@ class Benchmark:
             assert end.result().offset == self.acknowledged[it.topic, it.partition], it
 
         self.wait_for_commits()
-        for member in self.members:
-            committed, request = member.committed, ConsumerGroupTopicPartitions(member.group)
-            stored = self.admin.list_consumer_group_offsets([request])[member.group].result()
-            assert stored.topic_partitions[0].offset >= committed, member.group
+        for offset, group in enumerate(IDLE_GROUPS):
+            request = ConsumerGroupTopicPartitions(group)
+            stored = self.admin.list_consumer_group_offsets([request])[group].result()
+            assert [it.offset for it in stored.topic_partitions] == [offset], group
         report("groups that had to join again", "groups", sum(it.joins > 1 for it in self.members))
+
+    def commit_idle_groups(self) -> None:
+        for offset, group in enumerate(IDLE_GROUPS):
+            position = TopicPartition(self.topics[0], 0, offset)
+            request = ConsumerGroupTopicPartitions(group, [position])
+            self.admin.alter_consumer_group_offsets([request])[group].result()
 
     def create(self, topic: str, partitions: int) -> None:
         self.admin.create_topics([NewTopic(topic, partitions, REPLICAS)])[topic].result()

@@ -118,7 +118,8 @@ def soak(server: subprocess.Popen[str], data: Path, minutes: float) -> list[str]
     addresses = json.loads(server.stdout.readline())
     print(f"process {server.pid} serves {addresses}")
 
-    activities = [Activity(*entry) for entry in Load(addresses).activities().items()]
+    load = Load(addresses)
+    activities = [Activity(*entry) for entry in load.activities().items()]
     for activity in activities:
         activity.start()
 
@@ -135,6 +136,8 @@ def soak(server: subprocess.Popen[str], data: Path, minutes: float) -> list[str]
 
     # The writer is the first activity. It ends last, because the others wait for its records.
     faults = [f"{it.name} fails or hangs" for it in reversed(activities) if not it.finish()]
+    if not load.is_view_exact():
+        faults.append("the view has a wrong total")
     return faults + growing(samples)
 
 

@@ -39,6 +39,10 @@ VIEW = """CREATE MATERIALIZED VIEW amounts AS
     SELECT amount, count(*) AS carts, max(turn) AS turn FROM carts GROUP BY amount"""
 
 
+class WrongAnswerError(Exception):
+    """Unlike one of the `FAILURES`, a single one fails the run."""
+
+
 class Load:
     """Each activity gets the number of its turn, and fails if the platform answers wrongly."""
 
@@ -115,7 +119,9 @@ class Load:
         """Reads the view, a table and a topic, which must all keep up."""
         turn = self.committed_turn
         self.postgres("FLUSH amounts")
-        assert self.postgres("SELECT max(turn) FROM amounts")[0][0] >= turn
+        if (seen := self.postgres("SELECT max(turn) FROM amounts")[0][0]) < turn:
+            raise WrongAnswerError(f"the flushed view is at turn {seen}, before {turn}")
+
         assert self.postgres("SELECT customer, sum(amount) FROM orders GROUP BY 1 ORDER BY 2")
         self.ksql("SELECT * FROM orders EMIT CHANGES LIMIT 5;", "query")
         until("the table", lambda: self.postgres(f"SELECT 1 FROM latest WHERE turn >= {turn}"))
@@ -140,8 +146,9 @@ class Load:
         self.create_topic(name)
         producer = Producer(self.client)
         producer.produce(name, "one record")
-        producer.flush(TIMEOUT_S)
+        unsent = producer.flush(TIMEOUT_S)
         self.admin.delete_topics([name])[name].result()
+        assert not unsent
 
     def connector(self, turn: int) -> None:
         name = f"brief-{turn}"
@@ -159,6 +166,12 @@ class Load:
             self.ksql(f"SELECT * FROM {name} EMIT CHANGES LIMIT 1;", "query")
         finally:
             self.ksql(f"DROP TABLE IF EXISTS {name} DELETE TOPIC;")
+
+    def is_view_exact(self) -> bool:
+        """To be called when the writer has stopped."""
+        self.postgres("FLUSH amounts")
+        live_carts = min(self.next_cart, LIVE_CARTS)
+        return self.postgres("SELECT sum(carts) FROM amounts") == [(live_carts,)]
 
     def create_topic(self, name: str, settings: dict[str, str] | None = None) -> None:
         self.admin.create_topics([NewTopic(name, 2, config=settings or {})])[name].result()
