@@ -34,6 +34,17 @@ fn a_silent_node_is_replaced_within_three_seconds_and_one_that_stalls_is_not() {
     assert!(is_kept, "{output}");
 }
 
+/// A shutdown that waited for the regular heartbeats of all others would take two seconds more.
+#[test]
+fn among_many_brokers_a_restart_waits_for_no_heartbeat() {
+    let (is_kept, output) = run(&["--brokers", "10", "--seed", "1"]);
+    assert!(is_kept, "{output}");
+
+    let (_, rest) = output.split_once("Restart: back in sync: ").unwrap();
+    let duration_ms: u64 = rest.split_once(" ms").unwrap().0.parse().unwrap();
+    assert!(duration_ms < 2500, "{output}");
+}
+
 /// Each of these takes several seconds. After a change of storage or replication, run the program
 /// with more seeds.
 #[test]
