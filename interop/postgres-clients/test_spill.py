@@ -109,6 +109,15 @@ class Results(unittest.TestCase):
         self.assertRegex(plan, rf"Scan events .*rows={COUNT} loops=1\)\nSubquery")
         self.assertRegex(plan, r"Hash .*loops=\d{3}\)")
 
+    def test_a_large_subquery_keeps_the_order_that_an_aggregate_shows(self) -> None:
+        partitions = self.dev.query(
+            "SELECT array_agg(rowoffset) FROM events"
+            " WHERE shop < 10 AND id IN (SELECT id + 1 FROM events) GROUP BY rowpartition"
+        )
+        self.assertTrue(partitions)
+        for (offsets,) in partitions:
+            self.assertEqual(offsets, sorted(offsets))
+
     def test_explain_analyze_shows_rows_and_spilled_bytes(self) -> None:
         plan = analyze(self.dev, QUERIES[0])
         self.assertIn(f"Sort (actual rows={COUNT} loops=1)", plan)

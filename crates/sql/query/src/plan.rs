@@ -14,6 +14,7 @@ mod joins;
 mod pruning;
 mod pushdown;
 mod quantified;
+mod row_order;
 mod sizes;
 
 pub(crate) use bounds::{Bound, bounds};
@@ -88,6 +89,8 @@ pub(crate) struct Plan {
     pub slots: Vec<Slot>,
     /// The slots of this step and its inputs that later steps read.
     pub live: Vec<Slot>,
+    /// Whether later steps take all its rows, and in any order.
+    pub may_reorder: bool,
 }
 
 /// What a plan does, and what its expressions mean.

@@ -58,6 +58,12 @@ impl Execution {
                     self.session.step()?;
                     comparison.accepts(left.cmp(right))
                 }
+                // Telling unknown from false would look at each row of the set that has a NULL.
+                (Op::InQuery(query), [value, subquery]) => {
+                    let value = self.evaluate(value)?;
+                    let set = self.evaluate(subquery)?;
+                    self.set_contains(*query, &set, &value)?
+                }
                 _ => self.evaluate(condition)?.is_true(),
             };
             if !is_true {

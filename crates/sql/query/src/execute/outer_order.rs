@@ -9,7 +9,7 @@
 use super::{Execution, Rows};
 use crate::{
     Result,
-    plan::{Expr, Op, Plan, Step},
+    plan::{Expr, Op, Plan},
     syntax::tree::Direction,
 };
 use std::sync::Arc;
@@ -31,7 +31,7 @@ impl Execution {
     /// Opens the input of a step that evaluates its expressions for each row.
     pub(super) fn open_input(&mut self, plan: &Plan, limit: Option<usize>) -> Result<Rows> {
         let rows = self.open(&plan.inputs[0], limit)?;
-        Ok(self.in_cheapest_order(rows, &plan.inputs[0], &plan.exprs, limit))
+        Ok(self.in_cheapest_order(rows, &plan.inputs[0], &plan.exprs))
     }
 
     /// Returns the rows of `source` in an order that suits the subqueries of the expressions.
@@ -40,10 +40,8 @@ impl Execution {
         mut rows: Rows,
         source: &Arc<Plan>,
         exprs: &[Expr],
-        limit: Option<usize>,
     ) -> Rows {
-        // A sort reads all rows, and keeps them.
-        if limit.is_some() || self.session.memory.spill_space().is_none() || !is_unordered(source) {
+        if !source.may_reorder || self.session.memory.spill_space().is_none() {
             return rows;
         }
         let mut candidates = Vec::new();
@@ -106,15 +104,4 @@ fn columns(exprs: &[Expr]) -> Vec<Expr> {
         _ => columns(&expr.operands),
     };
     exprs.iter().flat_map(of_expr).collect()
-}
-
-/// Whether the rows come from a table, with no step between that gives them an order.
-fn is_unordered(plan: &Plan) -> bool {
-    match plan.step {
-        Step::Scan(_) => true,
-        Step::Filter | Step::Project | Step::Join(_) | Step::Aggregate { .. } | Step::Append => {
-            is_unordered(&plan.inputs[0])
-        }
-        _ => false,
-    }
 }

@@ -18,9 +18,8 @@ pub(super) fn values(plan: Arc<Plan>) -> Rows {
 }
 
 impl Execution {
-    pub(super) fn filter(&mut self, plan: Arc<Plan>, limit: Option<usize>) -> Result<Rows> {
-        let input = self.open(&plan.inputs[0], None)?;
-        let mut input = self.in_cheapest_order(input, &plan.inputs[0], &plan.exprs, limit);
+    pub(super) fn filter(&mut self, plan: Arc<Plan>) -> Result<Rows> {
+        let mut input = self.open_input(&plan, None)?;
         Ok(Box::new(move |run| {
             while input(run)? {
                 if run.satisfies(&plan.exprs)? {

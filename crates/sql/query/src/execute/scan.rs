@@ -78,22 +78,16 @@ impl Execution {
             }
             Ok(false)
         });
-        Ok(self.check_subqueries(rows, plan, cheap_count, limit))
+        Ok(self.check_subqueries(rows, plan, cheap_count))
     }
 
     /// Checks the conditions of a scan from `start` on. Each may need the rows in another order.
-    fn check_subqueries(
-        &self,
-        mut rows: Rows,
-        scan: &Arc<Plan>,
-        start: usize,
-        limit: Option<usize>,
-    ) -> Rows {
+    fn check_subqueries(&self, mut rows: Rows, scan: &Arc<Plan>, start: usize) -> Rows {
         let count = scan.exprs.len();
         let group_size = (count - start).div_ceil(MAX_ORDERS).max(1);
         for first in (start..count).step_by(group_size) {
             let end = count.min(first + group_size);
-            let mut input = self.in_cheapest_order(rows, scan, &scan.exprs[first..end], limit);
+            let mut input = self.in_cheapest_order(rows, scan, &scan.exprs[first..end]);
             let scan = Arc::clone(scan);
             rows = Box::new(move |run| {
                 while input(run)? {

@@ -56,12 +56,29 @@ impl Execution {
         Ok(Value::Null)
     }
 
+    /// Whether `value IN (...)` is true for a result of [`Self::set_of`].
+    pub(super) fn set_contains(&self, query: usize, set: &Value, value: &Value) -> Result<bool> {
+        if value.has_null() {
+            return Ok(false);
+        }
+        if let Value::Array(items) = set {
+            let position =
+                items.binary_search_by(|item| (item.has_null(), item).cmp(&(false, value)));
+            return Ok(position.is_ok());
+        }
+
+        self.session.steps(FIND_STEPS)?;
+        self.memo.count_avoidable(query, FIND_STEPS as u64);
+        Ok(self.large_sets[&query]
+            .values
+            .find(&set_key(value))?
+            .is_some())
+    }
+
     /// Computes `value IN (...)` for the last run of a subquery, which has left a [`LargeSet`].
     pub(super) fn is_in_large_set(&self, query: usize, value: &Value) -> Result<Value> {
         let LargeSet { values, with_nulls } = &self.large_sets[&query];
-        self.session.steps(FIND_STEPS)?;
-        self.memo.count_avoidable(query, FIND_STEPS as u64);
-        if !value.has_null() && values.find(&set_key(value))?.is_some() {
+        if self.set_contains(query, &Value::Null, value)? {
             return Ok(Value::Bool(true));
         }
 

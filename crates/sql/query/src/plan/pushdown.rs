@@ -8,6 +8,7 @@ use super::{
     Expr, Plan, Program, Step, Usage,
     alternatives::alternatives,
     conditions::{conjuncts, extract, extract_for_input, extract_keys, extract_on_keys, factored},
+    row_order::mark_reorderable,
 };
 use crate::Type;
 use base::{ColdSort, CollectOrdered};
@@ -45,6 +46,8 @@ pub(crate) fn optimize(program: &mut Program) {
 
         let mut needed = program.queries[index].outputs.iter().copied().collect_set();
         program.prune(&mut plan, &mut needed);
+        let is_statement = index + 1 == program.queries.len();
+        mark_reorderable(&mut plan, is_statement);
         program.queries[index].plan = Arc::new(plan);
     }
 }
