@@ -1,8 +1,9 @@
 //! Lets worker threads decode the chunks that a scan will need next.
 //!
-//! The query gets the chunks in the order in which they were fetched. So its rows, warnings and
-//! errors do not depend on the number of threads, and a single partition gains as much as many do.
-//! The query never waits for a chunk that no worker has begun: it then does the work itself.
+//! The query gets the chunks in the order in which they were fetched. So its rows, and what it
+//! hears of bad records, do not depend on the number of threads, and a single partition gains as
+//! much as many do. The query never waits for a chunk that no worker has begun: it then does the
+//! work itself.
 use super::{
     chunk::{Chunk, MAX_DECODED_BYTES},
     record_decoder::RecordDecoder,

@@ -129,6 +129,15 @@ impl RowMemory {
         }
     }
 
+    /// Returns the percentage of the whole memory that is in use, or of a share if that is higher.
+    pub(crate) fn used_percent(&self, limit: usize) -> usize {
+        let allowed = limit / 100 * self.percent;
+        let own = self.used.load(Relaxed) / (allowed / 100).max(1);
+        self.parent
+            .as_ref()
+            .map_or(own, |parent| own.max(parent.used_percent(limit)))
+    }
+
     /// The limits of a process can change while it runs. Stacks and the allocator map much that
     /// they never use.
     pub(crate) fn limit(&self) -> usize {

@@ -40,6 +40,8 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// A scan reads one more chunk ahead each time that it has read so much. So a short scan starts no
 /// thread, and one that a `LIMIT` ends has wasted little.
 const RAMP_UP_BYTES: u64 = 512 << 10;
+/// No scan reads ahead while queries use so much of the memory that they share.
+const MAX_USED_PERCENT: usize = 25;
 
 enum Input {
     Topic(Box<TopicRead>),
@@ -91,8 +93,8 @@ pub(super) struct RecordScan {
     chunk: Chunk,
     read_ahead: ReadAhead,
     read_ahead_memory: Reservation,
-    /// The limit of that memory. Only a long scan looks it up.
-    read_ahead_budget: Option<usize>,
+    /// The size of the memory that all queries share. Only a long scan looks it up.
+    shared_limit: Option<usize>,
     counted_bytes: u64,
     uncounted_bytes: u64,
     /// The bytes since the last report of the progress, and the offsets that were left then.
@@ -133,7 +135,7 @@ impl RecordScan {
             chunk: Chunk::default(),
             read_ahead: ReadAhead::default(),
             read_ahead_memory: Reservation::default(),
-            read_ahead_budget: None,
+            shared_limit: None,
             counted_bytes: 0,
             uncounted_bytes: 0,
             unreported_bytes: 0,
@@ -208,11 +210,12 @@ impl RecordScan {
 
         // No query needs this memory, so it must not take much of what queries do need.
         let shared = &self.execution.row_memory;
-        let budget = *self
-            .read_ahead_budget
-            .get_or_insert_with(|| (limits.max_memory_bytes / 4).min(shared.limit() / 16));
+        let shared_limit = *self.shared_limit.get_or_insert_with(|| shared.limit());
+        let budget = (limits.max_memory_bytes / 4).min(shared_limit / 16);
         let bytes = self.read_ahead.memory_bytes() + CHUNK_BYTES + MAX_DECODED_BYTES;
-        bytes <= budget && self.read_ahead_memory.resize(shared, bytes)
+        bytes <= budget
+            && shared.used_percent(shared_limit) < MAX_USED_PERCENT
+            && self.read_ahead_memory.resize(shared, bytes)
     }
 
     /// Offers a further chunk to the workers. Returns `false` at the end.
