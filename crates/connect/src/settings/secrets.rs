@@ -211,17 +211,24 @@ struct HiddenRange<'a> {
 /// Returns what must be hidden of a URL, or of a list of URLs with commas between them.
 fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     // A password among the parameters can have such a comma, too. So after those, a further URL
-    // must have the scheme of the first.
+    // must have the scheme of the first, or a login of its own.
     let scheme = |url: &str| {
         let (name, _) = url.trim_start().split_once("://")?;
-        let is_scheme = name.chars().all(|it| it.is_ascii_alphanumeric());
+        let is_scheme = name
+            .chars()
+            .all(|it| it.is_ascii_alphanumeric() || "+-.:".contains(it));
         is_scheme.then(|| name.to_ascii_lowercase().trim_end_matches('s').to_owned())
     };
     let first_scheme = scheme(value);
     let parameters = value.find(['?', ';', '&']).unwrap_or(value.len());
     let is_before_url = |comma: &usize| {
-        let next = value[comma + 1..].split(',').next().and_then(scheme);
-        next.is_some() && (*comma < parameters || next == first_scheme)
+        let next = value[comma + 1..].split(',').next().unwrap_or_default();
+        let has_login = next
+            .split_once("://")
+            .and_then(|(_, rest)| rest.rsplit_once('@'))
+            .is_some_and(|(login, _)| login.contains(':'));
+        let next_scheme = scheme(next);
+        next_scheme.is_some() && (*comma < parameters || next_scheme == first_scheme || has_login)
     };
     let ends = value
         .match_indices(',')
@@ -448,6 +455,18 @@ mod tests {
             assert_eq!(shown["connection.url"], url.replace("tiger", "[hidden]"));
             restore(&mut shown, &known);
             assert_eq!(shown, known);
+        }
+    }
+
+    #[test]
+    fn each_login_in_a_list_is_hidden() {
+        for list in [
+            "tcp://u:secret@h1?user=x,ssl://u:secret@h2",
+            "mongodb+srv://u:secret@h1/d,mongodb+srv://u:secret@h2/d",
+            "jdbc:mysql://u:secret@h1/d,jdbc:mysql://u:secret@h2/d",
+        ] {
+            let shown = hide(None, &settings(&[("url", list)]));
+            assert!(!shown["url"].contains("secret"), "{}", shown["url"]);
         }
     }
 
