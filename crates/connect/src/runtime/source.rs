@@ -563,7 +563,13 @@ pub(crate) fn place(partition: &SourcePartition, offset: Option<&SourceOffset>) 
 }
 
 pub(crate) fn not_sent(error: &client::Error) -> Failure {
-    let is_topic_refused = error.code() == Some(client::ErrorCode::POLICY_VIOLATION);
+    let is_topic_refused = error.code().is_some_and(|code| {
+        [
+            client::ErrorCode::POLICY_VIOLATION,
+            client::ErrorCode::INVALID_REPLICATION_FACTOR,
+        ]
+        .contains(&code)
+    });
     let advice = match error {
         _ if is_topic_refused => "; create the topic yourself to see which rule it breaks",
         client::Error::RecordTooLarge { .. } => {
