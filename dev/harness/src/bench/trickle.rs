@@ -1,4 +1,4 @@
-//! What the README's example costs in `mainstem dev` at 100 orders a second: a join and a total,
+//! What the tutorial's join costs in `mainstem dev` at 100 orders a second: a join and a total,
 //! both exactly once.
 //!
 //! The delay of an order ends when a `read_committed` consumer has a total that counts it. Syncs
@@ -186,7 +186,7 @@ fn measure(
     });
     let mut add = |what: &str, unit: &str, value: f64| {
         let name =
-            format!("README's example, {ORDERS_PER_SECOND} orders/s in batches of {batch}, {what}");
+            format!("tutorial's join, {ORDERS_PER_SECOND} orders/s in batches of {batch}, {what}");
         results.add(&Row::cost(name, unit), Side::Mainstem, value);
     };
     add(
