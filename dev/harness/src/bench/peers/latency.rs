@@ -117,7 +117,16 @@ pub(super) fn prepare(server: &Server, round_time: Duration) -> Result<()> {
 /// Takes the records of the cold topic out of the page cache.
 fn evict(server: &Server) -> Result<()> {
     for entry in fs::read_dir(server.data.join(format!("{COLD_TOPIC}-0")))? {
-        let file = File::open(entry?.path())?;
+        // Other files, such as snapshots, come and go while the broker runs.
+        let path = entry?.path();
+        if path
+            .extension()
+            .is_none_or(|kind| kind != "log" && kind != "index")
+        {
+            continue;
+        }
+
+        let file = File::open(&path).map_err(|error| anyhow!("{}: {error}", path.display()))?;
         file.sync_data()?;
         fadvise(&file, 0, None, Advice::DontNeed)?;
     }
