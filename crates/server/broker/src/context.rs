@@ -155,7 +155,7 @@ impl NodeContext {
     pub(crate) async fn wait_for_metadata(&self, has: impl Fn(&MetadataImage) -> bool) {
         let mut changes = self.metadata.changes();
         while !has(changes.image()) {
-            if changes.next().await.is_none() {
+            if changes.next_image().await.is_none() {
                 return;
             }
         }

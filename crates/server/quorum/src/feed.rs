@@ -144,10 +144,16 @@ impl ImageChanges {
     }
 
     /// Waits for a newer image. `None` when the quorum has stopped.
-    pub async fn next(&mut self) -> Option<ImageUpdate> {
+    pub async fn next_image(&mut self) -> Option<Arc<MetadataImage>> {
         self.images.changed().await.ok()?;
-        let image = self.images.borrow_and_update().clone();
-        let before = std::mem::replace(&mut self.seen, image.clone());
+        self.seen = self.images.borrow_and_update().clone();
+        Some(self.seen.clone())
+    }
+
+    /// Like [`Self::next_image`], and finds the differences. A failover makes thousands of them.
+    pub async fn next(&mut self) -> Option<ImageUpdate> {
+        let before = self.seen.clone();
+        let image = self.next_image().await?;
         let changes = Changes::between(&before, &image);
         Some(ImageUpdate {
             before,

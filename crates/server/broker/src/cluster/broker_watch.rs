@@ -66,7 +66,7 @@ pub(crate) async fn watch_brokers(node: Arc<NodeContext>, voter: Quorum) {
                 .or_insert_with(|| BrokerWatch::start(&node, &voter, broker));
         }
 
-        if changes.next().await.is_none() {
+        if changes.next_image().await.is_none() {
             return;
         }
     }

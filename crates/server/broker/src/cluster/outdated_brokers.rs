@@ -41,7 +41,7 @@ pub(crate) async fn run(node: Arc<NodeContext>) {
             .collect_map();
 
         if epochs.is_empty() {
-            match changes.next().await {
+            match changes.next_image().await {
                 Some(_) => continue,
                 None => return,
             }

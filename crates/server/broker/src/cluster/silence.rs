@@ -116,7 +116,7 @@ impl SilenceWatch {
 /// Waits until two controllers take keepalives. Fewer can confirm no silence.
 pub(super) async fn wait_for_witnesses(node: &NodeContext) {
     let mut changes = node.metadata.changes();
-    while witnesses(node).len() < 2 && changes.next().await.is_some() {}
+    while witnesses(node).len() < 2 && changes.next_image().await.is_some() {}
 }
 
 /// Returns the controllers whose registration asks for keepalives.

@@ -34,7 +34,7 @@ impl DirectoryAssigner {
         loop {
             tokio::select! {
                 biased;
-                next = changes.next() => if next.is_none() { return },
+                next = changes.next_image() => if next.is_none() { return },
                 () = self.moved.notified() => {}
             }
             loop {
