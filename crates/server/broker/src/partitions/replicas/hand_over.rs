@@ -9,13 +9,13 @@
 //! A leader that its followers do not reach hands over in the same way.
 use super::{Key, LeaderTasks};
 use crate::{context::tasks, partitions::partition::Partition};
-use ::metadata::{DirectoryId, MetadataImage};
-use base::TopicId;
+use ::metadata::{Changes, DirectoryId, MetadataImage};
+use base::{NodeId, TopicId};
 use protocol::{
     AssignReplicasToDirsRequest,
     assign_replicas_to_dirs::request::{DirectoryData, PartitionData, TopicData},
 };
-use std::time::Duration;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use storage::{Log, TopicPartition};
 
 /// Time between two looks at all logs that are led here.
@@ -26,18 +26,17 @@ pub(super) const MAX_REPLICAS: usize = 2000;
 impl LeaderTasks {
     /// Runs until it is aborted.
     pub(super) async fn hand_over_damaged(self) {
-        // The end of the metadata in which none of this broker's replicas was lost.
-        let mut checked = None;
+        let mut lost = LostReplicas::default();
         loop {
             tokio::time::sleep(PERIOD).await;
             let image = self.node.image();
-            let mut directories = match checked == Some(image.next_offset()) {
-                true => Vec::new(),
-                false => self.lost_replicas(&image),
-            };
-            if directories.is_empty() {
-                checked = Some(image.next_offset());
-            }
+            lost.update(&image, self.node.node_id);
+
+            let mut directories: Vec<_> = lost
+                .keys
+                .iter()
+                .filter_map(|key| self.true_directory(&image, *key))
+                .collect();
             directories.extend(self.damaged_leaders(&image).await);
             if directories.is_empty() {
                 continue;
@@ -60,25 +59,14 @@ impl LeaderTasks {
         }
     }
 
-    /// Replicas that the controller takes for lost, with the directories that have them.
-    fn lost_replicas(&self, image: &MetadataImage) -> Vec<DirectoryData> {
-        let mut found = Vec::new();
-        for topic in image.topics() {
-            for (index, partition) in &topic.partitions {
-                if partition.directory(self.node.node_id) != Some(DirectoryId::LOST) {
-                    continue;
-                }
-                let log = self.storage.get(&TopicPartition::new(&*topic.name, *index));
-                if let Some(log) = log.filter(|log| log.topic_id() == Some(topic.id)) {
-                    found.push(assignment(
-                        DirectoryId(log.directory_id().0),
-                        topic.id,
-                        *index,
-                    ));
-                }
-            }
-        }
-        found
+    /// Returns the assignment of a replica to the directory that has its log.
+    fn true_directory(&self, image: &MetadataImage, (topic, index): Key) -> Option<DirectoryData> {
+        let partition = TopicPartition::new(&*image.topic(topic)?.name, index);
+        let log = self
+            .storage
+            .get(&partition)
+            .filter(|log| log.topic_id() == Some(topic))?;
+        Some(assignment(DirectoryId(log.directory_id().0), topic, index))
     }
 
     /// Replicas that lead without some of their records although another one could lead.
@@ -117,6 +105,34 @@ impl LeaderTasks {
             .into_iter()
             .map(|(topic, index, _)| lost((topic, index)))
             .collect()
+    }
+}
+
+/// The replicas of one broker that the controller takes for lost.
+#[derive(Default)]
+struct LostReplicas {
+    keys: BTreeSet<Key>,
+    as_of: Arc<MetadataImage>,
+}
+
+impl LostReplicas {
+    /// Looks only at what has changed, because every broker does this for the whole cluster.
+    fn update(&mut self, image: &Arc<MetadataImage>, broker: NodeId) {
+        if Arc::ptr_eq(&self.as_of, image) {
+            return;
+        }
+        let is_lost = |partition: &Arc<::metadata::Partition>| {
+            partition.directory(broker) == Some(DirectoryId::LOST)
+        };
+
+        self.keys
+            .retain(|(topic, index)| image.partition(*topic, *index).is_some_and(is_lost));
+        for update in Changes::between(&self.as_of, image).partitions {
+            if is_lost(&update.partition) {
+                self.keys.insert((update.topic.id, update.index));
+            }
+        }
+        self.as_of = image.clone();
     }
 }
 
