@@ -6,11 +6,12 @@ The run fails if an acknowledged record or a committed offset is missing at its 
 """
 
 import argparse
+import asyncio
 import resource
 import signal
 import tempfile
 import time
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from functools import partial
@@ -20,14 +21,12 @@ from statistics import mean
 from cluster import REPLICAS, Cluster, Node
 from confluent_kafka import (
     ConsumerGroupTopicPartitions,
-    KafkaError,
     KafkaException,
-    Message,
-    Producer,
     TopicPartition,
 )
-from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
+from confluent_kafka.admin import AdminClient, NewTopic
 from members import Member, start_members
+from writes import Partition, produce_to_all
 
 from suitekit.measurements import CpuTimer, open_files, own_memory_mib, report
 from suitekit.processes import kill, run, stop
@@ -38,8 +37,6 @@ REST_S = 10
 # These commit once. A member's next commit would hide a loss.
 IDLE_GROUPS = [f"idle-{n}" for n in range(100)]
 
-Partition = tuple[str, int]
-
 
 class Benchmark:
     def __init__(self, cluster: Cluster, partitions: int, groups: int) -> None:
@@ -49,10 +46,8 @@ class Benchmark:
         self.members = [
             Member(f"group-{n}", self.topics[n % len(self.topics)]) for n in range(groups)
         ]
-        client = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
-        self.admin = AdminClient(client)
-        self.producer = Producer(client | {"enable.idempotence": True})
-        self.acknowledged = Counter[Partition]()
+        self.admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
+        self.last_offsets: dict[Partition, int] = {}
 
     @contextmanager
     def timed(self, name: str) -> Iterator[None]:
@@ -93,8 +88,7 @@ class Benchmark:
 
     def fail_broker(self) -> None:
         victim = self.cluster.brokers[-1]
-        topics = self.admin.list_topics(timeout=TIMEOUT_S).topics
-        led = [(it, n) for it, n in self.partitions if topics[it].partitions[n].leader == victim.id]
+        led = self.by_leader(self.partitions)[victim.port]
         with self.timed("kill a broker, and write to each partition that it led"):
             kill(victim.process)
             self.write(led)
@@ -121,14 +115,13 @@ class Benchmark:
 
     def check(self) -> None:
         self.write(self.partitions)
-        latest = {TopicPartition(*it): OffsetSpec.latest() for it in self.partitions}
-        for it, end in self.admin.list_offsets(latest, request_timeout=TIMEOUT_S).items():
-            assert end.result().offset == self.acknowledged[it.topic, it.partition], it
-
         self.wait_for_commits()
+
+        lookups = {}
+        for group in IDLE_GROUPS:
+            lookups |= self.admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])
         for offset, group in enumerate(IDLE_GROUPS):
-            request = ConsumerGroupTopicPartitions(group)
-            stored = self.admin.list_consumer_group_offsets([request])[group].result()
+            stored = lookups[group].result()
             assert [it.offset for it in stored.topic_partitions] == [offset], group
         report("groups that had to join again", "groups", sum(it.joins > 1 for it in self.members))
 
@@ -143,18 +136,26 @@ class Benchmark:
 
     def write(self, partitions: list[Partition]) -> None:
         """Writes one record to each, with `acks=all`."""
-        errors = []
+        missing = set(partitions)
 
-        def note(error: KafkaError | None, record: Message) -> None:
-            if error:
-                errors.append(error)
-            else:
-                self.acknowledged[record.topic(), record.partition()] += 1
+        def attempt() -> bool:
+            offsets = asyncio.run(produce_to_all(self.by_leader(sorted(missing))))
+            for partition, offset in offsets.items():
+                assert offset > self.last_offsets.get(partition, -1), f"{partition} lost a record"
+            self.last_offsets |= offsets
+            missing.difference_update(offsets)
+            return not missing
 
+        until("a write to each partition", attempt, ignoring=(KafkaException, KeyError))
+
+    def by_leader(self, partitions: list[Partition]) -> dict[int, list[Partition]]:
+        """Groups them by their leader's port. Raises `KeyError` while one has no leader."""
+        metadata = self.admin.list_topics(timeout=TIMEOUT_S)
+        by_port = defaultdict(list)
         for topic, index in partitions:
-            self.producer.produce(topic, b"x" * 100, partition=index, on_delivery=note)
-        assert self.producer.flush(TIMEOUT_S) == 0, "records are not acknowledged"
-        assert not errors, errors[:3]
+            leader = metadata.topics[topic].partitions[index].leader
+            by_port[metadata.brokers[leader].port].append((topic, index))
+        return by_port
 
     def start(self, broker: Node) -> None:
         broker.start()

@@ -8,7 +8,8 @@ import asyncio
 import random
 import struct
 import threading
-from contextlib import closing
+
+from wire import Connection, RefusedError, connect, encode
 
 # API keys, with the oldest versions that Kafka 4 has.
 OFFSET_COMMIT, FIND_COORDINATOR = (8, 2), (10, 0)
@@ -17,57 +18,6 @@ JOIN_GROUP, HEARTBEAT, SYNC_GROUP = (11, 2), (12, 0), (14, 0)
 MUST_JOIN = {22, 25, 27}
 SESSION_TIMEOUT_MS = 45_000
 COMMIT_INTERVAL_S = 5
-
-
-class RefusedError(Exception):
-    """A response has an error code, which is the argument."""
-
-
-def encode(*fields: int | str | bytes) -> bytes:
-    """Writes numbers as INT32, texts as STRING, and bytes as they are."""
-    encoded = b""
-    for field in fields:
-        if isinstance(field, int):
-            encoded += struct.pack(">i", field)
-        elif isinstance(field, str):
-            encoded += struct.pack(">h", len(field)) + field.encode()
-        else:
-            encoded += field
-    return encoded
-
-
-class Connection:
-    """Sends a request, and then gives the fields of its response one by one."""
-
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self.reader, self.writer, self.unread = reader, writer, b""
-
-    async def ask(self, api: tuple[int, int], *fields: int | str | bytes) -> None:
-        request = encode(struct.pack(">hh", *api), 0, "member", *fields)
-        self.writer.write(encode(len(request), request))
-        size, _correlation_id = struct.unpack(">ii", await self.reader.readexactly(8))
-        self.unread = await self.reader.readexactly(size - 4)
-
-    def take(self, size: int) -> bytes:
-        taken, self.unread = self.unread[:size], self.unread[size:]
-        return taken
-
-    def number(self, size: int = 4) -> int:
-        return int.from_bytes(self.take(size), "big", signed=True)
-
-    def text(self) -> str:
-        return self.take(self.number(2)).decode()
-
-    def check_error(self) -> None:
-        if code := self.number(2):
-            raise RefusedError(code)
-
-    def close(self) -> None:
-        self.writer.close()
-
-
-async def connect(port: int) -> closing[Connection]:
-    return closing(Connection(*await asyncio.open_connection("127.0.0.1", port)))
 
 
 class Member:
