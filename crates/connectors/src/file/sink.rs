@@ -38,7 +38,7 @@ impl Task {
         let path = name.clone();
         let old = self.file.clone();
         let open = spawn_blocking(move || {
-            old.as_deref().map_or(Ok(()), File::sync_data)?;
+            old.as_deref().map_or(Ok(()), sync)?;
             OpenOptions::new()
                 .append(true)
                 .create(true)
@@ -111,9 +111,28 @@ impl SinkTask for Task {
 
     fn flush(&mut self) -> Step<'_, Result<Durable>> {
         Box::pin(async {
-            self.with(|file| file.map_or_else(|| std::io::stdout().flush(), File::sync_data))
+            self.with(|file| file.map_or_else(|| std::io::stdout().flush(), sync))
                 .await?;
             Ok(Durable::Everything)
         })
+    }
+}
+
+/// Makes a file durable. Devices and pipes, such as `/dev/stdout`, refuse a sync and need none.
+fn sync(file: &File) -> std::io::Result<()> {
+    if file.metadata()?.is_file() {
+        file.sync_data()?;
+    }
+    Ok(())
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_device_can_be_flushed() {
+        let device = OpenOptions::new().append(true).open("/dev/null").unwrap();
+        sync(&device).unwrap();
     }
 }
