@@ -93,7 +93,9 @@ def take_sample(pid: int, data: Path) -> Sample:
             with suppress(FileNotFoundError):
                 size = Path(parent, name).stat().st_blocks * 512 / 2**20
                 sample.update({("disk", "MiB"): size, ("files on disk", "files"): 1})
-                sample.update({(kind, "MiB"): size, (kind, "files"): 1})
+                # A sample meets short-lived topics by chance, so they count only in the totals.
+                if "brief" not in kind.lower():
+                    sample.update({(kind, "MiB"): size, (kind, "files"): 1})
     return sample
 
 

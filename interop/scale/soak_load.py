@@ -15,7 +15,7 @@ from confluent_kafka.admin import (
     NewTopic,
 )
 
-from suitekit.waiting import until
+from suitekit.waiting import until, until_clear
 from suitekit.web import fetch
 
 FAILURES = (AssertionError, OSError, KafkaException, psycopg.Error)
@@ -80,13 +80,16 @@ class Load:
             self.monitoring: 15,
             self.schema: 30,
             self.topic: 30,
+            self.sink: 60,
             self.connector: 60,
             self.persistent_query: 120,
         }
 
     def transaction(self, turn: int) -> None:
         """A new producer writes orders, opens carts and deletes old ones. Every tenth aborts."""
-        producer = Producer(self.client | {"transactional.id": f"writer-{turn}"})
+        # With another partitioner than Java's, the view remembers each deleted key.
+        settings = {"transactional.id": f"writer-{turn}", "partitioner": "murmur2_random"}
+        producer = Producer(self.client | settings)
         producer.init_transactions(TIMEOUT_S)
         producer.begin_transaction()
         for n in range(self.next_cart, self.next_cart + ORDERS_PER_TRANSACTION):
@@ -133,6 +136,12 @@ class Load:
             fetch(f"{self.addresses['console']}/api/{page}")
         for connector in ["clicks", "archive"]:
             self.wait_for_connector(connector)
+
+    def sink(self, _turn: int) -> None:
+        """A task that only retries is running too, so its offsets must move."""
+        offsets = f"{self.addresses['connect']}/connectors/archive/offsets"
+        before = fetch(offsets)
+        until_clear(lambda: "the sink commits nothing" if fetch(offsets) == before else None)
 
     def schema(self, turn: int) -> None:
         subject = f"{self.addresses['registry']}/subjects/brief-{turn}"
