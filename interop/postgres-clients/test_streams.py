@@ -36,19 +36,35 @@ class Streams(Case):
 
     def test_the_readme(self) -> None:
         root = HERE.parent.parent
+        readme = (root / "README.md").read_text()
+        self.execute(
+            "CREATE STREAM takings (shop STRING, amount DECIMAL(38, 2))"
+            " WITH (KAFKA_TOPIC='takings', PARTITIONS=1, VALUE_FORMAT='JSON')"
+        )
+        self.execute(
+            "INSERT INTO takings VALUES ('Bern', 2514.75), ('Lyon', 1650.10), ('Porto', 2099.99)"
+        )
+        self.execute(re.search(r"CREATE MATERIALIZED VIEW [^']*", readme)[0])
+        self.addCleanup(self.execute, "DROP MATERIALIZED VIEW takings_by_shop DELETE TOPIC")
+        command, shown = re.search(
+            r"^(psql .*?)```.*?```text(.*?)```", readme, re.MULTILINE | re.DOTALL
+        ).groups()
+        self.assertEqual(
+            run(*shlex.split(command.replace("15432", str(self.dev.port))), "-X").split(),
+            shown.split(),
+        )
+
+    def test_the_tutorial(self) -> None:
+        root = HERE.parent.parent
         self.dev.produce(
             "cities", (root / "examples/shop/cities.txt").read_text().splitlines(), "-K", ":"
         )
         self.dev.produce("orders", (root / "examples/shop/orders.jsonl").read_text().splitlines())
         self.execute((root / "examples/shop/sales.sql").read_text())
-        command, shown = re.search(
-            r"^(psql .*?)```.*?```text(.*?)```",
-            (root / "README.md").read_text(),
-            re.MULTILINE | re.DOTALL,
-        ).groups()
+        ranks = "SELECT item, sum(price), rank() OVER (ORDER BY sum(price) DESC) FROM orders"
         self.assertEqual(
-            run(*shlex.split(command.replace("15432", str(self.dev.port))), "-X").split(),
-            shown.split(),
+            self.rows(f"{ranks} GROUP BY 1 ORDER BY 3, 1"),
+            [("coffee", 54, 1), ("cocoa", 36, 2), ("tea", 36, 2)],
         )
         until(
             lambda: self.rows("SELECT total FROM revenue WHERE country = 'Switzerland'") == [(63,)]
