@@ -22,8 +22,11 @@ TIMEOUT_S = 60
 SETTLE_S = 5
 # What a reader would repeat until its result is there.
 ONLY_READS = re.compile(
-    r"SELECT|SHOW|cat |curl |mainstem (consume|doctor|audit|\w+ (status|list|describe|info))"
+    r"SELECT|SHOW|cat |curl "
+    r"|mainstem (consume(?!.* -g )|doctor|audit|\w+ (status|list|describe|info))"
 )
+# Even with `--write`, a step may fail only if its page already says so.
+SHOWS_FAILURE = re.compile(r"^(error|denied):", re.MULTILINE)
 
 
 def prepare(folder: Path) -> None:
@@ -52,8 +55,8 @@ def start_platform(page: Path) -> None:
         until("the banner", lambda: "Ctrl-C" in log.read_text())
 
 
-def type_step(step: Step, settings: str) -> str:
-    """Returns all that a step prints. `settings` has the SET statements before it."""
+def type_step(step: Step, settings: str) -> subprocess.CompletedProcess[str]:
+    """Runs a step, with its errors in its output. `settings` has the SET statements before it."""
     command = ["sh", "-c", step.text]
     if step.is_sql:
         command = ["mainstem", "sql", "-e", settings + step.text]
@@ -65,7 +68,7 @@ def type_step(step: Step, settings: str) -> str:
         encoding="utf-8",
         timeout=TIMEOUT_S,
         check=False,
-    ).stdout
+    )
 
 
 def follow(page: Path, rewrites: bool) -> None:
@@ -79,9 +82,13 @@ def follow(page: Path, rewrites: bool) -> None:
             continue
 
         for _ in attempts(SETTLE_S if rewrites else TIMEOUT_S, max_pause_s=2):
-            printed = type_step(step, settings)
+            result = type_step(step, settings)
+            printed = result.stdout
             if step.shows(printed) or not ONLY_READS.match(step.text):
                 break
+
+        may_fail = SHOWS_FAILURE.search(step.output)
+        assert result.returncode == 0 or may_fail, f"{step.text}\nfails with\n{printed}"
         if not step.shows(printed):
             assert rewrites, f"{step.text}\nprints\n{printed}\nand the page has\n{step.output}"
             differences.append((step.span, printed))

@@ -172,7 +172,7 @@ class Views(Case):
     def test_the_examples_of_the_manual_run_at_the_prompt(self) -> None:
         for page in ["views.md", "schemas.md"]:
             text = (HERE / "../../docs/sql" / page).read_text()
-            self.prompt("".join(re.findall(r"(?s)```sql\n(.*?)```", text)))
+            self.prompt("".join(re.findall(r"(?ms)^> (.*?;\n)", text)))
 
         for statements, expected in [
             ("SELECT total, orders FROM revenue WHERE city = 'Bern'", r"orders\s+25\s+2\s*$"),
