@@ -11,8 +11,8 @@ from packages import ROOT
 
 from suitekit import processes
 from suitekit.checks import run_check
+from suitekit.releases import LAST_RELEASE, unpack_last_release
 
-RELEASE = "ea6f424b"
 CHECKER = "cargo-semver-checks@0.51.0"
 LIBRARIES = ("client", "streams", "connect_api", "schema", "test_broker")
 
@@ -50,14 +50,12 @@ def main(folder: Path, cache: Path) -> None:
         ],
         check=True,
     )
-    processes.run("git", "archive", "--output", folder / "release.tar", RELEASE, cwd=ROOT)
-    shutil.unpack_archive(folder / "release.tar", folder / "release")
-    describe(folder / "release", cache / "target", folder / "before")
+    describe(unpack_last_release(folder), cache / "target", folder / "before")
     describe(ROOT, cache / "target", folder / "after")
 
     for name in LIBRARIES:
         run_check(
-            f"programs for {name} of {RELEASE} still compile",
+            f"programs for {name} of {LAST_RELEASE} still compile",
             processes.run,
             cache / "bin/cargo-semver-checks",
             "semver-checks",
