@@ -140,6 +140,7 @@ def soak(server: subprocess.Popen[str], data: Path, minutes: float) -> list[str]
     faults = [f"{it.name} fails or hangs" for it in reversed(activities) if not it.finish()]
     if not load.is_view_exact():
         faults.append("the view has a wrong total")
+    faults += [f"the topic {name} is left over" for name in load.leftover_topics()]
     return faults + growing(samples)
 
 

@@ -182,6 +182,11 @@ class Load:
         live_carts = min(self.next_cart, LIVE_CARTS)
         return self.postgres("SELECT sum(carts) FROM amounts") == [(live_carts,)]
 
+    def leftover_topics(self) -> list[str]:
+        """Returns the topics that should have been deleted, once all activities have stopped."""
+        topics = self.admin.list_topics(timeout=TIMEOUT_S).topics
+        return [name for name in topics if "brief" in name.lower()]
+
     def create_topic(self, name: str, settings: dict[str, str] | None = None) -> None:
         self.admin.create_topics([NewTopic(name, 2, config=settings or {})])[name].result()
 

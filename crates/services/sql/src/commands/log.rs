@@ -6,6 +6,7 @@ use crate::{
     cluster::interface::{ClusterError, CommandWrite},
     context::{catalog::SharedEngine, environment::Environment},
     engine::{Insertion, Progress, Response, Write},
+    persistent::applications::interface::Queries,
     registry::{delete_subjects, register},
     request::{
         failure::{Failure, FailureKind},
@@ -31,6 +32,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct CommandLog {
     environment: Arc<Environment>,
     engine: Arc<SharedEngine>,
+    queries: Arc<dyn Queries>,
     /// The topic that all servers of this service read.
     topic: Option<String>,
     /// The topic in which a headless service keeps the phases of its rebuilds.
@@ -47,11 +49,13 @@ impl CommandLog {
     pub(crate) fn new(
         environment: &Arc<Environment>,
         engine: &Arc<SharedEngine>,
+        queries: &Arc<dyn Queries>,
         topic: Option<String>,
     ) -> Self {
         Self {
             environment: Arc::clone(environment),
             engine: Arc::clone(engine),
+            queries: Arc::clone(queries),
             topic,
             headless_topic: OnceLock::new(),
             writing: AsyncMutex::new(()),
@@ -260,7 +264,12 @@ impl CommandLog {
     }
 
     async fn delete_topic_and_schemas(&self, topic: String) -> Result<(), Failure> {
+        // The last commit of a query would create the topic again, with the broker's defaults.
+        if let Some(applications) = self.queries.applications() {
+            applications.wait_for_stopped_queries().await;
+        }
         self.environment.cluster.delete_topic(&topic).await?;
+
         let Some(registry) = self.environment.host.registry.clone() else {
             return Ok(());
         };

@@ -43,9 +43,9 @@ use tokio::{
 
 const LOG_TARGET: &str = "mainstem_sql::server::applications";
 
-/// How long a server that stops waits for its queries. Their commits have a shorter limit of their
-/// own.
+/// How long a server waits for queries that stop. Their commits have a shorter limit of their own.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// How often results are committed, unless a setting says otherwise. People wait for them at a
 /// prompt.
 const DEFAULT_COMMIT_INTERVAL: Duration = Duration::from_secs(2);
@@ -209,6 +209,22 @@ impl Applications {
             .map(|entry| entry.task)
             .collect();
         let _ = timeout(STOP_TIMEOUT, futures_util::future::join_all(tasks)).await;
+    }
+
+    /// Waits until the queries that were terminated have ended on this server.
+    pub(crate) async fn wait_for_stopped_queries(&self) {
+        let ended = async {
+            while self.has_stopping_query() {
+                tokio::time::sleep(STOP_CHECK_INTERVAL).await;
+            }
+        };
+        let _ = timeout(STOP_TIMEOUT, ended).await;
+    }
+
+    fn has_stopping_query(&self) -> bool {
+        self.running()
+            .values()
+            .any(|entry| entry.target.is_none() && !entry.task.is_finished())
     }
 
     fn running(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {

@@ -125,7 +125,12 @@ impl Components {
         }));
 
         // Commands, and the statements that lead to them.
-        let commands = Arc::new(CommandLog::new(&environment, &engine, command_topic));
+        let commands = Arc::new(CommandLog::new(
+            &environment,
+            &engine,
+            &queries,
+            command_topic,
+        ));
         let follower = Arc::new(CommandFollower {
             engine: Arc::clone(&engine),
             services: Arc::clone(&services),
