@@ -6,7 +6,7 @@ use crate::{
     cluster::interface::{ClusterError, CommandWrite},
     context::{catalog::SharedEngine, environment::Environment},
     engine::{Insertion, Progress, Response, Write},
-    persistent::applications::interface::Queries,
+    persistent::applications::Queries,
     registry::{delete_subjects, register},
     request::{
         failure::{Failure, FailureKind},
