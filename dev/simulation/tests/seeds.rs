@@ -108,6 +108,19 @@ fn planted_faults_of_transactions_are_found() {
     }
 }
 
+/// This also shows that the simulated producers write to reserved partitions.
+#[cfg(debug_assertions)]
+#[test]
+#[ignore = "waits for a cluster that hangs; run by .ci/run --all"]
+fn a_reserved_partition_without_its_marker_is_found() {
+    let finds = |seed: u64| {
+        let seed = seed.to_string();
+        let (_, output) = run(&["--seed", &seed, "--plant", "ReservedPartitionUnmarked"]);
+        output.contains("do not move: {") && !output.contains("do not move: {}")
+    };
+    assert!((0..50).any(finds));
+}
+
 /// The last line has a hash of everything that the machines sent to each other.
 #[test]
 fn a_seed_repeats_exactly() {
