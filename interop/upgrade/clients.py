@@ -2,6 +2,7 @@
 
 import json
 import re
+import sys
 import threading
 from pathlib import Path
 
@@ -73,7 +74,9 @@ class Reader(threading.Thread):
     def run(self) -> None:
         while not self.stopping.is_set():
             for record in self.consumer.consume(1000, PAUSE_S):
-                if not record.error():
+                if record.error():
+                    print(record.error(), file=sys.stderr)
+                else:
                     self.values[record.partition(), record.offset()] = record.value()
         self.consumer.close()
 
