@@ -87,9 +87,7 @@ class Load:
 
     def transaction(self, turn: int) -> None:
         """A new producer writes orders, opens carts and deletes old ones. Every tenth aborts."""
-        # With another partitioner than Java's, the view remembers each deleted key.
-        settings = {"transactional.id": f"writer-{turn}", "partitioner": "murmur2_random"}
-        producer = Producer(self.client | settings)
+        producer = Producer(self.client | {"transactional.id": f"writer-{turn}"})
         producer.init_transactions(TIMEOUT_S)
         producer.begin_transaction()
         for n in range(self.next_cart, self.next_cart + ORDERS_PER_TRANSACTION):
