@@ -10,6 +10,7 @@ pub(crate) mod creation;
 mod fencing;
 mod flush;
 mod generation;
+mod horizon;
 mod launch;
 mod losses;
 mod metrics;

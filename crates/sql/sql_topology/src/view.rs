@@ -18,6 +18,7 @@
 //!   everybody's. So in every inbox, the messages of an epoch lie behind all of the one before.
 //! - A generation publishes nothing before its backfill is complete and its predecessor is fenced.
 //!   It then writes only what differs from the log.
+mod deletions;
 mod encoding;
 mod error;
 mod exchange;
@@ -32,7 +33,8 @@ mod tables;
 mod worker;
 
 pub use job::{
-    Decoded, Fault, Gate, JobSource, MakeDecoder, RowDecoder, SourceFormat, SourceRow, ViewJob,
+    Decoded, Fault, Gate, Horizon, JobSource, LatestHorizon, MakeDecoder, RowDecoder, SourceFormat,
+    SourceRow, TableHorizon, ViewJob,
 };
 pub use public::{PublicCodec, PublicLayout};
 pub use report::Report;

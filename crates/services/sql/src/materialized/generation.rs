@@ -3,6 +3,7 @@ use super::{
     brokers::{NOT_READY, Offsets, pause, system_error},
     context::{SUSPENSION_MS, ViewContext, namespace},
     fencing::{delete_topics, retire, take_over},
+    horizon::keep_current,
     launch::launch,
     losses,
     progress::Progress,
@@ -14,7 +15,7 @@ use crate::{
 };
 use parking_lot::Mutex;
 use query::{Error, Result};
-use sql_topology::view::Gate;
+use sql_topology::view::{Gate, LatestHorizon};
 use std::{
     future::pending,
     sync::{Arc, Weak},
@@ -139,7 +140,9 @@ impl Generation {
         let may_wait = Arc::new(());
         let wait = self.registry_wait(Arc::downgrade(&may_wait));
         let gate = Gate::default();
-        let application = Box::pin(launch(&self.context, &wanted.definition, &gate, &wait)).await?;
+        let horizon = LatestHorizon::default();
+        let start = launch(&self.context, &wanted.definition, &gate, &horizon, &wait);
+        let application = Box::pin(start).await?;
         let handle = application.handle();
         let running = &self.context.applications().views;
         running
@@ -152,6 +155,7 @@ impl Generation {
                 () = until_outdated(targets.clone(), wanted) => {}
                 () = rights.until_lost() => {}
                 () = self.report_recovery(&handle) => {}
+                () = Box::pin(keep_current(&self.context, &self.view, &horizon)) => {}
                 ended = Box::pin(self.publish(targets.clone(), &gate)) => outcome = ended,
             }
             drop(may_wait);

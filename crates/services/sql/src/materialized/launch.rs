@@ -12,7 +12,9 @@ use crate::{
     runtime::outage::RegistryWait,
 };
 use query::Result;
-use sql_topology::view::{self, Gate, JobSource, PublicCodec, SourceFormat, ViewJob};
+use sql_topology::view::{
+    self, Gate, JobSource, LatestHorizon, PublicCodec, SourceFormat, ViewJob,
+};
 use std::sync::Arc;
 use streams::{Application, Config, Settings};
 
@@ -37,9 +39,10 @@ pub(super) async fn launch(
     context: &ViewContext,
     view: &Definition,
     gate: &Gate,
+    horizon: &LatestHorizon,
     wait: &Arc<RegistryWait>,
 ) -> Result<Application> {
-    let job = Arc::new(job(context, view, gate, wait)?);
+    let job = Arc::new(job(context, view, gate, horizon, wait)?);
     let topology = view::topology(&job).map_err(system_error)?;
     let start = Box::pin(Application::start_with(&topology, settings(context, view)?));
     start.await.map_err(system_error)
@@ -49,6 +52,7 @@ fn job(
     context: &ViewContext,
     view: &Definition,
     gate: &Gate,
+    horizon: &LatestHorizon,
     wait: &Arc<RegistryWait>,
 ) -> Result<ViewJob> {
     let registry = context
@@ -102,6 +106,7 @@ fn job(
         codec: codec.map_err(system_error)?,
         result_log: context.result_log(&view.id).into(),
         gate: Arc::clone(gate),
+        horizon: Arc::clone(horizon),
         is_frozen: view.is_frozen,
         skips_errors: view.skips_errors,
         max_state_bytes: view.max_state_bytes,

@@ -16,6 +16,8 @@ pub(super) enum Area {
     Staged = 4,
     /// How many rows fail with each error.
     Failures = 5,
+    /// The deleted keys of each table, in the order in which they expire.
+    Deletions = 6,
 }
 
 impl Area {

@@ -32,6 +32,9 @@ pub(super) struct Barrier {
     pub time_ms: i64,
     /// Whether the epoch ends in the backfill, or within an epoch of a view that it reads.
     pub is_partial: bool,
+    /// All records that were written to a table before this time are read.
+    #[serde(default)]
+    pub read_until_ms: i64,
 }
 
 pub(super) struct Exchange {

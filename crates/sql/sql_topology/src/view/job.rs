@@ -1,6 +1,7 @@
 //! What the server gives to the workers of a view.
 use super::public::PublicCodec;
 use incremental::ViewPlan;
+use parking_lot::Mutex;
 use query::Value;
 use std::sync::{Arc, OnceLock};
 use streams::{BoxError, InputRecord, State};
@@ -24,6 +25,8 @@ pub struct ViewJob {
     pub result_log: Arc<str>,
     /// Lets it publish for the first time.
     pub gate: Gate,
+    /// Lets it forget deleted keys.
+    pub horizon: LatestHorizon,
     /// Whether it reads nothing after its backfill.
     pub is_frozen: bool,
     /// Whether failing rows are a warning for its readers, and not an error.
@@ -36,6 +39,29 @@ pub struct ViewJob {
 
 /// Is set once earlier generations are fenced. Its backend has the rows of the result log.
 pub type Gate = Arc<OnceLock<State>>;
+
+/// The server replaces its content from time to time.
+pub type LatestHorizon = Arc<Mutex<Arc<Horizon>>>;
+
+/// Where the tables of a view ended at some moment.
+#[derive(Debug, Default)]
+pub struct Horizon {
+    /// A time before the ends were listed, in milliseconds since 1970.
+    pub listed_ms: i64,
+    /// One for each source that is a table.
+    pub tables: Vec<TableHorizon>,
+}
+
+/// One table of a [`Horizon`].
+#[derive(Debug)]
+pub struct TableHorizon {
+    /// Its index among the sources.
+    pub source: usize,
+    /// The high watermark of each partition.
+    pub ends: Vec<i64>,
+    /// How long its topic keeps a tombstone. `None` means for ever, or that it is not known.
+    pub tombstone_retention_ms: Option<i64>,
+}
 
 /// A topic that a view reads.
 #[expect(missing_debug_implementations, reason = "functions cannot be printed")]

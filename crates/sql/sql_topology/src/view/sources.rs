@@ -1,8 +1,9 @@
 //! Reads a worker's partitions of the sources, and decides where an epoch may end in them.
 use super::{
+    deletions::Retention,
     error::{Error, Result},
     exchange::Exchange,
-    job::{Fault, RowDecoder, SourceFormat, SourceRow, ViewJob},
+    job::{Fault, Horizon, RowDecoder, SourceFormat, SourceRow, ViewJob},
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, failure_change},
     stages::Stage,
     tables::Upsert,
@@ -87,6 +88,26 @@ impl Sources {
             .filter(|(index, input)| self.may_read(*index, input, is_completing))
             .map(|(_, input)| input.waiting())
             .sum()
+    }
+
+    /// Whether this worker has read its partitions up to a horizon. That includes new ones, which
+    /// Streams has yet to give to it.
+    pub(super) fn has_read(&self, horizon: &Horizon, context: &WorkerContext<'_>) -> bool {
+        let position = |source: usize, partition: i32| {
+            let mut inputs = context.sources.iter().zip(&self.readers);
+            let (input, _) = inputs.find(|(input, readers)| {
+                input.partition().partition == partition && readers.contains(&source)
+            })?;
+            input.position()
+        };
+
+        horizon.tables.iter().all(|table| {
+            (0..)
+                .zip(&table.ends)
+                .skip(self.worker as usize)
+                .step_by(self.job.plan.partitions() as usize)
+                .all(|(partition, end)| position(table.source, partition).unwrap_or(0) >= *end)
+        })
     }
 
     fn may_end(&self, index: usize, input: &WorkerInput<'_>) -> bool {
@@ -230,13 +251,19 @@ impl Sources {
         let ends = &self.job.sources[place.source].backfill_ends;
         let end = ends.get(place.partition as usize);
         let is_backfill = ends.len() > 1 && end.is_some_and(|end| place.record.offset < *end);
+        let retention = if is_backfill || self.states[place.source].has_strays {
+            Some(Retention::OfTopic)
+        } else {
+            // The first stray may be unread, or with another worker.
+            (ends.len() > 1).then_some(Retention::Minimum)
+        };
 
         let upsert = Upsert {
             key,
             row,
             partition: place.partition,
             timestamp: place.record.timestamp,
-            may_overtake: is_backfill || self.states[place.source].has_strays,
+            retention,
         };
         let owner = partition_for_key(key, self.job.plan.partitions() as usize);
         exchange.add(owner as u32, place.source, &upsert.to_bytes(), 1);

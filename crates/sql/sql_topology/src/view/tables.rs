@@ -3,6 +3,7 @@
 //! Partitions have no order among each other. If a key is in several, the timestamps decide, as in
 //! an ad-hoc query.
 use super::{
+    deletions::{Deletions, ExpiryIndex, Retention},
     encoding::{Area, split_field, split_number, write_field, write_number},
     error::{Error, Result},
 };
@@ -14,6 +15,7 @@ use streams::WorkerContext;
 const DELETION: u8 = 0;
 const LASTING_DELETION: u8 = 1;
 const ROW: u8 = 2;
+const BRIEF_DELETION: u8 = 3;
 
 /// A record of a table on its way to the owner of its key.
 pub(super) struct Upsert<'a> {
@@ -21,9 +23,8 @@ pub(super) struct Upsert<'a> {
     pub row: Option<&'a [Value]>,
     pub partition: i32,
     pub timestamp: i64,
-    /// Whether an older row of the key may yet come from another partition, so that the time of a
-    /// deletion must stay.
-    pub may_overtake: bool,
+    /// How long a deletion must stay. `None` if there is no other partition with an older row.
+    pub retention: Option<Retention>,
 }
 
 impl Upsert<'_> {
@@ -38,8 +39,11 @@ impl Upsert<'_> {
                 bytes.push(ROW);
                 encode_row(row, &mut bytes);
             }
-            None if self.may_overtake => bytes.push(LASTING_DELETION),
-            None => bytes.push(DELETION),
+            None => bytes.push(match self.retention {
+                Some(Retention::OfTopic) => LASTING_DELETION,
+                Some(Retention::Minimum) => BRIEF_DELETION,
+                None => DELETION,
+            }),
         }
         bytes
     }
@@ -72,6 +76,7 @@ pub(super) fn apply(
     source: usize,
     mut upsert: &[u8],
     task: &mut Task,
+    deletions: &mut Deletions,
     context: &mut WorkerContext<'_>,
 ) -> Result<()> {
     let key = Area::Table.key(source, split_field(&mut upsert).ok_or(Error::Damaged)?);
@@ -94,6 +99,13 @@ pub(super) fn apply(
         }
     }
 
-    let stays = new.kind != DELETION || elsewhere.is_some();
-    Ok(context.put(&key, stays.then(|| Bytes::copy_from_slice(upsert)))?)
+    let version = Bytes::copy_from_slice(upsert);
+    let retention = match (new.kind, elsewhere) {
+        (ROW, _) => return Ok(context.put(&key, Some(version))?),
+        (DELETION, None) => return Ok(context.put(&key, None)?),
+        (BRIEF_DELETION, None) => Retention::Minimum,
+        _ => Retention::OfTopic,
+    };
+    context.put(&key, Some(version.clone()))?;
+    deletions.add(ExpiryIndex { source, retention }, &key, version, context)
 }

@@ -1,5 +1,6 @@
 //! Takes one worker of a view through its epochs.
 use super::{
+    deletions::Deletions,
     encoding::Area,
     error::{Error, Result},
     exchange::{Barrier, Exchange, PUBLISHER, unpack},
@@ -68,6 +69,7 @@ pub(super) struct ViewWorker {
     job: Arc<ViewJob>,
     control: Control,
     sources: Sources,
+    deletions: Deletions,
     stages: Vec<Stage>,
     exchange: Exchange,
 }
@@ -150,6 +152,7 @@ impl ViewWorker {
             job: Arc::clone(job),
             sources: Sources::open(job, control.sources.clone(), context)?,
             exchange: Exchange::open(&job.plan, context)?,
+            deletions: Deletions::default(),
             stages,
             control,
         })
@@ -214,7 +217,7 @@ impl ViewWorker {
                 };
                 for (row, weight) in unpack(&pack)? {
                     if lane < self.job.sources.len() {
-                        tables::apply(lane, row, &mut stage.task, context)?;
+                        tables::apply(lane, row, &mut stage.task, &mut self.deletions, context)?;
                     } else {
                         stage.task.push(row, weight)?;
                     }
@@ -305,6 +308,11 @@ impl ViewWorker {
         let control = &mut self.control;
         control.has_partial_sources = self.sources.is_partial(context);
         control.barrier.is_partial = control.has_partial_sources;
+
+        let latest = Arc::clone(&*self.job.horizon.lock());
+        control.barrier.read_until_ms = self
+            .deletions
+            .advance(latest, |horizon| self.sources.has_read(horizon, context));
         control.phase = Phase::Draining;
         Ok(Turn::Worked)
     }
@@ -341,13 +349,20 @@ impl ViewWorker {
             }
             own.time_ms = own.time_ms.max(other.time_ms);
             own.is_partial |= other.is_partial;
+            own.read_until_ms = own.read_until_ms.min(other.read_until_ms);
             self.control.arrived += 1;
         }
         Ok(Turn::Worked)
     }
 
     fn pass_barrier(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
-        if self.control.barrier.ended_stages < self.stages.len() {
+        // At the first barrier, the tables have all that any worker has read.
+        let barrier = self.control.barrier;
+        if barrier.ended_stages == 0 && self.deletions.expire(barrier.read_until_ms, context)? {
+            return Ok(());
+        }
+
+        if barrier.ended_stages < self.stages.len() {
             return self.end_next_stage(context);
         }
 
