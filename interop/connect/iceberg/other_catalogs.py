@@ -1,6 +1,8 @@
 """A catalog in PostgreSQL, one that signs requests, and what is left to Apache's sink."""
 
 import json
+import os
+from unittest import mock
 
 import psycopg
 from apache import MAIN, standalone
@@ -75,7 +77,7 @@ class SigningCatalog(FlakyCatalog):
         return StaticTable((name,), self.metadata, "", files, NoopCatalog("reader"))
 
 
-def a_catalog_signs_the_requests_to_its_bucket(stage: Stage) -> None:
+def a_catalog_signs_the_requests_to_its_bucket_if_asked(stage: Stage) -> None:
     with seaweedfs(stage.folder / "signed-s3") as s3:
         properties = {
             "s3.endpoint": f"http://127.0.0.1:{s3.port}",
@@ -85,8 +87,20 @@ def a_catalog_signs_the_requests_to_its_bucket(stage: Stage) -> None:
         }
         server = SigningCatalog("s3://data/remote", properties)
         login = {"iceberg.catalog.token": "reader"}
-        check_appends(stage, "remote", server, ["--catalog", server.url], login)
+        choice = {"iceberg.catalog.s3.remote-signing-enabled": "true"}
+        check_appends(stage, "remote", server, ["--catalog", server.url], login | choice)
         stage.worker.delete("iceberg-remote")
+        assert server.signatures > 0
+
+        # The offer alone does not replace the worker's login.
+        keys = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
+        with mock.patch.dict(os.environ, keys):
+            stage.worker.restart()
+        server = SigningCatalog("s3://data/offered", properties)
+        check_appends(stage, "offered", server, ["--catalog", server.url], login)
+        stage.worker.delete("iceberg-offered")
+        assert server.signatures == 0
+        stage.worker.restart()
 
 
 def files_of_another_format_are_left_to_apaches_sink(stage: Stage) -> None:

@@ -41,7 +41,7 @@ def main(kind: str, stage: Stage) -> None:
         check(other_catalogs.tasks_share_a_catalog_in_postgres, stage)
         check(other_catalogs.files_of_another_format_are_left_to_apaches_sink, stage)
         if "SEAWEEDFS" in os.environ:
-            check(other_catalogs.a_catalog_signs_the_requests_to_its_bucket, stage)
+            check(other_catalogs.a_catalog_signs_the_requests_to_its_bucket_if_asked, stage)
             check(catalogs.a_bucket_alone_and_with_a_signed_catalog, stage)
     check(capture.three_readers_return_the_rows_of_postgres, stage, 6 if kind == "quick" else 100)
 

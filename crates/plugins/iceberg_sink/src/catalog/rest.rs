@@ -5,7 +5,7 @@
 use super::{
     Catalog, PREFIX, URI, Version, WAREHOUSE,
     session::{Reply, Session},
-    signer::CatalogSigner,
+    signer::{self, CatalogSigner},
     split,
 };
 use crate::{
@@ -22,7 +22,7 @@ use connect_api::{
 };
 use file_io::store::s3;
 use serde_json::{Value as Json, json};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, Once, OnceLock, PoisonError};
 use transport::http::url::percent_encode;
 
 pub(super) struct RestCatalog {
@@ -32,6 +32,8 @@ pub(super) struct RestCatalog {
     session: Arc<Mutex<Session>>,
     /// The folder for new tables, if the catalog chooses none.
     root: Option<String>,
+    /// Logs that the catalog offers remote signing.
+    signing_advice: Once,
 }
 
 impl RestCatalog {
@@ -50,6 +52,7 @@ impl RestCatalog {
             given,
             effective: OnceLock::new(),
             root: None,
+            signing_advice: Once::new(),
         })
     }
 
@@ -154,11 +157,20 @@ impl Catalog for RestCatalog {
         }
 
         let mut storage = Storage::new(&settings, &metadata.location, None)?;
-        if CatalogSigner::is_wanted(&self.given, &settings) {
+        if CatalogSigner::is_wanted(&self.given) {
             let region = storage.access.s3.config().region;
             let token = body["config"]["token"].as_str();
             let signer = CatalogSigner::new(self.session.clone(), &settings, region, token);
             storage.access.s3.signer = Some(Arc::new(signer));
+        } else if CatalogSigner::is_offer_unused(&self.given, &settings) {
+            self.signing_advice.call_once(|| {
+                tracing::warn!(
+                    table = name,
+                    "the catalog offers to sign the requests to S3; set {}=true if S3 refuses the \
+                     sink's own login",
+                    signer::ENABLED
+                );
+            });
         }
 
         Ok(Some(Version {

@@ -19,7 +19,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-const ENABLED: &str = "iceberg.catalog.s3.remote-signing-enabled";
+pub(super) const ENABLED: &str = "iceberg.catalog.s3.remote-signing-enabled";
 
 #[derive(Clone)]
 pub(super) struct CatalogSigner {
@@ -29,17 +29,18 @@ pub(super) struct CatalogSigner {
 }
 
 impl CatalogSigner {
-    /// The connector's own setting decides. Without it, a login of the connector goes first.
-    pub(super) fn is_wanted(given: &Settings, effective: &Settings) -> bool {
-        let flag =
-            |settings: &Settings| Some(settings.get(ENABLED)?.trim().eq_ignore_ascii_case("true"));
-        let has_login = effective.contains_key(s3::ICEBERG.keys[0])
-            || given.keys().any(|key| {
-                key == s3::ICEBERG.provider
-                    || key.contains(".assume-role.")
-                    || key.ends_with(".access.key")
-            });
-        flag(given).unwrap_or(flag(effective) == Some(true) && !has_login)
+    /// Only the connector's own setting decides. A catalog's offer must not replace the worker's
+    /// login, which can have rights that the catalog's signatures lack.
+    pub(super) fn is_wanted(given: &Settings) -> bool {
+        is_enabled(given)
+    }
+
+    /// Returns whether the catalog offers signatures in place of keys, and the connector has not
+    /// made a choice.
+    pub(super) fn is_offer_unused(given: &Settings, effective: &Settings) -> bool {
+        is_enabled(effective)
+            && !given.contains_key(ENABLED)
+            && !effective.contains_key(s3::ICEBERG.keys[0])
     }
 
     /// `token` is one that the catalog has issued for this table.
@@ -126,4 +127,10 @@ impl fmt::Debug for CatalogSigner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CatalogSigner").finish_non_exhaustive()
     }
+}
+
+fn is_enabled(settings: &Settings) -> bool {
+    settings
+        .get(ENABLED)
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
