@@ -96,6 +96,12 @@ test("the cluster is described", async () => {
   assert.equal(configs.find(({ name }) => name === "retention.ms").value, "86400000");
 });
 
+test("the console and the broker name their version", async () => {
+  const { versions } = await api.get("api/versions");
+  assert.match(versions.console, /^\d+\.\d+\.\d+/);
+  assert.equal(versions["broker 1"], versions.console);
+});
+
 test("a live tail sends new records, and ends when the console stops", async () => {
   const response = await api.fetch("GET", "api/topics/numbers/records?from=live&key=late");
   await mainstem(["produce", "numbers", "-k", "late", "arrived", ...cluster]);

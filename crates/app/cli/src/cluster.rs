@@ -195,6 +195,17 @@ impl ClusterArguments {
         self.open(config, warnings).await
     }
 
+    /// Connects to the controllers' listener at these comma-separated addresses (KIP-919).
+    pub(crate) async fn connect_to_controllers(&self, addresses: &str) -> Result<Cluster, Failure> {
+        let mut properties = self.merged()?;
+        properties.remove(BOOTSTRAP);
+        properties.insert("bootstrap.controllers".to_owned(), addresses.to_owned());
+
+        let mut config = interactive_config();
+        let warnings = client_properties(properties).apply(&mut config);
+        self.open(config, warnings).await
+    }
+
     /// Connects to change something. A request then waits for its response for as long as the
     /// command waits: a busy broker that got it twice would refuse the second one.
     pub(crate) async fn connect_to_change(&self) -> Result<Admin, Failure> {

@@ -48,6 +48,7 @@ pub(crate) fn routes() -> Routes<Shared> {
         .get("/api/console", Need::Login, overview::console)
         .get("/api/overview", Need::Login, overview::overview)
         .get("/api/findings", Need::Login, health::findings)
+        .get("/api/versions", Need::Login, health::versions)
         .get("/api/brokers", Need::Login, brokers::list)
         .get("/api/brokers/{id}/configs", Need::Login, configs::of_broker)
         .get("/api/topics", Need::Login, topics::list)

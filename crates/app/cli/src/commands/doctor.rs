@@ -11,6 +11,7 @@ use inspect::{
     doctor::{Finding, Severity},
     health::{self, Monitor, Part, Platform, Problem, Report, Status, Versions},
 };
+use serde::Serialize;
 use std::{
     collections::BTreeMap,
     fmt::Write as _,
@@ -27,6 +28,7 @@ const EXTRA_WAIT: Duration = Duration::from_secs(2);
 /// timeout after another.
 const OUTAGE_WAIT: Duration = Duration::from_secs(5);
 const ADMIN_PORT: u16 = 9644;
+const UNKNOWN_VERSION: &str = "not reported";
 
 /// Find problems in a cluster, and show how to solve them.
 ///
@@ -41,6 +43,7 @@ const ADMIN_PORT: u16 = 9644;
   mainstem doctor
   mainstem doctor --profile prod --sql http://sql:8088
   mainstem doctor --parts all
+  mainstem doctor --versions -o json
   mainstem doctor --bundle --broker-metrics localhost:9644
   mainstem doctor -o ndjson | grep '\"severity\":\"broken\"'")]
 pub(crate) struct Arguments {
@@ -55,6 +58,13 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "PARTS", value_delimiter = ',')]
     #[arg(value_parser = ["all", "brokers", "groups", "connectors", "queries", "registry", "mirrors"])]
     parts: Vec<String>,
+    /// List the version of each broker and server, and check nothing.
+    #[arg(long, conflicts_with_all = ["bundle", "parts"])]
+    versions: bool,
+    /// With `--versions`, list the controllers instead. Takes comma-separated addresses of their
+    /// listener.
+    #[arg(long, value_name = "HOST:PORT", requires = "versions")]
+    bootstrap_controller: Option<String>,
     #[command(flatten)]
     output: OutputArguments,
     #[command(flatten)]
@@ -73,6 +83,25 @@ impl Row for Problem {
 
     fn name(&self) -> String {
         self.finding.subject.clone()
+    }
+}
+
+#[derive(Serialize)]
+struct NodeVersion {
+    node: String,
+    version: Option<String>,
+}
+
+impl Row for NodeVersion {
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::text("NODE", |row| row.node.clone()),
+        Column::text("VERSION", |row| {
+            row.version.as_deref().unwrap_or(UNKNOWN_VERSION).to_owned()
+        }),
+    ];
+
+    fn name(&self) -> String {
+        self.node.clone()
     }
 }
 
@@ -118,6 +147,10 @@ impl Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
+    if arguments.versions {
+        return Box::pin(list_versions(&arguments)).await;
+    }
+
     let cluster = arguments.cluster.connect().await?;
     let parts = arguments.checked_parts();
     let platform = arguments
@@ -152,6 +185,28 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         cluster.all_topics().await?;
     }
     arguments.verdict(&health)
+}
+
+async fn list_versions(arguments: &Arguments) -> Result<(), Failure> {
+    let platform = if let Some(addresses) = &arguments.bootstrap_controller {
+        let controllers = arguments.cluster.connect_to_controllers(addresses).await?;
+        Platform::new(controllers, Vec::new(), |error| {
+            terminal::with_causes(error)
+        })
+    } else {
+        let cluster = arguments.cluster.connect().await?;
+        arguments
+            .platform
+            .find(&cluster, &arguments.cluster, Part::ALL)
+            .await?
+    };
+
+    let rows: Vec<_> = Box::pin(health::versions(&platform))
+        .await
+        .into_iter()
+        .map(|(node, version)| NodeVersion { node, version })
+        .collect();
+    output::list(arguments.output.format, &rows)
 }
 
 async fn check(platform: &Platform, required: &[Part]) -> Report {
@@ -209,7 +264,7 @@ fn version_lines(versions: &Versions) -> Vec<String> {
 
     let mut nodes_by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (node, version) in versions {
-        let version = version.as_deref().unwrap_or("not reported");
+        let version = version.as_deref().unwrap_or(UNKNOWN_VERSION);
         nodes_by_version.entry(version).or_default().push(node);
     }
     nodes_by_version

@@ -160,4 +160,15 @@ fn a_new_controller_joins_a_dynamic_quorum() {
         "topic create both --replication-factor 2 -b {kafka}"
     ))
     .ok();
+
+    let command = format!("doctor --versions --bootstrap-controller {first} -o json");
+    let joined =
+        serde_json::json!({ "node": "controller 2", "version": env!("CARGO_PKG_VERSION") });
+    testkit::eventually("doctor lists the new controller", || {
+        run(&command)
+            .json()
+            .as_array()?
+            .contains(&joined)
+            .then_some(())
+    });
 }

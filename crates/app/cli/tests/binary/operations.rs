@@ -283,6 +283,12 @@ fn the_program_and_each_node_name_their_version() {
             .all(|node| nodes.contains(node))
             .then_some(())
     });
+
+    let broker = serde_json::json!({ "node": "broker 1", "version": version });
+    testkit::eventually("doctor lists the versions", || {
+        let listed = dev.run("doctor --versions -o json").json();
+        listed.as_array()?.contains(&broker).then_some(())
+    });
 }
 
 #[test]

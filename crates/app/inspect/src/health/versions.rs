@@ -1,7 +1,7 @@
 //! Asks each broker and server for its version of Mainstem.
 //!
 //! A node that does not tell is still listed, so that a half-done upgrade never looks complete.
-//! Controllers that are no brokers are left out, because clients have no address for them.
+//! Controllers have a listener of their own, so they are asked through a client for that listener.
 use super::{CheckError, Part, Platform, Server, server::json_of};
 use crate::all_brokers;
 use base::NodeId;
@@ -41,10 +41,14 @@ pub async fn versions(platform: &Platform) -> Versions {
     let admin = Admin::new(&platform.cluster);
     if let Ok(Ok(cluster)) = timeout_at(deadline, Box::pin(all_brokers(&admin))).await {
         for broker in &cluster.brokers {
-            versions.insert(broker_name(broker.id), None);
+            versions.insert(node_name(&platform.cluster, broker.id), None);
             if !broker.fenced {
                 requests.spawn(Box::pin(of_broker(platform.cluster.clone(), broker.id)));
             }
+        }
+    } else {
+        for broker in platform.cluster.metadata().brokers.keys() {
+            versions.insert(node_name(&platform.cluster, *broker), None);
         }
     }
 
@@ -73,11 +77,15 @@ async fn of_broker(cluster: Cluster, broker: NodeId) -> NodeVersion {
         .into_iter()
         .find(|entry| entry.name == BROKER_VERSION)
         .and_then(|entry| entry.value);
-    Ok((broker_name(broker), version))
+    Ok((node_name(&cluster, broker), version))
 }
 
-fn broker_name(broker: NodeId) -> String {
-    format!("broker {}", broker.0)
+fn node_name(cluster: &Cluster, node: NodeId) -> String {
+    if cluster.config().controllers {
+        format!("controller {}", node.0)
+    } else {
+        format!("broker {}", node.0)
+    }
 }
 
 async fn of_server(server: Server) -> NodeVersion {

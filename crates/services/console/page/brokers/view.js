@@ -6,7 +6,7 @@ import { explain, url } from "../api.js";
 import { configsView } from "../topics/configs.js";
 import { fill, h } from "../ui/dom.js";
 import { UNKNOWN, bytes, count, duration } from "../ui/format.js";
-import { badge, card, figures, link, page } from "../ui/layout.js";
+import { badge, card, figures, link, page, withCode } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table, numberColumn } from "../ui/table.js";
 
@@ -79,6 +79,20 @@ const DIRS = [
   { title: "Disk", cell: diskView },
 ];
 
+/** @type {Column<[node: string, version: string | null]>[]} */
+const VERSIONS = [
+  { title: "Process", value: ([node]) => node, cell: ([node]) => withCode(node), kind: "wraps" },
+  { title: "Version", value: ([, version]) => version ?? "not reported" },
+];
+
+/** It is loaded apart from the brokers, because it may wait for a server that is down. @param {AbortSignal} signal */
+function versionsView(signal) {
+  const table = new Table({ label: "Versions", columns: VERSIONS, key: ([node]) => node });
+  const draw = (/** @type {{ versions: Record<string, string | null> }} */ { versions }) =>
+    table.update(Object.entries(versions));
+  return live(signal, "api/versions", draw, card("Versions", [], table.element), 15000);
+}
+
 /**
  * A card with a list that may have failed by itself.
  * @template Row
@@ -123,6 +137,7 @@ export function view(visit) {
     numbers.element,
     h("div", { class: "card" }, table.element),
     h("div", { class: "halves" }, voters.element, moving.element),
+    versionsView(visit.signal),
   ];
   return page(["Brokers"], [], live(visit.signal, "api/brokers", draw, content, 5000));
 }

@@ -29,6 +29,17 @@ pub(super) async fn findings(access: Access) -> Reply {
     Ok(Json(json!(report(&access, max_wait).await)))
 }
 
+/// Lists the version of each broker and server, and of this console.
+pub(super) async fn versions(access: Access) -> Reply {
+    let platform = platform(&access);
+    let mut versions = Box::pin(inspect::health::versions(&platform)).await;
+    versions.insert(
+        "console".to_owned(),
+        Some(env!("CARGO_PKG_VERSION").to_owned()),
+    );
+    Ok(Json(json!({ "versions": versions })))
+}
+
 /// It also responds while the cluster does not, because that is what it has to report.
 pub(super) async fn metrics(access: Access) -> Response {
     let mut encoder = Encoder::default();
@@ -94,6 +105,23 @@ fn encode(report: &Report, encoder: &mut Encoder) {
 }
 
 async fn report(access: &Access, max_wait: Duration) -> Report {
+    let platform = platform(access);
+    let mut report = access.monitor.check(&platform, max_wait).await;
+    if access.console.settings.refuses_unmasked() {
+        // An error can quote a record.
+        for problem in report
+            .findings
+            .iter_mut()
+            .filter(|problem| problem.server.is_some())
+        {
+            problem.finding.what = problem.cause();
+        }
+    }
+    report
+}
+
+/// Returns the cluster and its servers, with the rights of the caller.
+fn platform(access: &Access) -> Platform {
     let settings = &access.console.settings;
     let origin = if settings.offers_demo {
         Origin::Dev
@@ -126,21 +154,9 @@ async fn report(access: &Access, max_wait: Duration) -> Report {
         );
     }
 
-    let platform = Platform::new(access.cluster.clone(), servers, |error| {
+    Platform::new(access.cluster.clone(), servers, |error| {
         terminal::with_causes(error)
-    });
-    let mut report = access.monitor.check(&platform, max_wait).await;
-    if settings.refuses_unmasked() {
-        // An error can quote a record.
-        for problem in report
-            .findings
-            .iter_mut()
-            .filter(|problem| problem.server.is_some())
-        {
-            problem.finding.what = problem.cause();
-        }
-    }
-    report
+    })
 }
 
 /// A server, as one caller may use it.
