@@ -18,7 +18,7 @@ use schema::{
 use serde_json::json;
 
 /// Iceberg's defaults suit a few commits a day. With a stream, they let the metadata grow large.
-pub(super) const UPKEEP_PROPERTIES: [(&str, &str); 3] = [
+const UPKEEP_PROPERTIES: [(&str, &str); 3] = [
     (MAX_SNAPSHOT_AGE, "3600000"),
     ("history.expire.min-snapshots-to-keep", "20"),
     ("write.metadata.delete-after-commit.enabled", "true"),

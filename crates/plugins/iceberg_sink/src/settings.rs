@@ -134,8 +134,8 @@ fn table_keys() -> Vec<Key> {
             UPKEEP,
             true,
             "Whether the sink compacts files, merges manifests, expires snapshots and deletes \
-             its orphans. Unless this is set, it keeps the history of tables that it has not \
-             created.",
+             its orphans. Unless this is set, it keeps the history of tables without \
+             `history.expire.max-snapshot-age-ms`.",
         ),
         number(
             "iceberg.tables.max-count",

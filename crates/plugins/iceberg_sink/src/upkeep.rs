@@ -2,11 +2,9 @@
 //! and is tried again.
 
 use super::{
-    compaction,
-    creation::UPKEEP_PROPERTIES,
-    expiry,
+    compaction, expiry,
     plan::{Plan, UPKEEP},
-    spec::sort_order::SortOrder,
+    spec::{metadata::MAX_SNAPSHOT_AGE, sort_order::SortOrder},
     table::Table,
 };
 use connect_api::{Error, Result};
@@ -73,20 +71,18 @@ fn compact(table: &mut Table, plan: &Plan, deadline: Instant) -> Result<()> {
 }
 
 /// Iceberg's default retention applies only when somebody asks for an expiry. So the history of a
-/// table stays, unless it has all the rules with which the sink creates its own.
+/// table stays, unless the table states a maximum age, as those do that the sink creates.
 fn expire(table: &mut Table, plan: &Plan, now_ms: i64) -> Result<()> {
     let metadata = table.metadata();
-    let has_rules = UPKEEP_PROPERTIES
-        .iter()
-        .all(|(key, _)| metadata.property(key).is_some());
+    let has_max_age = metadata.numeric_property(MAX_SNAPSHOT_AGE).is_some();
     let count = metadata.snapshots.len();
 
-    if has_rules || plan.is_upkeep_requested {
+    if has_max_age || plan.is_upkeep_requested {
         expiry::expire_snapshots(table, now_ms)
     } else if count > MAX_KEPT_SNAPSHOTS && !plan.catalog_expires_snapshots {
         Err(Error::new(format!(
-            "it has {count} snapshots, which the sink keeps because it has not created the table; \
-             expire them with a query engine, or set {UPKEEP}=true"
+            "it has {count} snapshots, which the sink keeps because the table has no \
+             {MAX_SNAPSHOT_AGE}; expire them with a query engine, or set {UPKEEP}=true"
         )))
     } else {
         Ok(())

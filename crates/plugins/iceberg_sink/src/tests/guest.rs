@@ -94,6 +94,27 @@ async fn an_incomplete_index_finds_each_changed_key() {
 }
 
 #[tokio::test]
+async fn only_a_table_with_a_maximum_age_loses_old_snapshots() {
+    let one_day = serde_json::json!({ "history.expire.max-snapshot-age-ms": "86400000" });
+    for (properties, snapshots) in [(one_day, 1), (serde_json::json!({}), 2)] {
+        let mut lake = Lake::new(&[TABLE]).await;
+        lake.write(vec![record(0, &[])]).await.unwrap();
+
+        let file = load(&lake.settings).version.file;
+        let path = file.trim_start_matches("file://");
+        let mut metadata: serde_json::Value =
+            serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
+        metadata["properties"] = properties;
+        metadata["snapshots"][0]["timestamp-ms"] = 0.into();
+        fs::write(path, metadata.to_string()).unwrap();
+
+        lake.task = start(&lake.settings).await;
+        lake.write(vec![record(1, &[])]).await.unwrap();
+        assert_eq!(load(&lake.settings).metadata().snapshots.len(), snapshots);
+    }
+}
+
+#[tokio::test]
 async fn a_table_with_an_unknown_order_keeps_its_files() {
     let mut lake = Lake::new(&[TABLE]).await;
     lake.write(vec![record(0, &[])]).await.unwrap();
