@@ -14,7 +14,7 @@ use crate::{
     Result, Value,
     plan::{Expr, Op, Plan, Slot, Slots},
 };
-use std::{collections::VecDeque, iter::Enumerate, sync::Arc, vec};
+use std::{collections::VecDeque, sync::Arc};
 
 /// A batch of sorted groups is so small that its table stays in the processor's cache.
 const BATCH_GROUPS: usize = 512;
@@ -55,8 +55,8 @@ impl Grouping {
 struct GroupTable {
     keys: KeyTable,
     accumulators: Vec<Accumulator>,
-    /// The groups that are yet to be returned. It is set when the table is complete.
-    remaining: Option<Enumerate<vec::IntoIter<Box<[Value]>>>>,
+    /// The number of groups that have been returned.
+    returned_count: usize,
     _memory: Reservation,
 }
 
@@ -70,7 +70,7 @@ impl GroupTable {
             accumulators: aggregates
                 .map(|aggregate| Accumulator::new(aggregate, run))
                 .collect(),
-            remaining: None,
+            returned_count: 0,
             _memory: memory,
         })
     }
@@ -107,10 +107,13 @@ impl GroupTable {
         Ok(())
     }
 
-    fn next_group(&mut self) -> Option<(usize, Box<[Value]>)> {
-        self.remaining
-            .get_or_insert_with(|| self.keys.take_keys().into_iter().enumerate())
-            .next()
+    fn next_group(&mut self) -> Option<usize> {
+        let group = self.returned_count;
+        if group == self.keys.count() {
+            return None;
+        }
+        self.returned_count += 1;
+        Some(group)
     }
 }
 
@@ -173,7 +176,8 @@ impl Groups {
 
         self.encoded_key.clear();
         self.table.keys.encode(key, &mut self.encoded_key);
-        let mut row = key.to_vec();
+        let mut row = Vec::with_capacity(key.len() + grouping.argument_slots.len());
+        row.extend_from_slice(key);
         run.append_slots(&grouping.argument_slots, &mut row);
         sorter.push(&self.encoded_key, &row).map(|()| None)
     }
@@ -185,13 +189,13 @@ impl Groups {
             self.load_batch(run, grouping)?;
             next = self.table.next_group();
         }
-        let Some((group, key)) = next else {
+        let Some(group) = next else {
             return Ok(false);
         };
 
         let plan = &grouping.plan;
-        run.write(&plan.slots, &key)?;
-        for (index, accumulator) in (key.len()..).zip(&mut self.table.accumulators) {
+        run.write(&plan.slots, self.table.keys.key(group))?;
+        for (index, accumulator) in (grouping.key_count..).zip(&mut self.table.accumulators) {
             let aggregate = &plan.exprs[index];
             run.slots[plan.slots[index]] = if matches!(aggregate.op, Op::Grouping) {
                 Value::Int(grouping_mask(

@@ -5,15 +5,22 @@ use crate::{
     data::{ordered_key::encode_key, row_bytes},
     plan::Expr,
 };
-use std::collections::HashMap;
+use foldhash::fast::RandomState;
+use hashbrown::HashTable;
+use std::{
+    borrow::Cow,
+    hash::BuildHasher,
+    mem::{replace, take},
+};
 
-/// The cost of an entry of a hash table that may be half empty, and of what the caller keeps for
-/// it.
-const ENTRY_BYTES: usize = 96;
+/// The cost of an entry of a hash table that may be half empty.
+const ENTRY_BYTES: usize = 40;
+const PAGE_ROWS: usize = 256;
 
-/// Rows of equal width.
+/// Rows of equal width. They lie in pages, so a large buffer grows without being copied.
 pub(super) struct RowBuffer {
-    values: Vec<Value>,
+    full_pages: Vec<Vec<Value>>,
+    last_page: Vec<Value>,
     width: usize,
     count: usize,
     memory: Reservation,
@@ -22,7 +29,8 @@ pub(super) struct RowBuffer {
 impl RowBuffer {
     pub(super) fn new(memory: Reservation) -> Self {
         Self {
-            values: Vec::new(),
+            full_pages: Vec::new(),
+            last_page: Vec::new(),
             width: 0,
             count: 0,
             memory,
@@ -33,14 +41,14 @@ impl RowBuffer {
         // The two words are for what callers keep per row, such as its link in a hash table.
         self.memory.grow(row_bytes(row) + 2 * size_of::<usize>())?;
 
-        if self.values.capacity() - self.values.len() < row.len() {
-            // Spare capacity is not counted, so there is little of it.
-            self.values
-                .reserve_exact(8 * row.len() + self.values.len() / 4);
-        }
-        self.values.extend(row.iter().map(Value::detached));
+        self.last_page.extend(row.iter().map(Value::detached));
         self.width = row.len();
         self.count += 1;
+
+        if self.count.is_multiple_of(PAGE_ROWS) {
+            let empty = Vec::with_capacity(PAGE_ROWS * self.width);
+            self.full_pages.push(replace(&mut self.last_page, empty));
+        }
         Ok(())
     }
 
@@ -53,13 +61,27 @@ impl RowBuffer {
     }
 
     pub(super) fn row(&self, index: usize) -> &[Value] {
-        &self.values[index * self.width..][..self.width]
+        let page = self
+            .full_pages
+            .get(index / PAGE_ROWS)
+            .unwrap_or(&self.last_page);
+        &page[index % PAGE_ROWS * self.width..][..self.width]
     }
 
     /// Moves all values into one array. They still count until the buffer is dropped.
     pub(super) fn take_array(&mut self) -> Value {
+        let mut values = Vec::with_capacity(take(&mut self.count) * self.width);
+        values.extend(take(&mut self.full_pages).into_iter().flatten());
+        values.append(&mut self.last_page);
+        Value::array(values)
+    }
+
+    /// Removes all rows, and frees their memory.
+    fn clear(&mut self) {
+        self.full_pages = Vec::new();
+        self.last_page = Vec::new();
         self.count = 0;
-        Value::array(std::mem::take(&mut self.values))
+        self.memory.release();
     }
 }
 
@@ -71,12 +93,13 @@ pub(super) struct KeyEntry {
 
 /// Numbers distinct keys in the order of their arrival.
 pub(super) struct KeyTable {
-    numbers: HashMap<Box<[Value]>, usize, foldhash::fast::RandomState>,
-    /// The positions of the type `char(n)`. In `numbers` they have no padding.
+    /// The hash and the number of each key.
+    numbers: HashTable<(u64, usize)>,
+    hasher: RandomState,
+    /// The keys as they first came, by their numbers.
+    keys: RowBuffer,
+    /// The positions of the type `char(n)`.
     padded: Vec<usize>,
-    /// The keys as they first came, if there are such positions.
-    originals: Vec<Box<[Value]>>,
-    memory: Reservation,
 }
 
 impl KeyTable {
@@ -86,10 +109,10 @@ impl KeyTable {
             .filter(|position| exprs[*position].kind == Type::Bpchar)
             .collect();
         Self {
-            numbers: HashMap::default(),
+            numbers: HashTable::new(),
+            hasher: RandomState::default(),
+            keys: RowBuffer::new(memory),
             padded,
-            originals: Vec::new(),
-            memory,
         }
     }
 
@@ -99,80 +122,81 @@ impl KeyTable {
         if key.is_empty() {
             return self.numbers.len().checked_sub(1);
         }
-        if !self.padded.is_empty() {
-            return self.numbers.get(&self.trimmed(key)).copied();
-        }
-        self.numbers.get(key).copied()
-    }
-
-    pub(super) fn bytes(&self) -> usize {
-        self.memory.bytes()
-    }
-
-    /// Appends bytes that are the same for all keys that this table takes for equal.
-    pub(super) fn encode(&self, key: &[Value], out: &mut Vec<u8>) {
-        if self.padded.is_empty() {
-            encode_key(key, out);
-        } else {
-            encode_key(&self.trimmed(key), out);
-        }
-    }
-
-    /// Removes all keys, and frees their memory.
-    pub(super) fn clear(&mut self) {
-        self.numbers = HashMap::default();
-        self.originals = Vec::new();
-        self.memory.release();
-    }
-
-    /// Returns a copy of a key without the padding of `char(n)`, which does not count in
-    /// comparisons.
-    fn trimmed(&self, key: &[Value]) -> Box<[Value]> {
-        let mut copy: Box<[Value]> = key.iter().map(Value::detached).collect();
-        for position in &self.padded {
-            if let Value::Text(text) = &key[*position] {
-                copy[*position] = text.trim_end_matches(' ').into();
-            }
-        }
-        copy
+        let trimmed = self.trimmed(key);
+        self.find(self.hasher.hash_one(&*trimmed), &trimmed)
     }
 
     /// Adds a key unless the table has it.
     pub(super) fn insert(&mut self, key: &[Value]) -> Result<KeyEntry> {
-        if let Some(number) = self.get(key) {
+        let trimmed = self.trimmed(key);
+        let hash = self.hasher.hash_one(&*trimmed);
+        if let Some(number) = self.find(hash, &trimmed) {
             return Ok(KeyEntry {
                 number,
                 is_new: false,
             });
         }
 
-        self.memory.grow(row_bytes(key) + ENTRY_BYTES)?;
-        if !self.padded.is_empty() {
-            self.memory.grow(row_bytes(key))?;
-            self.originals
-                .push(key.iter().map(Value::detached).collect());
-        }
-
-        let number = self.numbers.len();
-        self.numbers.insert(self.trimmed(key), number);
+        let number = self.count();
+        self.keys.memory.grow(ENTRY_BYTES)?;
+        self.keys.push(key)?;
+        self.numbers
+            .insert_unique(hash, (hash, number), |(hash, _)| *hash);
         Ok(KeyEntry {
             number,
             is_new: true,
         })
     }
 
-    /// Moves the keys out, in the order of their numbers. They still count until the table is
-    /// dropped.
-    pub(super) fn take_keys(&mut self) -> Vec<Box<[Value]>> {
-        if !self.padded.is_empty() {
-            self.numbers.clear();
-            return std::mem::take(&mut self.originals);
-        }
+    pub(super) fn key(&self, number: usize) -> &[Value] {
+        self.keys.row(number)
+    }
 
-        let mut keys = vec![Box::default(); self.numbers.len()];
-        for (key, number) in std::mem::take(&mut self.numbers) {
-            keys[number] = key;
+    pub(super) fn count(&self) -> usize {
+        self.keys.count()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.keys.bytes()
+    }
+
+    /// Appends bytes that are the same for all keys that this table takes for equal.
+    pub(super) fn encode(&self, key: &[Value], out: &mut Vec<u8>) {
+        encode_key(&self.trimmed(key), out);
+    }
+
+    /// Removes all keys, and frees their memory.
+    pub(super) fn clear(&mut self) {
+        self.numbers = HashTable::new();
+        self.keys.clear();
+    }
+
+    #[inline]
+    fn find(&self, hash: u64, trimmed: &[Value]) -> Option<usize> {
+        let is_match = |&(known_hash, number): &(u64, usize)| {
+            known_hash == hash && *self.trimmed(self.key(number)) == *trimmed
+        };
+        self.numbers.find(hash, is_match).map(|(_, number)| *number)
+    }
+
+    /// Returns a key without the padding of `char(n)`, which does not count in comparisons.
+    #[inline]
+    fn trimmed<'a>(&self, key: &'a [Value]) -> Cow<'a, [Value]> {
+        if self.padded.is_empty() {
+            Cow::Borrowed(key)
+        } else {
+            Cow::Owned(self.trimmed_copy(key))
         }
-        keys
+    }
+
+    #[cold]
+    fn trimmed_copy(&self, key: &[Value]) -> Vec<Value> {
+        let mut copy = key.to_vec();
+        for position in &self.padded {
+            if let Value::Text(text) = &key[*position] {
+                copy[*position] = text.trim_end_matches(' ').into();
+            }
+        }
+        copy
     }
 }

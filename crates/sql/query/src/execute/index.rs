@@ -84,11 +84,11 @@ impl HashedRows {
         }
     }
 
-    fn move_to(mut self, sorter: &mut Sorter, run: &Execution) -> Result<()> {
+    fn move_to(self, sorter: &mut Sorter, run: &Execution) -> Result<()> {
         let mut encoded = Vec::new();
-        for (key, chain) in self.keys.take_keys().iter().zip(&self.chains) {
+        for (number, chain) in self.chains.iter().enumerate() {
             encoded.clear();
-            self.keys.encode(key, &mut encoded);
+            self.keys.encode(self.keys.key(number), &mut encoded);
             for row in std::iter::successors(Some(chain.first_row), |row| self.next[*row]) {
                 run.session.step()?;
                 sorter.push(&encoded, self.rows.row(row))?;
