@@ -8,9 +8,13 @@ use crate::{
     execute::memory::{Memory, Reservation},
 };
 use std::{
+    borrow::Cow,
     cmp::Ordering,
     collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
 };
 
 const MIN_BLOCK_BYTES: usize = 4 << 10;
@@ -51,6 +55,8 @@ pub(crate) struct BlockStore {
     file: Option<Box<dyn SpillFile>>,
     /// The blocks that were used last, with their numbers. The most recent is first.
     cache: Mutex<VecDeque<(usize, Arc<Block>)>>,
+    /// The last result of [`Self::count_blocks`].
+    last_position: AtomicUsize,
 }
 
 impl BlockStore {
@@ -77,6 +83,7 @@ impl BlockStore {
             block_memory: Reservation::new(memory),
             file: None,
             cache: Mutex::default(),
+            last_position: AtomicUsize::new(0),
         }
     }
 
@@ -84,7 +91,10 @@ impl BlockStore {
         self.open_block.push(entry);
         self.count += 1;
         if self.open_block.memory_bytes() >= self.block_bytes {
+            let bytes = self.open_block.bytes().len().min(self.block_bytes);
+            let count = self.open_block.count();
             self.end_block()?;
+            self.open_block = Block::with_capacity(bytes, count + 1);
         }
         Ok(())
     }
@@ -145,17 +155,14 @@ impl BlockStore {
         number: usize,
         read: impl FnOnce(Entry<'_>) -> Result<T>,
     ) -> Result<T> {
-        let block_number = self
-            .directory
-            .partition_point(|(first, _)| *first <= number)
-            - 1;
+        let block_number = self.count_blocks(&|block| Ok(self.directory[block].0 <= number))? - 1;
         let (first, _) = self.directory[block_number];
         read(self.cached_block(block_number)?.entry(number - first))
     }
 
     /// Returns the number of the first entry with a key.
     pub(crate) fn find(&self, key: &[u8]) -> Result<Option<usize>> {
-        let blocks_before = partition_point(0..self.block_count(), &|number| {
+        let blocks_before = self.count_blocks(&|number| {
             Ok(match self.first_keys.entry(number).key.cmp(prefix(key)) {
                 Ordering::Equal if key.len() > KEY_PREFIX_BYTES => {
                     self.cached_block(number)?.entry(0).key < key
@@ -171,6 +178,9 @@ impl BlockStore {
             let index =
                 partition_point(0..block.count(), &|index| Ok(block.entry(index).key < key))?;
             number = self.directory[last].0 + index;
+            if index < block.count() {
+                return Ok((block.entry(index).key == key).then_some(number));
+            }
         }
         Ok(self.has_key(number, key)?.then_some(number))
     }
@@ -205,7 +215,27 @@ impl BlockStore {
         }
     }
 
-    fn cached_block(&self, number: usize) -> Result<Arc<Block>> {
+    /// Returns how many of the first blocks pass a test. Reads in order mostly need no search.
+    fn count_blocks(&self, is_before: &impl Fn(usize) -> Result<bool>) -> Result<usize> {
+        let last = self.last_position.load(Relaxed);
+        let candidates = if last > 0 && !is_before(last - 1)? {
+            0..last - 1
+        } else if last < self.block_count() && is_before(last)? {
+            last + 1..self.block_count()
+        } else {
+            return Ok(last);
+        };
+
+        let position = partition_point(candidates, is_before)?;
+        self.last_position.store(position, Relaxed);
+        Ok(position)
+    }
+
+    fn cached_block(&self, number: usize) -> Result<Cow<'_, Arc<Block>>> {
+        if let (_, Place::Memory(block)) = &self.directory[number] {
+            return Ok(Cow::Borrowed(block));
+        }
+
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         let position = cache.iter().position(|(cached, _)| *cached == number);
         let block = match position.and_then(|position| cache.remove(position)) {
@@ -221,7 +251,7 @@ impl BlockStore {
             }
         };
         cache.push_front((number, Arc::clone(&block)));
-        Ok(block)
+        Ok(Cow::Owned(block))
     }
 }
 

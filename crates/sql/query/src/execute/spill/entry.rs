@@ -19,14 +19,24 @@ impl<'a> Entry<'a> {
     }
 
     /// Takes an entry from the front of some bytes.
+    #[inline]
     fn split(bytes: &mut &'a [u8]) -> Option<Self> {
-        let key_length = usize::try_from(split_varint(bytes)?).ok()?;
-        let row_length = usize::try_from(split_varint(bytes)?).ok()?;
+        let key_length = split_length(bytes)?;
+        let row_length = split_length(bytes)?;
         Some(Self {
             key: bytes.split_off(..key_length)?,
             row: bytes.split_off(..row_length)?,
         })
     }
+}
+
+#[inline]
+fn split_length(bytes: &mut &[u8]) -> Option<usize> {
+    if let [length @ ..0x80, rest @ ..] = *bytes {
+        *bytes = rest;
+        return Some(usize::from(*length));
+    }
+    usize::try_from(split_varint(bytes)?).ok()
 }
 
 /// Entries that lie one after the other in a buffer.
@@ -37,6 +47,13 @@ pub(super) struct Block {
 }
 
 impl Block {
+    pub(super) fn with_capacity(bytes: usize, count: usize) -> Self {
+        Self {
+            bytes: Vec::with_capacity(bytes + MAX_HEADER_BYTES),
+            starts: Vec::with_capacity(count),
+        }
+    }
+
     pub(super) fn parse(bytes: Vec<u8>) -> Result<Self> {
         let mut starts = Vec::new();
         let mut rest = bytes.as_slice();
@@ -59,6 +76,12 @@ impl Block {
         write_varint(entry.row.len() as u64, &mut self.bytes);
         self.bytes.extend_from_slice(entry.key);
         self.bytes.extend_from_slice(entry.row);
+    }
+
+    /// Removes all entries, and keeps their memory for the next.
+    pub(super) fn clear(&mut self) {
+        self.bytes.clear();
+        self.starts.clear();
     }
 
     #[inline]

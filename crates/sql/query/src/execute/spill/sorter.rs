@@ -5,6 +5,7 @@
 use super::{
     Access, BlockStore,
     entry::{Block, Entry},
+    order::{WORD_BYTES, in_order, prefix},
 };
 use crate::{
     Result, Value,
@@ -25,9 +26,6 @@ const MAX_BUFFER_BYTES: usize = 32 << 20;
 const MAX_MERGED_RUNS: usize = 2048;
 /// Rows beyond twice the limit that are collected before the worst are dropped.
 const SPARE_ROWS: usize = 64;
-
-/// The first bytes of a key. Comparing them mostly saves looking at the entry.
-type Prefix = (u64, u64);
 
 /// Appends the key of the first values of a row, one for each direction.
 pub(crate) fn encode_sort_key(row: &[Value], order: &[Direction], key: &mut Vec<u8>) {
@@ -84,20 +82,25 @@ impl Sorter {
             self.keep_best();
         }
 
-        let bytes = self.buffer.memory_bytes() + self.buffer.count() * size_of::<(Prefix, usize)>();
+        let bytes = self.buffer.memory_bytes() + self.buffer.count() * WORD_BYTES;
         self.buffer_memory.grow_to(bytes)?;
 
         // A limit keeps the buffer small, while runs would add up.
         let may_add_run = self.limit == usize::MAX || self.memory.spill_space().is_some();
         let is_full = bytes > MAX_BUFFER_BYTES.min(self.memory.limit() / 8);
-        if may_add_run && (is_full || self.memory.should_spill(bytes)) {
+        let is_memory_short = self.memory.should_spill(bytes);
+        if may_add_run && (is_full || is_memory_short) {
             self.write_run()?;
+            if is_memory_short || self.memory.spill_space().is_none() {
+                self.free_buffer();
+            }
         }
         Ok(())
     }
 
     pub(crate) fn finish(mut self, session: &Session) -> Result<Sorted> {
         self.write_run()?;
+        self.free_buffer();
         let mut store = Arc::new(self.store);
         let mut runs = self.runs;
 
@@ -129,42 +132,22 @@ impl Sorter {
         self.worst_key = last.map(|index| self.buffer.entry(index).key.to_vec());
     }
 
+    fn free_buffer(&mut self) {
+        self.buffer = Block::default();
+        self.buffer_memory.release();
+    }
+
     fn write_run(&mut self) -> Result<()> {
         let first_block = self.store.block_count();
-        let all = std::mem::take(&mut self.buffer);
-        for entry in in_order(&all).take(self.limit) {
+        for entry in in_order(&self.buffer).take(self.limit) {
             self.store.push(entry)?;
         }
-        drop(all);
-        self.buffer_memory.release();
+        self.buffer.clear();
 
         self.store.end_block()?;
         self.runs.push(first_block..self.store.block_count());
         Ok(())
     }
-}
-
-/// Returns the entries of a block in the order of their keys. Equal ones keep their order.
-fn in_order(block: &Block) -> impl Iterator<Item = Entry<'_>> {
-    let key = |index: usize| block.entry(index).key;
-    let mut order: Vec<_> = (0..block.count())
-        .map(|index| (prefix(key(index)), index))
-        .collect();
-    order.sort_unstable();
-
-    for ties in order.chunk_by_mut(|left, right| left.0 == right.0) {
-        ties.sort_unstable_by_key(|(_, index)| (key(*index), *index));
-    }
-    order.into_iter().map(|(_, index)| block.entry(index))
-}
-
-fn prefix(key: &[u8]) -> Prefix {
-    let mut bytes = [0; 16];
-    let length = key.len().min(bytes.len());
-    bytes[..length].copy_from_slice(&key[..length]);
-
-    let number = u128::from_be_bytes(bytes);
-    ((number >> 64) as u64, number as u64)
 }
 
 /// The entries of a [`Sorter`], in order.
@@ -258,7 +241,8 @@ impl Sorted {
 
 /// The position in one sorted run.
 struct Run {
-    prefix: Prefix,
+    /// The first bytes of the key. Comparing them mostly saves looking at the entry.
+    prefix: u128,
     /// The numbers of the current block and those after it.
     blocks: Range<usize>,
     block: Arc<Block>,
@@ -294,6 +278,16 @@ impl Ord for Run {
 impl PartialOrd for Run {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
+    }
+
+    /// The heap chooses between two runs with this, which then needs no unpredictable branch.
+    #[inline]
+    fn le(&self, other: &Self) -> bool {
+        if self.prefix == other.prefix {
+            self.cmp(other).is_le()
+        } else {
+            self.prefix > other.prefix
+        }
     }
 }
 
