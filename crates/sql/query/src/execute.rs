@@ -124,28 +124,28 @@ impl Execution {
     }
 
     fn open_step(&mut self, plan: &Arc<Plan>, limit: Option<usize>) -> Result<Rows> {
-        let shared = Arc::clone(plan);
+        let shared = || Arc::clone(plan);
         match &plan.step {
-            Step::OneRow | Step::Values => Ok(pipeline::values(shared)),
+            Step::OneRow | Step::Values => Ok(pipeline::values(shared())),
             Step::Scan(table) => self.scan(plan, table, limit),
-            Step::CommonTable(index) => self.common_table(shared, *index),
-            Step::Filter => self.filter(shared),
-            Step::Project => self.project(shared, limit),
-            Step::Expand => self.expand(shared),
+            Step::CommonTable(index) => self.common_table(shared(), *index),
+            Step::Filter => self.filter(shared()),
+            Step::Project => self.project(shared(), limit),
+            Step::Expand => self.expand(shared()),
             Step::Join(kind @ (JoinKind::Right | JoinKind::Full)) => {
-                self.right_or_full_join(shared, *kind)
+                self.right_or_full_join(shared(), *kind)
             }
-            Step::Join(kind) => self.join(shared, *kind),
-            Step::Index { .. } => self.lookup(shared),
-            Step::Aggregate { key_count, sets } => self.aggregate(shared, *key_count, sets),
-            Step::Window => self.window(shared),
+            Step::Join(kind) => self.join(shared(), *kind),
+            Step::Index { .. } => self.lookup(plan),
+            Step::Aggregate { key_count, sets } => self.aggregate(shared(), *key_count, sets),
+            Step::Window => self.window(shared()),
             Step::Sort(order) => self.sort(plan, order, limit),
-            Step::Distinct => self.distinct(shared),
-            Step::Limit => self.limit(shared),
+            Step::Distinct => self.distinct(shared()),
+            Step::Limit => self.limit(shared()),
             Step::Append => self.append(plan, limit),
-            Step::Intersect | Step::Except => self.intersect_or_except(shared),
-            Step::Recursive { keeps_duplicates } => self.recursive(shared, *keeps_duplicates),
-            Step::WorkTable => self.work_table(shared),
+            Step::Intersect | Step::Except => self.intersect_or_except(shared()),
+            Step::Recursive { keeps_duplicates } => self.recursive(shared(), *keeps_duplicates),
+            Step::WorkTable => self.work_table(shared()),
         }
     }
 

@@ -105,9 +105,13 @@ fn write_decimal(number: &Decimal, out: &mut Vec<u8>) {
         return write_integer(0, out);
     }
 
-    let digits = match number.unscaled_i128() {
-        Some(digits) => digits.unsigned_abs().to_string(),
-        None => number.unscaled().magnitude().to_string(),
+    let mut small = itoa::Buffer::new();
+    let large;
+    let digits = if let Some(digits) = number.unscaled_i128() {
+        small.format(digits.unsigned_abs())
+    } else {
+        large = number.unscaled().magnitude().to_string();
+        &large
     };
     write_integer(if number.is_negative() { -1 } else { 1 }, out);
 
@@ -122,12 +126,13 @@ fn write_decimal(number: &Decimal, out: &mut Vec<u8>) {
 
 fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
     const ESCAPE: u8 = 1;
-    for &byte in bytes {
-        if byte <= ESCAPE {
-            out.push(ESCAPE);
-        }
-        out.push(byte);
+    let mut rest = bytes;
+    while let Some(position) = rest.iter().position(|byte| *byte <= ESCAPE) {
+        out.extend_from_slice(&rest[..position]);
+        out.extend([ESCAPE, rest[position]]);
+        rest = &rest[position + 1..];
     }
+    out.extend_from_slice(rest);
     out.push(END);
 }
 

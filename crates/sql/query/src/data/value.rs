@@ -237,6 +237,7 @@ impl Ord for Value {
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
             (Self::Int(left), Self::Int(right)) => left.cmp(right),
+            (Self::Date(left), Self::Date(right)) => left.cmp(right),
             (Self::Text(left), Self::Text(right)) => left.as_utf8().cmp(right.as_utf8()),
             (Self::Null, _) | (_, Self::Null) => self.is_null().cmp(&other.is_null()),
             (Self::Float(left), Self::Float(right)) => left

@@ -1,6 +1,5 @@
 //! Comparisons and logic with three values, in which NULL means "unknown".
 use crate::{Field, Result, Value, plan::Comparison};
-use base::ColdSort;
 use std::cmp::Ordering;
 
 /// How several truth values are combined.
@@ -62,8 +61,11 @@ pub(super) fn compare_rows(comparison: Comparison, left: &Value, right: &Value) 
 
 /// Prepares an array for [`is_in_set`]: sorted, without duplicates, and elements with a NULL last.
 pub(super) fn sorted_set(items: &[Value]) -> Value {
-    let mut items = items.to_vec();
-    items.cold_sort_by(|left, right| (left.has_null(), left).cmp(&(right.has_null(), right)));
+    let (mut with_nulls, mut items): (Vec<_>, Vec<_>) =
+        items.iter().cloned().partition(Value::has_null);
+    items.sort_unstable();
+    with_nulls.sort_unstable();
+    items.append(&mut with_nulls);
     items.dedup();
     Value::array(items)
 }

@@ -28,8 +28,13 @@ impl Execution {
 
     /// Replaces the content of `values` with those of the expressions.
     pub(super) fn evaluate_into(&mut self, exprs: &[Expr], values: &mut Vec<Value>) -> Result<()> {
-        let held = self.operand_bytes;
         values.clear();
+        self.append_values(exprs, values)
+    }
+
+    /// Appends the values of the expressions.
+    pub(super) fn append_values(&mut self, exprs: &[Expr], values: &mut Vec<Value>) -> Result<()> {
+        let held = self.operand_bytes;
         for expr in exprs {
             match self.stored(expr) {
                 Some(value) => values.push(value.clone()),
@@ -52,11 +57,10 @@ impl Execution {
             let is_true = match (&condition.op, condition.operands.as_slice()) {
                 // A fast path for the most common filter, which needs no intermediate value.
                 (Op::Compare(comparison), [left, right])
-                    if let (Some(Value::Int(left)), Some(Value::Int(right))) =
-                        (self.stored(left), self.stored(right)) =>
+                    if let (Some(left), Some(right)) = (self.stored(left), self.stored(right)) =>
                 {
                     self.session.step()?;
-                    comparison.accepts(left.cmp(right))
+                    !left.is_null() && !right.is_null() && comparison.accepts(left.cmp(right))
                 }
                 // Telling unknown from false would look at each row of the set that has a NULL.
                 (Op::InQuery(query), [value, subquery]) => {

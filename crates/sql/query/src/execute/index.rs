@@ -2,6 +2,7 @@
 use super::{
     Execution, Rows,
     buffers::{KeyTable, RowBuffer},
+    no_rows,
     spill::{Access, BlockStore, FIND_STEPS, Sorter},
 };
 use crate::{
@@ -119,9 +120,14 @@ impl HashedRows {
 
 impl Execution {
     /// Returns the rows of an index that match the current outer row.
-    pub(super) fn lookup(&mut self, plan: Arc<Plan>) -> Result<Rows> {
-        let index = self.index(&plan)?;
-        let mut next = self.first_match(&plan, &index)?;
+    pub(super) fn lookup(&mut self, plan: &Arc<Plan>) -> Result<Rows> {
+        let index = self.index(plan)?;
+        let mut next = self.first_match(plan, &index)?;
+        if next.is_none() {
+            return Ok(no_rows());
+        }
+
+        let plan = Arc::clone(plan);
         Ok(Box::new(move |run| {
             let Some(row) = next else { return Ok(false) };
             next = index.next(row)?;
@@ -132,7 +138,11 @@ impl Execution {
 
     pub(super) fn first_match(&mut self, plan: &Plan, index: &Index) -> Result<Option<usize>> {
         let (_, probes) = plan.index_keys();
-        let key = self.evaluate_all(probes)?;
+        let mut computed_key = Vec::new();
+        if self.stored_list(probes).is_none() {
+            self.evaluate_into(probes, &mut computed_key)?;
+        }
+        let key = self.stored_list(probes).unwrap_or(&computed_key);
 
         // NULL equals nothing in a join, although it equals NULL in the hash table.
         if key.iter().any(Value::is_null) {
@@ -141,7 +151,7 @@ impl Execution {
         if index.is_sorted() {
             self.session.steps(FIND_STEPS)?;
         }
-        index.first(&key)
+        index.first(key)
     }
 
     /// Returns the hash table of a step, and builds it if necessary.

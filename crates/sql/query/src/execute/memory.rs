@@ -10,7 +10,8 @@ const MAX_VALUE_BYTES: usize = 1 << 29;
 /// Smaller changes are not reported to the environment.
 const REPORTED_CHANGE_BYTES: usize = 1 << 20;
 
-/// Accounts for the memory of one query.
+/// Accounts for the memory of one query. Only one thread at a time runs a query, so the counters
+/// need no atomic additions.
 pub(crate) struct Memory {
     environment: Arc<dyn Environment>,
     /// The total that the environment was last told.
@@ -126,7 +127,8 @@ impl Reservation {
     pub(super) fn grow(&mut self, bytes: usize) -> Result<()> {
         if bytes > 0 {
             self.memory.check(bytes)?;
-            let used = self.memory.used.fetch_add(bytes, Relaxed) + bytes;
+            let used = self.memory.used.load(Relaxed) + bytes;
+            self.memory.used.store(used, Relaxed);
             self.memory
                 .peak
                 .store(used.max(self.memory.peak_bytes()), Relaxed);
@@ -142,9 +144,8 @@ impl Reservation {
     /// Gives all bytes back.
     pub(super) fn release(&mut self) {
         if self.bytes > 0 {
-            self.memory
-                .used
-                .fetch_sub(std::mem::take(&mut self.bytes), Relaxed);
+            let used = self.memory.used.load(Relaxed) - std::mem::take(&mut self.bytes);
+            self.memory.used.store(used, Relaxed);
         }
     }
 

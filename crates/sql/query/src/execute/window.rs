@@ -118,7 +118,9 @@ impl Execution {
                 return Ok(None);
             };
             (*slots).clone_into(&mut self.slots);
-            self.window_row(functions, &[]).map(Some)
+            let mut row = Vec::new();
+            self.append_window_row(functions, &mut row)?;
+            Ok(Some(row))
         })?;
 
         let mut results = Vec::new();
@@ -137,9 +139,13 @@ impl Execution {
         let mut input = self.open(&plan.inputs[0], None)?;
         let mut sorter = Sorter::new(&self.session.memory);
         let mut key = Vec::new();
+        let mut row = Vec::new();
 
         while self.next_or_close(&mut input)? {
-            let row = self.window_row(&plan.exprs, live)?;
+            row.clear();
+            self.append_slots(live, &mut row);
+            self.append_window_row(&plan.exprs, &mut row)?;
+
             let (partition_key, sort_key) = row[live.len()..].split_at(keys.len() - order.len());
             key.clear();
             encode_key(partition_key, &mut key);
@@ -149,13 +155,13 @@ impl Execution {
         sorter.finish(&self.session)
     }
 
-    fn window_row(&mut self, functions: &[Expr], live: &[Slot]) -> Result<Vec<Value>> {
-        let mut row = self.read(live);
-        row.append(&mut self.evaluate_all(functions[0].window_keys().0)?);
+    /// Appends the keys of the current row, and the inputs of each function.
+    fn append_window_row(&mut self, functions: &[Expr], row: &mut Vec<Value>) -> Result<()> {
+        self.append_values(functions[0].window_keys().0, row)?;
         for function in functions {
-            self.append_window_inputs(function, &mut row)?;
+            self.append_window_inputs(function, row)?;
         }
-        Ok(row)
+        Ok(())
     }
 
     fn append_window_inputs(&mut self, function: &Expr, row: &mut Vec<Value>) -> Result<()> {
@@ -164,11 +170,11 @@ impl Execution {
             .split_first()
             .expect("a window function begins with its call");
         let first_input = row.len();
-        row.append(&mut self.evaluate_all(&clauses[..FIRST_ARGUMENT])?);
+        self.append_values(&clauses[..FIRST_ARGUMENT], row)?;
 
         // The arguments of a row that `FILTER` rejects are not evaluated, because they may fail.
         if row[first_input + FILTER].is_true() {
-            row.append(&mut self.evaluate_all(&call.operands)?);
+            self.append_values(&call.operands, row)?;
         } else {
             row.resize(row.len() + call.operands.len(), Value::Null);
         }
