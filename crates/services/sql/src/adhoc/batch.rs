@@ -31,6 +31,15 @@ impl Batch {
         }
     }
 
+    /// Stands for records that could not be fetched. Reading it fails.
+    pub(super) fn of_error(error: Error) -> Self {
+        Self {
+            partition: 0,
+            memory_bytes: OVERHEAD_BYTES,
+            next: Box::new(move |_| Err(error.clone())),
+        }
+    }
+
     /// Takes the records before the offset `end`.
     pub(super) fn of_fetched(batch: &FetchedBatch, end: i64) -> Result<Self> {
         Ok(Self {

@@ -7,6 +7,8 @@ use query::{Result, Value, algebra::row_bytes};
 use std::{collections::VecDeque, mem::take};
 use streams::InputRecord;
 
+/// A chunk takes batches until it has this size.
+pub(super) const CHUNK_BYTES: usize = 256 << 10;
 /// Decoding stops once the records or their rows exceed this size. That bounds both its memory and
 /// its time. The query's own thread decodes the remaining records one by one.
 pub(super) const MAX_DECODED_BYTES: usize = 3 << 20;
@@ -31,6 +33,27 @@ pub(super) struct Chunk {
 }
 
 impl Chunk {
+    /// Collects the next batches. A failed fetch ends the chunk, and fails only a query that reads
+    /// so far.
+    pub(super) fn collect(mut fetch: impl FnMut() -> Result<Option<Batch>>) -> Self {
+        let mut chunk = Self::default();
+        let mut bytes = 0;
+        while bytes < CHUNK_BYTES {
+            match fetch() {
+                Ok(Some(batch)) => {
+                    bytes += batch.memory_bytes;
+                    chunk.batches.push_back(batch);
+                }
+                Ok(None) => break,
+                Err(error) => {
+                    chunk.batches.push_back(Batch::of_error(error));
+                    break;
+                }
+            }
+        }
+        chunk
+    }
+
     /// Fills an empty record with the next one that is not decoded. Returns its partition.
     #[inline]
     pub(super) fn next_record(&mut self, record: &mut InputRecord) -> Result<Option<i32>> {
@@ -90,5 +113,25 @@ impl Chunk {
 
     fn push_problem(&mut self, problem: Problem) {
         self.outcomes.push_back(Outcome::Problem(Box::new(problem)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use postgres_wire::codes;
+    use query::Error;
+
+    #[test]
+    fn a_failed_fetch_comes_after_the_records_before_it() {
+        let batch = |partition| Ok(Batch::of_records(partition, vec![InputRecord::default()]));
+        let failure = Err(Error::new(codes::SYSTEM_ERROR, "the records are gone"));
+        let mut fetches = [batch(7), failure, batch(8)].into_iter();
+        let mut chunk = Chunk::collect(|| fetches.next().transpose());
+
+        let mut next = || chunk.next_record(&mut InputRecord::default());
+        assert_eq!(next().unwrap(), Some(7));
+        assert_eq!(next().unwrap_err().message(), "the records are gone");
+        assert!(next().is_err(), "no record may follow a gap");
     }
 }

@@ -4,7 +4,7 @@ use super::Execution;
 use crate::{
     adhoc::{
         batch::{Batch, record_bytes},
-        chunk::{Chunk, MAX_DECODED_BYTES, Outcome},
+        chunk::{CHUNK_BYTES, Chunk, MAX_DECODED_BYTES, Outcome},
         pushdown::{StreamBounds, key_filter},
         read_ahead::{Action, ReadAhead},
         record_decoder::{Problem, RecordDecoder},
@@ -35,8 +35,6 @@ const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 const CHECK_BYTES: u64 = 64 << 10;
 /// The progress looks at every partition, so it is reported only after so many bytes.
 const PROGRESS_BYTES: u64 = 1 << 20;
-/// A chunk takes batches until it has this size.
-const CHUNK_BYTES: usize = 256 << 10;
 /// A scan reads one more chunk ahead each time that it has read so much. So a short scan starts no
 /// thread, and one that a `LIMIT` ends has wasted little.
 const RAMP_UP_BYTES: u64 = 512 << 10;
@@ -220,14 +218,7 @@ impl RecordScan {
 
     /// Offers a further chunk to the workers. Returns `false` at the end.
     fn fetch_ahead(&mut self) -> Result<bool> {
-        let mut chunk = Chunk::default();
-        let mut bytes = 0;
-        while bytes < CHUNK_BYTES
-            && let Some(batch) = self.fetch()?
-        {
-            bytes += batch.memory_bytes;
-            chunk.batches.push_back(batch);
-        }
+        let chunk = Chunk::collect(|| self.fetch().inspect_err(|_| self.input = Input::Finished));
         if chunk.batches.is_empty() {
             return Ok(false);
         }
