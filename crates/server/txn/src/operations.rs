@@ -190,6 +190,23 @@ impl WriteMarkers {
         }
     }
 
+    /// Returns the partitions that need the marker, once the decision is committed. `present_epoch`
+    /// is that of the coordinator's partition, if this broker still leads it.
+    ///
+    /// If a later epoch has committed the decision, another leader may have admitted a reserved
+    /// partition before that.
+    pub fn targets(
+        &self,
+        coordinator_epoch: LeaderEpoch,
+        present_epoch: Option<LeaderEpoch>,
+    ) -> &Partitions {
+        if present_epoch == Some(coordinator_epoch) {
+            &self.used
+        } else {
+            &self.partitions
+        }
+    }
+
     /// Returns the marker that a coordinator with this epoch writes.
     pub fn marker(&self, coordinator_epoch: LeaderEpoch) -> Marker {
         Marker {

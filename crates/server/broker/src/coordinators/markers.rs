@@ -163,15 +163,10 @@ impl MarkerWriter {
             .await;
         }
 
-        // If a later epoch has committed the decision, another leader may have served before that.
         let epoch = shard
             .partition
             .inspect(|leader| leader.partition().leader_epoch);
-        let mut partitions = if epoch == Some(shard.leader_epoch) {
-            effect.used
-        } else {
-            effect.partitions
-        };
+        let mut partitions = effect.targets(shard.leader_epoch, epoch).clone();
 
         let id = effect.id;
         let begun = Instant::now();

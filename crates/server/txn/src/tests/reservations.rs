@@ -1,7 +1,7 @@
 //! Partitions that a transaction reserves because the previous one had them.
 use super::player::*;
 use crate::{Inquiry, Resolution, Version};
-use base::{CollectOrdered, Offset};
+use base::{CollectOrdered, LeaderEpoch, Offset};
 use coordinator::Refusal;
 use proptest::{prelude::*, test_runner::RngSeed};
 use std::collections::BTreeSet;
@@ -106,6 +106,19 @@ fn a_decision_that_outlives_a_leader_without_it_marks_what_that_has_admitted() {
     player.log.records.push(decision);
     player.reload();
     assert_eq!(marked(player), [0, 1, 2]);
+}
+
+#[test]
+fn only_a_decision_that_its_own_epoch_has_committed_leaves_partitions_out() {
+    let player = &mut after_first(V2);
+    add_each(player, &[0], V2);
+    player.act(end(player.state().1, Commit, V2)).unwrap();
+
+    let markers = &player.markers[0];
+    let targets = |present: Option<i32>| markers.targets(LeaderEpoch(5), present.map(LeaderEpoch));
+    assert_eq!(*targets(Some(5)), partitions(&[0]));
+    assert_eq!(*targets(Some(7)), partitions(&[0, 1, 2]));
+    assert_eq!(*targets(None), partitions(&[0, 1, 2]));
 }
 
 #[test]
