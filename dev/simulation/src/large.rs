@@ -10,7 +10,7 @@ use crate::{
 };
 use mainstem_simulation::{Random, system};
 use std::{ops::RangeInclusive, time::Duration};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
 
 /// Three brokers serve the operator and three fail. The simulated network has 255 addresses.
 pub(crate) const SIZES: RangeInclusive<i32> = 6..=250;
@@ -30,6 +30,26 @@ enum Fault {
     Restart,
 }
 
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error("broker {0} leads no partition")]
+    NoPartitions(i32),
+    #[error(
+        "records are lost: partitions {partitions:?} gave the offsets {before:?}, and then {after:?}"
+    )]
+    LostRecords {
+        partitions: Vec<i32>,
+        before: Vec<i64>,
+        after: Vec<i64>,
+    },
+    #[error("the operator has waited {0:?} in vain")]
+    Timeout(Duration),
+    #[error(transparent)]
+    Operator(#[from] JoinError),
+    #[error("{name}")]
+    Step { name: String, source: Box<Error> },
+}
+
 pub(crate) fn run(seed: u64, brokers: i32) -> Outcomes {
     run::record_panics();
     system::simulate(seed);
@@ -41,7 +61,10 @@ pub(crate) fn run(seed: u64, brokers: i32) -> Outcomes {
         log: Vec::new(),
     };
 
-    let mut violations = Vec::from_iter(cluster.run_steps(brokers).err());
+    let mut violations = Vec::new();
+    if let Err(error) = cluster.run_steps(brokers) {
+        violations.push(transport::Chain(&error).to_string());
+    }
     violations.append(&mut cluster.shared.seen().violations);
     violations.extend(run::take_panics());
     for (_, id, reason) in &cluster.world.ends {
@@ -66,7 +89,7 @@ struct LargeCluster {
 }
 
 impl LargeCluster {
-    fn run_steps(&mut self, brokers: i32) -> Result<(), String> {
+    fn run_steps(&mut self, brokers: i32) -> Result<(), Error> {
         self.timed("start of all nodes", Self::wait_until_whole)?;
         self.timed("creation of the partitions", |cluster| {
             cluster.create(TOPIC, brokers * PARTITIONS_PER_BROKER)
@@ -85,11 +108,11 @@ impl LargeCluster {
     }
 
     /// Times the failover of a broker's partitions, and then its return.
-    fn fail_broker(&mut self, id: i32, fault: Fault) -> Result<(), String> {
+    fn fail_broker(&mut self, id: i32, fault: Fault) -> Result<(), Error> {
         let lookup = self.spawn(|operator| operator.led_by(id));
         let partitions = self.finish(lookup, TIMEOUT)?;
         if partitions.is_empty() {
-            return Err(format!("broker {id} leads no partition"));
+            return Err(Error::NoPartitions(id));
         }
         let before = self.write(&partitions, None)?;
 
@@ -107,9 +130,11 @@ impl LargeCluster {
             cluster.write(&partitions, Some(id))
         })?;
         if before.iter().zip(&after).any(|(old, new)| new <= old) {
-            return Err(format!(
-                "records are lost: partitions {partitions:?} gave the offsets {before:?}, and then {after:?}"
-            ));
+            return Err(Error::LostRecords {
+                partitions,
+                before,
+                after,
+            });
         }
 
         self.world.machines[place].resume(self.world.now);
@@ -117,7 +142,7 @@ impl LargeCluster {
     }
 
     /// Kills them at once, and waits until they change metadata again.
-    fn restart_controllers(&mut self) -> Result<(), String> {
+    fn restart_controllers(&mut self) -> Result<(), Error> {
         for machine in &mut self.world.machines {
             if machine.is_controller {
                 machine.kill(&self.world.network, self.world.now);
@@ -128,7 +153,7 @@ impl LargeCluster {
     }
 
     /// Writes to all of these partitions at once, and returns the offsets.
-    fn write(&mut self, partitions: &[i32], avoided: Option<i32>) -> Result<Vec<i64>, String> {
+    fn write(&mut self, partitions: &[i32], avoided: Option<i32>) -> Result<Vec<i64>, Error> {
         let deadline = self.world.now + MAX_FAILOVER;
         let writes: Vec<_> = partitions
             .iter()
@@ -142,12 +167,12 @@ impl LargeCluster {
         Ok(offsets)
     }
 
-    fn create(&mut self, topic: &'static str, partitions: i32) -> Result<(), String> {
+    fn create(&mut self, topic: &'static str, partitions: i32) -> Result<(), Error> {
         let creation = self.spawn(|operator| operator.create(topic, partitions));
         self.finish(creation, TIMEOUT)
     }
 
-    fn wait_until_whole(&mut self) -> Result<(), String> {
+    fn wait_until_whole(&mut self) -> Result<(), Error> {
         let brokers = self.world.layout.brokers.len();
         let waiting = self.spawn(|operator| operator.wait_until_whole(brokers));
         self.finish(waiting, TIMEOUT)
@@ -157,10 +182,14 @@ impl LargeCluster {
     fn timed<T>(
         &mut self,
         name: &str,
-        step: impl FnOnce(&mut Self) -> Result<T, String>,
-    ) -> Result<T, String> {
-        let (began, sent) = (self.world.now, self.world.network.bytes_sent());
-        let result = step(self).map_err(|error| format!("{name}: {error}"))?;
+        step: impl FnOnce(&mut Self) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let began = self.world.now;
+        let sent = self.world.network.bytes_sent();
+        let result = step(self).map_err(|error| Error::Step {
+            name: name.to_owned(),
+            source: Box::new(error),
+        })?;
 
         let duration = (self.world.now - began).as_millis();
         let bytes = (self.world.network.bytes_sent() - sent) / self.world.layout.brokers.len();
@@ -183,13 +212,10 @@ impl LargeCluster {
     }
 
     /// Lets the cluster work until the task has its result.
-    fn finish<T>(&mut self, task: JoinHandle<T>, limit: Duration) -> Result<T, String> {
+    fn finish<T>(&mut self, task: JoinHandle<T>, limit: Duration) -> Result<T, Error> {
         if !self.world.run_until(limit, &|_| task.is_finished()) {
-            return Err(format!("the operator has waited {limit:?} in vain"));
+            return Err(Error::Timeout(limit));
         }
-        self.world
-            .clients
-            .block_on(task)
-            .map_err(|error| error.to_string())
+        Ok(self.world.clients.block_on(task)?)
     }
 }
