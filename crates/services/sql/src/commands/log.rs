@@ -1,5 +1,6 @@
 //! The command topic: how far this server has applied it, and how a command gets into it.
 
+mod last_commits;
 mod termination;
 
 use crate::{
@@ -264,10 +265,7 @@ impl CommandLog {
     }
 
     async fn delete_topic_and_schemas(&self, topic: String) -> Result<(), Failure> {
-        // The last commit of a query would create the topic again, with the broker's defaults.
-        if let Some(applications) = self.queries.applications() {
-            applications.wait_for_stopped_queries().await;
-        }
+        Box::pin(self.wait_for_last_commits()).await;
         self.environment.cluster.delete_topic(&topic).await?;
 
         let Some(registry) = self.environment.host.registry.clone() else {

@@ -64,11 +64,11 @@ impl ViewContext {
     /// Begins the names of a view's groups and internal topics. The ACLs for persistent queries
     /// cover it, but no id of theirs has a dot.
     pub(super) fn prefix(&self, id: &str) -> String {
-        format!("{}view.{id}.", self.applications().prefix())
+        view_prefix(self.applications().prefix(), id)
     }
 
     pub(super) fn application_id(&self, view: &Definition) -> String {
-        format!("{}{}", self.prefix(&view.id), view.generation)
+        application_id(self.applications().prefix(), view)
     }
 
     pub(super) fn result_log(&self, id: &str) -> String {
@@ -101,4 +101,17 @@ pub(crate) fn namespace(view: &Definition) -> String {
 /// Returns the topics that the workers of a generation read.
 pub(super) fn input_topics(view: &Definition) -> Vec<&str> {
     view.extents.iter().map(|it| it.topic.as_str()).collect()
+}
+
+/// Returns the application id of a generation, which also names its group.
+pub(crate) fn application_id(service_prefix: &str, view: &Definition) -> String {
+    format!(
+        "{}{}",
+        view_prefix(service_prefix, &view.id),
+        view.generation
+    )
+}
+
+fn view_prefix(service_prefix: &str, id: &str) -> String {
+    format!("{service_prefix}view.{id}.")
 }

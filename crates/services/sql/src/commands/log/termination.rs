@@ -65,8 +65,9 @@ impl CommandLog {
                 break response;
             }
         };
-        topics.extend(self.topic.clone());
 
+        Box::pin(self.wait_for_last_commits()).await;
+        topics.extend(self.topic.clone());
         for topic in topics {
             // Two sources may have had it.
             if let Err(problem) = self.environment.cluster.delete_topic(&topic).await {
