@@ -417,7 +417,7 @@ pub(super) const SUITES: &[Suite] = &[
         name: "views-faults",
         about: "TPC-H as materialized views on two servers that fail, and a captured database",
         always: false,
-        needs: &[Need::PostgresClients],
+        needs: &[Need::PostgresClients, Need::PythonClient],
         minutes: 20,
         waits: false,
         run: views::run_faults,

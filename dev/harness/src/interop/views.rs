@@ -3,7 +3,7 @@
 
 use super::{
     broker::Kind,
-    postgres_clients::python,
+    postgres_clients::{packages, python},
     process,
     provision::{self, Tools},
     session::Session,
@@ -59,6 +59,15 @@ pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
     ] {
         check(session, name, tests, &[]);
     }
+
+    let tools = session.tools;
+    let path = process::python_path([tools.python_packages(), packages(tools).join("python")]);
+    check(
+        session,
+        "deleted keys and topics go away",
+        "test_cleanup",
+        &[("PYTHONPATH", &*path.to_string_lossy())],
+    );
     Ok(())
 }
 
