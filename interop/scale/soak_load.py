@@ -58,7 +58,11 @@ class Load:
         self.transaction(0)
         self.ksql(STATEMENTS)
         self.postgres(VIEW)
-        self.keep_one_segment(COMMAND_TOPIC)
+
+        # These two keep a record of each statement and of each deleted subject. With a new segment
+        # each minute, their files would grow with that. Their bytes are judged like all others.
+        self.configure(COMMAND_TOPIC, "segment.ms", "604800000")
+        self.configure("_schemas", "min.cleanable.dirty.ratio", "0.01")
 
         self.create_sink("archive")
         source = {
@@ -188,10 +192,9 @@ class Load:
     def create_topic(self, name: str, settings: dict[str, str] | None = None) -> None:
         self.admin.create_topics([NewTopic(name, 2, config=settings or {})])[name].result()
 
-    def keep_one_segment(self, topic: str) -> None:
-        """Restores the default for a topic without retention, which would gain files each minute."""
-        week = ConfigEntry("segment.ms", "604800000", incremental_operation=AlterConfigOpType.SET)
-        resource = ConfigResource("topic", topic, incremental_configs=[week])
+    def configure(self, topic: str, name: str, value: str) -> None:
+        entry = ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET)
+        resource = ConfigResource("topic", topic, incremental_configs=[entry])
         self.admin.incremental_alter_configs([resource])[resource].result()
 
     def create_sink(self, name: str) -> None:
