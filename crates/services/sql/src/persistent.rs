@@ -12,3 +12,4 @@ pub(crate) mod start_offsets;
 pub(crate) mod statistics;
 pub(crate) mod status;
 pub(crate) mod takeover;
+pub(crate) mod tombstones;

@@ -11,6 +11,7 @@ use crate::{
         kafka::{committed_reader, offsets, partitions_of, received},
     },
     context::blocking::blocking,
+    persistent::tombstones::tombstone_retention_ms,
     runtime::{
         observer::Observer, outage::RegistryWait, processing_log::Problem, storage::Storage,
     },
@@ -93,6 +94,17 @@ struct Checkpoint {
     /// earlier versions do not.
     #[serde(default)]
     notes_hidden: bool,
+    /// Dates the tombstones of a table with strays. Their timestamps cannot, as producers choose
+    /// them.
+    #[serde(default)]
+    earlier: Option<EarlierPositions>,
+}
+
+/// How far a view had read at some time.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct EarlierPositions {
+    time_ms: u64,
+    positions: Vec<i64>,
 }
 
 impl Checkpoint {
@@ -110,6 +122,25 @@ impl Checkpoint {
 
     fn lags(&self, ends: &[i64]) -> bool {
         zip(&self.positions, ends).any(|(position, end)| position < end)
+    }
+
+    /// Returns the offsets before which tombstones are older than their retention, once in each
+    /// such period. The view must have caught up.
+    fn take_expired(&mut self, now_ms: u64, retention_ms: u64) -> Option<Vec<i64>> {
+        let age_ms = |earlier: &EarlierPositions| self.complete_ms.saturating_sub(earlier.time_ms);
+        if self
+            .earlier
+            .as_ref()
+            .is_some_and(|it| age_ms(it) < retention_ms)
+        {
+            return None;
+        }
+
+        let present = EarlierPositions {
+            time_ms: now_ms,
+            positions: self.positions.clone(),
+        };
+        self.earlier.replace(present).map(|it| it.positions)
     }
 }
 
@@ -362,31 +393,41 @@ impl Follower {
             rows.save()?;
         }
 
-        self.sweep_if_due()
+        self.sweep_if_due(&table.source.topic).await
     }
 
     /// Deletes the rows that retention has removed from the topic, and tombstones that are no
     /// longer needed. All partitions must have been read to their ends.
-    fn sweep_if_due(&mut self) -> Result<(), Stop> {
-        let rows = &mut self.rows;
-
-        // If no key is in two partitions, tombstones hide nothing.
-        let drops_tombstones = rows.has_tombstones && !rows.checkpoint.has_strays;
-        let is_due = self.swept.at.elapsed() >= SWEEP_INTERVAL
-            && (drops_tombstones || self.swept.starts != rows.view.starts);
-        if !is_due {
+    async fn sweep_if_due(&mut self, topic: &str) -> Result<(), Stop> {
+        if self.swept.at.elapsed() < SWEEP_INTERVAL {
             return Ok(());
         }
 
+        let rows = &mut self.rows;
+        let checkpoint = &mut rows.checkpoint;
+        let expired = match &mut self.input {
+            Input::Kafka(client, _) if checkpoint.has_strays => {
+                tombstone_retention_ms(client, topic)
+                    .await
+                    .and_then(|retention_ms| {
+                        checkpoint.take_expired(now_ms(), retention_ms.unsigned_abs())
+                    })
+            }
+            // If no key is in two partitions, tombstones hide nothing.
+            _ => rows.has_tombstones.then(|| checkpoint.positions.clone()),
+        };
+
+        let starts = &rows.view.starts;
+        let has_lost_rows = self.swept.starts != *starts && starts.iter().any(|start| *start > 0);
         self.swept = LastSweep {
             at: Instant::now(),
-            starts: Arc::clone(&rows.view.starts),
+            starts: Arc::clone(starts),
         };
-        if drops_tombstones || rows.view.starts.iter().any(|start| *start > 0) {
-            blocking(|| sweep(&rows.view, drops_tombstones))?;
+        if has_lost_rows || expired.is_some() {
+            blocking(|| sweep(&rows.view, expired.as_deref().unwrap_or_default()))?;
             rows.has_tombstones = false;
         }
-        Ok(())
+        rows.save()
     }
 }
 
@@ -562,8 +603,9 @@ fn report(table: &Table, received: &TopicRecord, error: RecordError) {
     table.observer.report_record(problem, &failed);
 }
 
-/// Deletes the rows whose records the topic no longer has, and tombstones if they are not needed.
-fn sweep(view: &Snapshot, drops_tombstones: bool) -> Result<(), streams::BoxError> {
+/// Deletes the rows whose records the topic no longer has, and the tombstones before an offset of
+/// each partition.
+fn sweep(view: &Snapshot, expired: &[i64]) -> Result<(), streams::BoxError> {
     let backend = view.state.backend();
     let mut from = layout::row_key(&[], &[]);
     loop {
@@ -578,7 +620,9 @@ fn sweep(view: &Snapshot, drops_tombstones: bool) -> Result<(), streams::BoxErro
         };
         let is_gone = |row: &Bytes| {
             layout::read_row(row.clone()).is_some_and(|(at, it)| {
-                !view.has(at, it.offset) || (drops_tombstones && it.value.is_none())
+                let end = usize::try_from(at).ok().and_then(|at| expired.get(at));
+                let is_expired = end.is_some_and(|end| it.offset < *end);
+                !view.has(at, it.offset) || (is_expired && it.value.is_none())
             })
         };
         let entries = rows
@@ -625,4 +669,25 @@ async fn deletions_kept_ms(client: &client::Cluster, topic: &str) -> u64 {
 /// Returns the time as checkpoints store it.
 fn now_ms() -> u64 {
     u64::try_from(host::clock::now_ms()).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tombstones_expire_one_retention_after_they_were_read() {
+        let mut checkpoint = Checkpoint::default();
+        let mut expired = |now_ms: u64, position: i64| {
+            checkpoint.complete_ms = now_ms;
+            checkpoint.positions = vec![position];
+            checkpoint.take_expired(now_ms, 100)
+        };
+
+        assert_eq!(expired(1000, 5), None);
+        assert_eq!(expired(1099, 6), None);
+        assert_eq!(expired(1100, 7), Some(vec![5]));
+        assert_eq!(expired(1150, 8), None);
+        assert_eq!(expired(1200, 9), Some(vec![7]));
+    }
 }
