@@ -27,7 +27,7 @@ pub(super) const FIND_STEPS: usize = 128;
 /// Returns the first number for which `is_before` is false, by a binary search.
 pub(super) fn partition_point(
     mut range: Range<usize>,
-    is_before: &impl Fn(usize) -> Result<bool>,
+    is_before: impl Fn(usize) -> Result<bool>,
 ) -> Result<usize> {
     while !range.is_empty() {
         let middle = range.start.midpoint(range.end);

@@ -176,7 +176,7 @@ impl BlockStore {
         if let Some(last) = blocks_before.checked_sub(1) {
             let block = self.cached_block(last)?;
             let index =
-                partition_point(0..block.count(), &|index| Ok(block.entry(index).key < key))?;
+                partition_point(0..block.count(), |index| Ok(block.entry(index).key < key))?;
             number = self.directory[last].0 + index;
             if index < block.count() {
                 return Ok((block.entry(index).key == key).then_some(number));
