@@ -80,6 +80,16 @@ class Results(Case):
         with post("sql", "/query-stream?warnings=true", push) as response:
             self.assertTrue(any(b"skipped 1 record" in line for line in response))
 
+    def test_a_table_warns_of_records_without_a_key(self) -> None:
+        dev().create("TABLE", "keyless", "id STRING PRIMARY KEY, n INT", 1, "")
+        dev().produce("keyless", ['a|{"n": 1}'], "-K|")
+        query = "SELECT n FROM keyless;"
+        self.check(port(query), [(1,)])
+
+        topic("keyless", [{"id": "b", "n": 2}])
+        for result in [port(query), prompt(query), prompt(query, "--dialect=postgres")]:
+            self.check(result, [(1,)], "KEYLESS leaves out 1 record without a key")
+
     def test_a_finite_query_has_no_late_rows(self) -> None:
         rows = [
             {"r": r, "t": 1_700_000_000_000 + week * 604_800_000}

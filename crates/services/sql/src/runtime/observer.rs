@@ -42,6 +42,8 @@ pub(crate) struct Observer {
     pub rows: Arc<RowCounts>,
     /// Records that were skipped because they cannot be read.
     pub unreadable: TopicTallies,
+    /// Records that the view of a table has skipped because they have no key.
+    pub keyless: Tally,
     /// Expressions that have failed, and records that were skipped for want of a timestamp.
     pub failed: Arc<Tally>,
     /// Only the expressions. Their records are not skipped, so no task counts them.
@@ -76,6 +78,7 @@ impl Observer {
             latest_failure: Mutex::default(),
             rows: Arc::default(),
             unreadable: TopicTallies::default(),
+            keyless: Tally::default(),
             failed: Arc::default(),
             unwritable: Arc::default(),
             late: Arc::default(),
@@ -312,6 +315,11 @@ impl Observer {
         } else {
             error
         }
+    }
+
+    /// Counts a record of a table that has no key.
+    pub(crate) fn count_keyless(&self) {
+        self.keyless.add((self.host.now)());
     }
 
     /// Notes in the processing log that the query has stopped.

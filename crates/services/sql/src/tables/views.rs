@@ -223,6 +223,24 @@ impl Views {
         view.map_or(0, |view| view.observer.unreadable_count())
     }
 
+    /// Returns a warning if the view of a table has met records without a key since the server's
+    /// start.
+    pub(crate) fn keyless_warning(&self, source: &Source) -> Option<String> {
+        let key = (source.name.clone(), Purpose::OnlyCopy);
+        let count = self.views().get(&key)?.observer.keyless.count();
+        let records = match count {
+            0 => return None,
+            1 => "1 record".to_owned(),
+            _ => format!("{count} records"),
+        };
+
+        Some(format!(
+            "the table {} leaves out {records} without a key; if the key is a field of the value, \
+             declare a stream and group it by that field",
+            source.name
+        ))
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.views()
             .values()

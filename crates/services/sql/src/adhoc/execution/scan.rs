@@ -359,6 +359,11 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
                 )
             });
         }
+        if !keys.is_lookup()
+            && let Some(warning) = adhoc.views.keyless_warning(source)
+        {
+            execution.control.warnings.push(warning);
+        }
         return Ok(Input::Table(read));
     }
 

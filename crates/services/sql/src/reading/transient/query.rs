@@ -491,6 +491,11 @@ impl TransientQueries {
                     .warnings
                     .push(Omission::Unreadable.warning(count, "see the processing log"));
             }
+            if !keys.is_lookup()
+                && let Some(warning) = self.tables.views.keyless_warning(table)
+            {
+                options.warnings.push(warning);
+            }
 
             let partition = TopicPartition::new(table.topic.as_str(), 0);
             return Ok(Records::Table(partition, read));

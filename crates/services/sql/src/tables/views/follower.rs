@@ -465,7 +465,7 @@ impl Rows {
     fn apply(&mut self, table: &Table, received: &TopicRecord) -> Result<(), Stop> {
         match self.reader.change(&received.record) {
             Ok(Some(change)) => self.change(&change, received)?,
-            Ok(None) => {}
+            Ok(None) => table.observer.count_keyless(),
             Err(error) => match self.wait.failure() {
                 Some(failure) => return Err(Stop::Failed(failure)),
                 None => report(table, received, error),
