@@ -90,6 +90,11 @@ class Results(Case):
         for result in [port(query), prompt(query), prompt(query, "--dialect=postgres")]:
             self.check(result, [(1,)], "KEYLESS leaves out 1 record without a key")
 
+    def test_the_prompt_says_where_explain_analyze_runs(self) -> None:
+        statement = "EXPLAIN ANALYZE SELECT 1;"
+        self.check(prompt(statement), [], "runs on the PostgreSQL port")
+        self.assertIn("Execution Time", str(port(statement)[0]))
+
     def test_a_finite_query_has_no_late_rows(self) -> None:
         rows = [
             {"r": r, "t": 1_700_000_000_000 + week * 604_800_000}

@@ -42,6 +42,12 @@ const FEATURES: &[(&str, Place, &str, &str)] = &[
         "TRUNCATE",
         "Use DROP ... DELETE TOPIC, and create the stream or table again.",
     ),
+    (
+        "EXPLAIN ANALYZE",
+        Place::Start,
+        "Here, EXPLAIN ANALYZE",
+        "It runs on the PostgreSQL port, for a query without EMIT. Use a client such as psql.",
+    ),
     ("BEGIN", Place::Start, "BEGIN", TRANSACTION),
     ("COMMIT", Place::Start, "COMMIT", TRANSACTION),
     ("ROLLBACK", Place::Start, "ROLLBACK", TRANSACTION),
