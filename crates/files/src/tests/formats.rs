@@ -554,6 +554,20 @@ fn a_member_that_is_always_null_causes_no_other_type_in_the_next_file() {
 }
 
 #[test]
+fn a_decimal_that_parquet_cannot_hold_is_refused_with_advice() {
+    let schema = Schema::structure().field("price", Schema::decimal(127));
+    let schema: Arc<Schema> = schema.build().unwrap().into();
+    let row = Value::Struct([Value::from(Decimal::new(109, 1))].into());
+    let encoding = file_io::format::parquet::Encoding::new(Compression::SNAPPY);
+    let mut format = WriteFormat::Parquet(encoding);
+
+    let mut writer = format.writer(Some(&schema)).unwrap();
+    let error = writer.write(&row, &mut Vec::new()).unwrap_err();
+
+    assert!(error.contains("Cast$Value"), "{error}");
+}
+
+#[test]
 fn a_page_of_parquet_has_the_size_that_it_claims() {
     for codec in [
         Compression::SNAPPY,

@@ -18,6 +18,10 @@ use std::{io::Read, sync::Arc};
 /// For decimals whose schema names none. It is the largest that Spark, Hive and DuckDB read.
 const DEFAULT_PRECISION: i32 = 38;
 
+/// The usual cause is a `numeric` without a precision, to which JDBC sources give 127 places.
+const DECIMAL_ADVICE: &str = "give the column a precision at its source, or convert the field to \
+    string or float64 with the transformation Cast$Value";
+
 /// How Parquet files are written.
 #[derive(Clone)]
 pub struct Encoding {
@@ -295,7 +299,11 @@ fn cell<'a>(
                 .with_scale(scale)
                 .filter(|it| it.precision() <= precision as usize);
             *digits = scaled
-                .ok_or_else(|| format!(" is {number}, which is no DECIMAL({precision}, {scale})"))?
+                .ok_or_else(|| {
+                    format!(
+                        " is {number}, which is no DECIMAL({precision}, {scale}); {DECIMAL_ADVICE}"
+                    )
+                })?
                 .to_signed_bytes();
             return Ok(Cell::Bytes(digits));
         }
