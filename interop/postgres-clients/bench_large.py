@@ -1,8 +1,11 @@
 """Measures TPC-H and wide records beside DuckDB, and queries that exceed their memory."""
 
 import math
+import os
+import statistics
 import subprocess
 import time
+import uuid
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -16,15 +19,10 @@ from suitekit.processes import run
 
 Rows = list[tuple[Any, ...]]
 NO_TIMEOUT = "mainstem.sql.adhoc.timeout.ms=86400000"
-LARGE_QUERIES = {
-    "a sort": "SELECT * FROM events ORDER BY tag OFFSET {count} - 1",
-    "`GROUP BY`": "SELECT id FROM events GROUP BY id HAVING count(*) > 1",
-    "a window": "SELECT max(n) FROM"
-    " (SELECT row_number() OVER (PARTITION BY id ORDER BY shop) n FROM events) numbered",
-    "`count(DISTINCT)`": "SELECT count(DISTINCT id) FROM events",
-    "a median": "SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY price) FROM events",
-    "`IN (SELECT ...)`": "SELECT count(*) FROM events WHERE id IN (SELECT id + shop FROM events)",
-}
+NO_READ_LIMIT = f"mainstem.sql.adhoc.max.read.bytes={2**50}"
+# A multiplication by this prime shuffles the numbers below any smaller count.
+SHUFFLE = 2_654_435_761
+NEWEST_QUERY = "SELECT * FROM events ORDER BY rowoffset DESC LIMIT 10"
 WIDE_QUERY = (
     "SELECT shop, sum(price) FROM {} WHERE placed >= '2026-01-25' GROUP BY shop ORDER BY shop"
 )
@@ -93,6 +91,7 @@ def measure_tpch(scale: float) -> None:
 
     for side, seconds in totals.items():
         report(f"CPU of TPC-H's 22 queries at scale {scale}", "s", seconds, side)
+    dev.process.terminate()
 
 
 def measure_wide_records(count: int) -> None:
@@ -130,16 +129,74 @@ def measure_wide_records(count: int) -> None:
         file.unlink()
 
 
-def measure_large_queries(count: int) -> None:
-    dev = Dev(NO_TIMEOUT)
+def load_events(dev: Dev, count: int) -> None:
+    """Writes shuffled numbers, so that all results are known. Only the id 1 comes twice."""
     rows = (
-        "SELECT (hash(n) >> 1)::bigint AS id, n % 1000 AS shop, md5(n::text)::uuid AS tag,"
-        f" (hash(n) % 100000 / 100)::decimal(8, 2) AS price FROM range({count}) AS numbers(n)"
+        "SELECT greatest(n, 1) AS id, n % 1000 AS shop,"
+        f" (n::uhugeint * {tag_distance(count)}::uhugeint)::uuid AS tag,"
+        " n::decimal(10) * 0.01 AS price"
+        f" FROM (SELECT range * {SHUFFLE} % {count} AS n FROM range({count}))"
     )
-    load(dev, "events", "id BIGINT, shop INT, tag STRING, price DECIMAL(8, 2)", rows).unlink()
+    dev.create("STREAM", "events", "id BIGINT, shop INT, tag STRING, price DECIMAL(12, 2)", 4)
 
-    for name, query in LARGE_QUERIES.items():
-        _, seconds = timed(dev, query.format(count=count))
+    # A file would take as much of the disk as the topic does.
+    reader, writer = os.pipe()
+    command = [MAINSTEM, "produce", "events", "--bootstrap-server", dev.addresses["kafka"]]
+    with subprocess.Popen(command, stdin=reader) as producer, open(writer, "wb"):
+        os.close(reader)
+        connect_to_duckdb().execute(f"COPY ({rows}) TO '/dev/fd/{writer}' (FORMAT json)")
+    assert producer.returncode == 0
+
+
+def tag_distance(count: int) -> int:
+    return (2**128 - 1) // count
+
+
+def large_queries(count: int) -> dict[str, tuple[str, tuple[Any, ...]]]:
+    """Returns each query with its only row."""
+    last = count - 1
+    last_tag = str(uuid.UUID(int=last * tag_distance(count)))
+    numbered = "SELECT row_number() OVER (PARTITION BY id ORDER BY shop) n FROM events"
+    return {
+        "a sort": (
+            f"SELECT * FROM events ORDER BY tag OFFSET {last}",
+            (last, last % 1000, last_tag, Decimal(last) / 100),
+        ),
+        "`GROUP BY`": ("SELECT id FROM events GROUP BY id HAVING count(*) > 1", (1,)),
+        "a window": (f"SELECT sum(n) FROM ({numbered}) numbered", (count + 1,)),
+        "`count(DISTINCT)`": ("SELECT count(DISTINCT id) FROM events", (count - 1,)),
+        "a median": (
+            "SELECT round(percentile_cont(0.5) WITHIN GROUP (ORDER BY price) * 200) FROM events",
+            (last,),
+        ),
+        # The sums are 1 and the even numbers.
+        "`IN (SELECT ...)`": (
+            "SELECT count(*) FROM events WHERE id IN (SELECT id + shop FROM events)",
+            (2 + last // 2,),
+        ),
+    }
+
+
+def newest_records_ms(dev: Dev) -> float:
+    times = []
+    with dev.connect() as connection:
+        for _ in range(9):
+            before = time.perf_counter()
+            assert connection.execute(NEWEST_QUERY).rowcount == 10
+            times.append(1000 * (time.perf_counter() - before))
+    return statistics.median(times)
+
+
+def measure_large_queries(count: int) -> None:
+    dev = Dev(NO_TIMEOUT, NO_READ_LIMIT)
+    load_events(dev, count)
+
+    for name, (query, expected) in large_queries(count).items():
+        rows, seconds = timed(dev, query)
+        assert rows == [expected], f"{name} returned {rows[:3]} instead of {expected}"
         report(
             f"{name} over {count:,} records", "thousand records per CPU-s", count / seconds / 1e3
         )
+
+    report(f"the newest 10 of {count:,} records", "ms", newest_records_ms(dev))
+    dev.process.terminate()
