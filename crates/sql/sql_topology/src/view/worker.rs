@@ -17,6 +17,9 @@ use streams::{BoxError, Worker, WorkerContext, WorkerStep};
 
 /// A worker reads no further chunk in an epoch that has so many of its records.
 const MAX_EPOCH_RECORDS: usize = 50_000;
+/// Nor does it after this time, unless nobody waits for the epoch. A worker that only just keeps up
+/// always finds new records, and could take minutes to get that many.
+const MAX_READING_MS: i64 = 5000;
 /// The time between the starts of two epochs, unless there is a backlog. Each costs a transaction.
 const EPOCH_INTERVAL_MS: i64 = 100;
 const BACKLOG_RECORDS: usize = 5000;
@@ -56,6 +59,14 @@ struct Control {
     sources: Vec<SourceState>,
     publisher: Publisher,
     report: Report,
+}
+
+impl Control {
+    fn has_read_enough(&self, now_ms: i64) -> bool {
+        let is_backfill = self.report.completed == 0;
+        let is_overdue = self.records > 0 && now_ms - self.report.began_ms >= MAX_READING_MS;
+        self.records >= MAX_EPOCH_RECORDS || (is_overdue && !is_backfill)
+    }
 }
 
 /// What a piece of work has come to.
@@ -286,7 +297,7 @@ impl ViewWorker {
     }
 
     fn read(&mut self, context: &mut WorkerContext<'_>) -> Result<Turn> {
-        if self.control.records < MAX_EPOCH_RECORDS && !self.is_frozen() {
+        if !self.control.has_read_enough(context.wall_time()) && !self.is_frozen() {
             let is_completing = self.control.is_completing;
             let count = self.sources.read_chunk(
                 context,
@@ -388,5 +399,32 @@ impl ViewWorker {
 
         self.control.phase = Phase::Draining;
         stage.run(context, &mut self.exchange)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_epoch_after_the_backfill_stops_reading_in_time() {
+        let has_read_enough = |completed: u64, records: usize, now_ms: i64| {
+            let report = Report {
+                completed,
+                ..Report::default()
+            };
+            let control = Control {
+                records,
+                report,
+                ..Control::default()
+            };
+            control.has_read_enough(now_ms)
+        };
+
+        assert!(has_read_enough(1, 1, MAX_READING_MS));
+        assert!(!has_read_enough(1, 1, MAX_READING_MS - 1));
+        assert!(!has_read_enough(1, 0, MAX_READING_MS));
+        assert!(!has_read_enough(0, 1, MAX_READING_MS));
+        assert!(has_read_enough(0, MAX_EPOCH_RECORDS, 0));
     }
 }
