@@ -81,8 +81,9 @@ class Results(Case):
             self.assertTrue(any(b"skipped 1 record" in line for line in response))
 
     def test_a_table_warns_of_records_without_a_key(self) -> None:
+        # A topic that the table creates would be compacted, and refuse such records.
+        dev().produce("keyless", ['"a"|{"n": 1}'], "-K|")
         dev().create("TABLE", "keyless", "id STRING PRIMARY KEY, n INT", 1, "")
-        dev().produce("keyless", ['a|{"n": 1}'], "-K|")
         query = "SELECT n FROM keyless;"
         self.check(port(query), [(1,)])
 
