@@ -4,7 +4,8 @@ use super::{
     record_decoder::{Problem, RecordDecoder},
 };
 use query::{Result, Value, algebra::row_bytes};
-use std::{collections::VecDeque, mem::take};
+use schema::data::Decimal;
+use std::{collections::VecDeque, mem::take, sync::Arc};
 use streams::InputRecord;
 
 /// A chunk takes batches until it has this size.
@@ -20,6 +21,48 @@ pub(super) enum Outcome {
     Problem(Box<Problem>),
 }
 
+/// A value on its way to another thread. Decimals are copied, so that each thread can reuse the
+/// allocations of its own row, and frees none of the other's.
+enum Cell {
+    Decimal { digits: i64, scale: i32 },
+    Other(Value),
+}
+
+impl Cell {
+    /// Takes or copies a value, and adds its size to `bytes`.
+    #[inline]
+    fn of(value: &mut Value, bytes: &mut usize) -> Self {
+        *bytes += size_of::<Self>();
+        match value {
+            Value::Int(number) => return Self::Other(Value::Int(*number)),
+            Value::Date(days) => return Self::Other(Value::Date(*days)),
+            Value::Numeric(number) => {
+                if let Some(Ok(digits)) = number.unscaled_i128().map(i64::try_from) {
+                    let scale = number.scale();
+                    return Self::Decimal { digits, scale };
+                }
+            }
+            _ => {}
+        }
+
+        *bytes += row_bytes(std::slice::from_ref(value)) - size_of::<Value>();
+        Self::Other(take(value))
+    }
+
+    #[inline]
+    fn write_to(self, column: &mut Value) {
+        match (self, column) {
+            (Self::Other(value), column) => *column = value,
+            (Self::Decimal { digits, scale }, Value::Numeric(old)) => {
+                *Arc::make_mut(old) = Decimal::new(digits.into(), scale);
+            }
+            (Self::Decimal { digits, scale }, column) => {
+                *column = Value::numeric(Decimal::new(digits.into(), scale));
+            }
+        }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Chunk {
     /// Those of the decoded records, in their order.
@@ -29,7 +72,7 @@ pub(super) struct Chunk {
     /// The records that follow.
     pub batches: VecDeque<Batch>,
     /// The wanted columns of each row.
-    values: VecDeque<Value>,
+    values: VecDeque<Cell>,
 }
 
 impl Chunk {
@@ -69,7 +112,8 @@ impl Chunk {
     #[inline]
     pub(super) fn take_row(&mut self, columns: &[usize], row: &mut [Value]) {
         for column in columns {
-            row[*column] = self.values.pop_front().expect("a row has its values");
+            let cell = self.values.pop_front().expect("a row has its values");
+            cell.write_to(&mut row[*column]);
         }
     }
 
@@ -104,8 +148,8 @@ impl Chunk {
     fn push_row(&mut self, columns: &[usize], row: &mut [Value]) -> usize {
         let mut bytes = size_of::<Outcome>();
         for &column in columns {
-            bytes += row_bytes(std::slice::from_ref(&row[column]));
-            self.values.push_back(take(&mut row[column]));
+            self.values
+                .push_back(Cell::of(&mut row[column], &mut bytes));
         }
         self.outcomes.push_back(Outcome::Row);
         bytes
@@ -121,6 +165,33 @@ mod tests {
     use super::*;
     use postgres_wire::codes;
     use query::Error;
+
+    #[test]
+    fn values_arrive_unchanged_and_leave_kept_ones_alone() {
+        let decimal = |digits, scale| Value::numeric(Decimal::new(digits, scale));
+        let values = [
+            decimal(150, 2),
+            decimal(-15, 1),
+            decimal(1 << 63, 3),
+            Value::Null,
+            decimal(0, 0),
+            Value::Int(7),
+            Value::Date(7),
+            Value::text("a text on the heap"),
+        ];
+        let mut chunk = Chunk::default();
+        for value in &values {
+            chunk.push_row(&[0], &mut [value.clone()]);
+        }
+
+        let mut row = [Value::Null];
+        let mut kept = Vec::new();
+        while chunk.outcomes.pop_front().is_some() {
+            chunk.take_row(&[0], &mut row);
+            kept.push(row[0].clone());
+        }
+        assert_eq!(format!("{kept:?}"), format!("{values:?}"));
+    }
 
     #[test]
     fn a_failed_fetch_comes_after_the_records_before_it() {
