@@ -14,10 +14,13 @@ use crate::{
     topology::{Host, RowScanner},
 };
 use postgres_wire::codes;
-use query::{Constraint, Error, Result, ScanRequest, Value};
+use query::{Condition, Constraint, Error, Result, ScanRequest, Value};
 use schema::{data::Value as Datum, infer::UNDECLARED_SCALE, registry::Registry};
 use std::{cell::RefCell, mem::swap, sync::Arc};
 use streams::InputRecord;
+
+/// The query checks each condition again, and searching a longer list costs more than making a row.
+const MAX_CHECKED_VALUES: usize = 1024;
 
 thread_local! {
     /// Those of the current record. Statements share their scanners, so only the thread tells whose
@@ -202,7 +205,10 @@ impl RecordDecoder {
 
     #[inline]
     fn meets_constraints(&self, row: &[Value]) -> bool {
-        let is_met = |it: &Constraint| it.condition.accepts(&row[it.column]);
+        let is_met = |it: &Constraint| match &it.condition {
+            Condition::In(values) if values.len() > MAX_CHECKED_VALUES => true,
+            condition => condition.accepts(&row[it.column]),
+        };
         self.request.constraints.iter().all(is_met)
     }
 
