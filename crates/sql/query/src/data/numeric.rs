@@ -10,6 +10,17 @@ pub(crate) use schema::data::Rounding;
 /// The maximum number of digits on each side of the point. It bounds the time of one operation.
 pub(crate) const MAX_DIGITS: i32 = 4000;
 
+/// All that fit into 128 bits.
+static POWERS_OF_TEN: [i128; 39] = {
+    let mut powers = [1; 39];
+    let mut exponent = 1;
+    while exponent < powers.len() {
+        powers[exponent] = 10 * powers[exponent - 1];
+        exponent += 1;
+    }
+    powers
+};
+
 pub(crate) fn overflow() -> Error {
     error!(NUMERIC_VALUE_OUT_OF_RANGE, "value overflows numeric format")
 }
@@ -49,7 +60,18 @@ pub(crate) fn round(number: &Decimal, scale: i32, rounding: Rounding) -> Result<
     }
 }
 
+#[inline]
 pub(crate) fn add(left: &Decimal, right: &Decimal) -> Decimal {
+    if left.scale() == right.scale()
+        && let Some((augend, addend)) = left.unscaled_i128().zip(right.unscaled_i128())
+        && let Some(sum) = augend.checked_add(addend)
+    {
+        return Decimal::new(sum, left.scale());
+    }
+    add_rescaled(left, right)
+}
+
+fn add_rescaled(left: &Decimal, right: &Decimal) -> Decimal {
     let scale = left.scale().max(right.scale());
     let shift = |number: &Decimal| (scale - number.scale()) as u32;
 
@@ -57,7 +79,7 @@ pub(crate) fn add(left: &Decimal, right: &Decimal) -> Decimal {
     let small = |number: &Decimal| {
         number
             .unscaled_i128()?
-            .checked_mul(10_i128.checked_pow(shift(number))?)
+            .checked_mul(*POWERS_OF_TEN.get(shift(number) as usize)?)
     };
     let large = |number: &Decimal| number.unscaled().as_ref() * BigInt::from(10).pow(shift(number));
 
