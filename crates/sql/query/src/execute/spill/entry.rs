@@ -19,7 +19,7 @@ impl<'a> Entry<'a> {
     }
 
     /// Takes an entry from the front of some bytes.
-    #[inline]
+    #[inline(always)]
     fn split(bytes: &mut &'a [u8]) -> Option<Self> {
         let key_length = split_length(bytes)?;
         let row_length = split_length(bytes)?;

@@ -24,6 +24,9 @@ use std::{
 /// The sort of one buffer cannot be interrupted, so it must be short.
 const MAX_BUFFER_BYTES: usize = 32 << 20;
 const MAX_MERGED_RUNS: usize = 2048;
+/// Sorted entries lie at random places. So many are looked up together before they are copied,
+/// which lets their cache misses overlap.
+const GATHERED_ENTRIES: usize = 64;
 /// Rows beyond twice the limit that are collected before the worst are dropped.
 const SPARE_ROWS: usize = 64;
 
@@ -139,9 +142,16 @@ impl Sorter {
 
     fn write_run(&mut self) -> Result<()> {
         let first_block = self.store.block_count();
-        for entry in in_order(&self.buffer).take(self.limit) {
-            self.store.push(entry)?;
+        let mut entries = in_order(&self.buffer).take(self.limit).peekable();
+        let mut gathered = Vec::new();
+        while entries.peek().is_some() {
+            gathered.clear();
+            gathered.extend(entries.by_ref().take(GATHERED_ENTRIES));
+            for entry in &gathered {
+                self.store.push(*entry)?;
+            }
         }
+        drop(entries);
         self.buffer.clear();
 
         self.store.end_block()?;
