@@ -91,6 +91,14 @@ class Results(Case):
         for result in [port(query), prompt(query), prompt(query, "--dialect=postgres")]:
             self.check(result, [(1,)], "KEYLESS leaves out 1 record without a key")
 
+    def test_a_value_that_jsonb_cannot_hold_warns(self) -> None:
+        topic("odd_text", [{"n": 1, "text": text} for text in ["a", "\0", "\ud800"]])
+        self.check(
+            port("SELECT rowvalue ->> 'n' FROM topics.odd_text"),
+            [("1",), (None,), (None,)],
+            "in 2 of the records, jsonb cannot hold the value",
+        )
+
     def test_the_prompt_says_where_explain_analyze_runs(self) -> None:
         statement = "EXPLAIN ANALYZE SELECT 1;"
         self.check(prompt(statement), [], "runs on the PostgreSQL port")

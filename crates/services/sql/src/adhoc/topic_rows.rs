@@ -140,6 +140,14 @@ impl PartReader {
                     let parsed = text
                         .as_deref()
                         .and_then(|text| query::Json::parse(text).ok());
+                    if parsed.is_none() && matches!(&*json, Some(Json::Object(_) | Json::Array(_)))
+                    {
+                        misfits.push(Misfit {
+                            what: "jsonb cannot hold the value, so rowvalue is a string".to_owned(),
+                            detail: format!("{:.80}", text.as_deref().unwrap_or_default()),
+                        });
+                    }
+
                     let raw = text.as_deref().map(str::as_bytes).or(bytes);
                     Ok(Value::Jsonb(parsed.unwrap_or_else(|| {
                         query::Json::String(printable(raw.unwrap_or_default()).into())
