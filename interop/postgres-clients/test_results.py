@@ -91,6 +91,9 @@ class Results(Case):
         for result in [port(query), prompt(query), prompt(query, "--dialect=postgres")]:
             self.check(result, [(1,)], "KEYLESS leaves out 1 record without a key")
 
+        dev().query("CREATE MATERIALIZED VIEW keyed AS SELECT id, n FROM keyless")
+        self.check(port("SELECT n FROM keyed"), [(1,)], "last at offset 1 of keyless-0")
+
     def test_a_value_that_jsonb_cannot_hold_warns(self) -> None:
         topic("odd_text", [{"n": 1, "text": text} for text in ["a", "\0", "\ud800"]])
         self.check(

@@ -254,7 +254,7 @@ impl SourceDecoder {
             .map(|it| std::mem::take(&mut self.row[*it]));
         let row: Option<Vec<Value>> = has_row.then(|| values.collect());
         let row = match &self.keys {
-            Some(keys) => self.upsert(keys, (partition, record), row)?,
+            Some(keys) => Some(self.upsert(keys, (partition, record), row)?),
             None => row.map(SourceRow::Append),
         };
         Ok(Decoded {
@@ -292,28 +292,28 @@ impl SourceDecoder {
         Ok(true)
     }
 
-    /// Returns `None` for a record without a key, which no table has.
+    /// Skips a record without a key, which no table has.
     fn upsert(
         &self,
         keys: &SourceReader,
         (partition, record): (i32, &InputRecord),
         row: Option<Vec<Value>>,
-    ) -> Result<Option<SourceRow>, Fault> {
+    ) -> Result<SourceRow, Fault> {
         // The value has been read already.
         let mut only_key = record.clone();
         only_key.value = None;
         let change = keys.change(&only_key).map_err(|_| Fault::Skipped)?;
         let (Some(change), Some(bytes)) = (change, &record.key) else {
-            return Ok(None);
+            return Err(Fault::Skipped);
         };
 
         let window = &bytes[change.partition_key.len()..];
         let usual = partition_for_key(&change.partition_key, self.partitions);
-        Ok(Some(SourceRow::Upsert {
+        Ok(SourceRow::Upsert {
             key: [&change.key[..], window].concat(),
             row,
             is_stray: usize::try_from(partition) != Ok(usual),
-        }))
+        })
     }
 }
 
