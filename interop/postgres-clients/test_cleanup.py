@@ -1,6 +1,5 @@
 """What was deleted goes away and does not come back: the keys of tables, and topics."""
 
-import json
 import signal
 import time
 from collections.abc import Callable, Iterable
@@ -9,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from servers import Case, SqlServer, until
-from view_fixtures import Table, kafka, produce, statuses
+from view_fixtures import Table, kafka, statuses
 
 from suitekit.processes import kill, stop
 from suitekit.web import fetch
@@ -125,8 +124,11 @@ class DeletedTopics(Service):
         until(lambda: self.members(name) == 2)
         self.assertIn(name, self.admin.list_topics().topics)
 
+        # The freeze must end within the session timeout, so the producer connects before it.
+        write_old_rows(self.producer, f"{name}_rows", [2])
         second.process.send_signal(signal.SIGSTOP)
-        produce(f"{name}_rows", (f"{n}|{json.dumps({'n': n})}" for n in range(20)))
+        write_old_rows(self.producer, f"{name}_rows", [2], partition=0)
+        write_old_rows(self.producer, f"{name}_rows", [1], partition=1)
         with ThreadPoolExecutor() as pool:
             deletion = pool.submit(delete, first)
             has_waited = not wait([deletion], timeout=4).done
