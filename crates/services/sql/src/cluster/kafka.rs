@@ -379,9 +379,27 @@ pub(crate) async fn offsets(
     partitions: &[TopicPartition],
     spec: OffsetSpec,
 ) -> Result<BTreeMap<TopicPartition, i64>, client::Error> {
+    list_offsets(cluster, partitions, spec, IsolationLevel::ReadCommitted).await
+}
+
+/// Returns the ends of partitions, including their open transactions.
+pub(crate) async fn high_watermarks(
+    cluster: &client::Cluster,
+    partitions: &[TopicPartition],
+) -> Result<BTreeMap<TopicPartition, i64>, client::Error> {
+    let isolation = IsolationLevel::ReadUncommitted;
+    list_offsets(cluster, partitions, OffsetSpec::Latest, isolation).await
+}
+
+async fn list_offsets(
+    cluster: &client::Cluster,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+    isolation: IsolationLevel,
+) -> Result<BTreeMap<TopicPartition, i64>, client::Error> {
     let requested = partitions.iter().map(|at| (at.clone(), spec)).collect_map();
     let listed = Admin::new(cluster)
-        .list_offsets(&requested, IsolationLevel::ReadCommitted)
+        .list_offsets(&requested, isolation)
         .await;
     listed
         .into_iter()

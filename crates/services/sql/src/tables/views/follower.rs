@@ -8,7 +8,7 @@ use crate::{
     catalogue::Source,
     cluster::{
         interface::{Cluster, ClusterError, Replay, TopicRecord, explain},
-        kafka::{committed_reader, offsets, partitions_of, received},
+        kafka::{committed_reader, high_watermarks, offsets, partitions_of, received},
     },
     context::blocking::blocking,
     persistent::tombstones::tombstone_retention_ms,
@@ -97,14 +97,14 @@ struct Checkpoint {
     /// Dates the tombstones of a table with strays. Their timestamps cannot, as producers choose
     /// them.
     #[serde(default)]
-    earlier: Option<EarlierPositions>,
+    earlier: Option<DatedEnds>,
 }
 
-/// How far a view had read at some time.
+/// The high watermarks of a table's partitions at some time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct EarlierPositions {
+struct DatedEnds {
     time_ms: u64,
-    positions: Vec<i64>,
+    offsets: Vec<i64>,
 }
 
 impl Checkpoint {
@@ -125,22 +125,19 @@ impl Checkpoint {
     }
 
     /// Returns the offsets before which tombstones are older than their retention, once in each
-    /// such period. The view must have caught up.
-    fn take_expired(&mut self, now_ms: u64, retention_ms: u64) -> Option<Vec<i64>> {
-        let age_ms = |earlier: &EarlierPositions| self.complete_ms.saturating_sub(earlier.time_ms);
+    /// such period. The view must have read up to them, because an open transaction can hold an
+    /// older row.
+    fn take_expired(&mut self, present: DatedEnds, retention_ms: u64) -> Option<Vec<i64>> {
+        let age_ms = |earlier: &DatedEnds| self.complete_ms.saturating_sub(earlier.time_ms);
         if self
             .earlier
             .as_ref()
-            .is_some_and(|it| age_ms(it) < retention_ms)
+            .is_some_and(|it| age_ms(it) < retention_ms || self.lags(&it.offsets))
         {
             return None;
         }
 
-        let present = EarlierPositions {
-            time_ms: now_ms,
-            positions: self.positions.clone(),
-        };
-        self.earlier.replace(present).map(|it| it.positions)
+        self.earlier.replace(present).map(|it| it.offsets)
     }
 }
 
@@ -407,10 +404,15 @@ impl Follower {
         let checkpoint = &mut rows.checkpoint;
         let expired = match &mut self.input {
             Input::Kafka(client, _) if checkpoint.has_strays => {
+                let ends = high_watermarks(client, &self.partitions).await?;
+                let present = DatedEnds {
+                    time_ms: now_ms(),
+                    offsets: ends.into_values().collect(),
+                };
                 tombstone_retention_ms(client, topic)
                     .await
                     .and_then(|retention_ms| {
-                        checkpoint.take_expired(now_ms(), retention_ms.unsigned_abs())
+                        checkpoint.take_expired(present, retention_ms.unsigned_abs())
                     })
             }
             // If no key is in two partitions, tombstones hide nothing.
@@ -676,18 +678,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tombstones_expire_one_retention_after_they_were_read() {
+    fn tombstones_expire_one_retention_after_they_were_written() {
         let mut checkpoint = Checkpoint::default();
-        let mut expired = |now_ms: u64, position: i64| {
+        let mut expired = |now_ms: u64, position: i64, end: i64| {
             checkpoint.complete_ms = now_ms;
             checkpoint.positions = vec![position];
-            checkpoint.take_expired(now_ms, 100)
+            let present = DatedEnds {
+                time_ms: now_ms,
+                offsets: vec![end],
+            };
+            checkpoint.take_expired(present, 100)
         };
 
-        assert_eq!(expired(1000, 5), None);
-        assert_eq!(expired(1099, 6), None);
-        assert_eq!(expired(1100, 7), Some(vec![5]));
-        assert_eq!(expired(1150, 8), None);
-        assert_eq!(expired(1200, 9), Some(vec![7]));
+        assert_eq!(expired(1000, 5, 5), None);
+        assert_eq!(expired(1099, 6, 6), None);
+        assert_eq!(expired(1100, 7, 7), Some(vec![5]));
+        assert_eq!(expired(1150, 8, 8), None);
+
+        // A transaction stays open at offset 9.
+        assert_eq!(expired(1200, 9, 12), Some(vec![7]));
+        assert_eq!(expired(1300, 9, 13), None);
+        assert_eq!(expired(1400, 14, 14), Some(vec![12]));
     }
 }
