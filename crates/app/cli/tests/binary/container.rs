@@ -161,9 +161,14 @@ fn a_new_controller_joins_a_dynamic_quorum() {
     ))
     .ok();
 
+    // The second node only observes the quorum. This one becomes a voter.
+    let [controller, broker] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
+    let auto_join = "KAFKA_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE=true";
+    let _third = start(3, &controller, &broker, auto_join);
+
     let command = format!("doctor --versions --bootstrap-controller {first} -o json");
     let joined =
-        serde_json::json!({ "node": "controller 2", "version": env!("CARGO_PKG_VERSION") });
+        serde_json::json!({ "node": "controller 3", "version": env!("CARGO_PKG_VERSION") });
     testkit::eventually("doctor lists the new controller", || {
         run(&command)
             .json()
