@@ -35,13 +35,20 @@ impl Suite {
 /// The suites of the fixed set that `--quick` leaves out. The gate's job with a release build runs
 /// them.
 pub(super) const LONG_SUITES: &[&str] = &[
+    "backup",
     "databases",
     "deployment",
     "dump",
     "functions",
     "guides",
+    "health",
+    "java",
     "java-worker",
+    "mongodb",
+    "page",
     "postgres-queries",
+    "sql-chains",
+    "sql-changes",
     "sql-nexmark",
     "tiering",
 ];
