@@ -4,6 +4,7 @@
 //! in the file. A query keeps its id by that name, and is rebuilt if its new plan cannot read its
 //! state. A query of an earlier release is found by its internal topics or its position.
 mod rebuilds;
+mod rights;
 
 pub(crate) use rebuilds::transition_topic;
 
@@ -81,7 +82,9 @@ impl KnownQueries {
         let service = environment.service_id();
         let topic = format!("_confluent-ksql-{service}_headless_queries");
         let mut values = BTreeMap::new();
-        if environment.cluster.topics().await?.contains_key(&topic) {
+        if let Some(info) = environment.cluster.topics().await?.get(&topic)
+            && !rights::is_unused(&*environment.cluster, &topic, info.partitions).await
+        {
             let mut replay = environment.cluster.replay(&topic).await?;
             replay
                 .catch_up(&mut |read| drop(values.insert(read.record.key, read.record.value)))
@@ -290,7 +293,7 @@ impl KnownQueries {
     ) -> Result<(), ClusterError> {
         let (topic, is_first) = (self.topic.clone(), self.stored.is_empty());
         match self.write_changes(environment, deadline).await {
-            // A service of an earlier release may have no right to create or write this topic.
+            // A service of 0.1.0 may have no right to create, write or read this topic.
             Err(error) if is_first => {
                 tracing::warn!(
                     target: LOG_TARGET,
@@ -326,6 +329,11 @@ impl KnownQueries {
         await_brokers(cluster, &topic, deadline).await;
         if self.stored.is_empty() {
             cluster.create_topic(&topic).await?;
+            if rights::is_read_denied(cluster, &topic.name, deadline).await {
+                return Err(ClusterError(
+                    "this server may not read it; grant it the operation Read".to_owned(),
+                ));
+            }
         }
 
         for (name, query) in self.present {

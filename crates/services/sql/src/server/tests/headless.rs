@@ -3,6 +3,55 @@ use super::{
     broker::{Node, quick_broker},
     *,
 };
+use client::admin::{
+    AclBinding, AclOperation, AclPermission, AclResourceType, PatternType, ResourcePattern,
+};
+use testkit::TestBroker;
+
+#[test]
+fn a_server_that_may_not_read_its_plans_stores_none_and_starts_again() {
+    let broker = TestBroker::with(&[
+        (
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        ),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ]);
+    let plans = "_confluent-ksql-default__headless_queries";
+    let statements = "CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, format='JSON');
+        CREATE STREAM a AS SELECT n FROM s;";
+    broker.connect().create(plans, 1);
+
+    // The first ACL of a topic takes all other rights away.
+    let only_write = AclBinding {
+        pattern: ResourcePattern {
+            resource_type: AclResourceType::Topic,
+            name: plans.to_owned(),
+            pattern_type: PatternType::Literal,
+        },
+        principal: "User:ANONYMOUS".to_owned(),
+        host: "*".to_owned(),
+        operation: AclOperation::Write,
+        permission: AclPermission::Allow,
+    };
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let cluster = client::Cluster::connect(broker.address().to_string())
+            .await
+            .unwrap();
+        let admin = client::Admin::new(&cluster);
+        admin.create_acls(&[only_write]).await.only().unwrap();
+    });
+    testkit::eventually("the ACL applies", || {
+        let response = broker.connect().fetch(plans, 0, 0);
+        (response.error_code == client::ErrorCode::TOPIC_AUTHORIZATION_FAILED).then_some(())
+    });
+
+    for _ in 0..2 {
+        let node = Node::with(broker.address(), &[], Some(statements));
+        assert_eq!(node.server.components.engine.current().queries().count(), 1);
+        assert_eq!(broker.connect().list_offset(plans, 0, -1).offset, 0);
+    }
+}
 
 #[test]
 fn only_a_query_with_earlier_state_reopens_sessions_and_waits_for_a_day() {
