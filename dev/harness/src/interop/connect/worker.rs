@@ -109,8 +109,12 @@ impl Worker {
         let port = self.port;
         let is_ready =
             |_: &str| request(port, "GET", "/health", "").is_ok_and(|(status, _)| status == 200);
-        self.process
-            .until("worker in its group", START_TIMEOUT, is_ready)
+        let timeout = match self.kind {
+            Kind::Mainstem => START_TIMEOUT,
+            // On a busy machine, it needs most of a minute before it first asks for its group.
+            Kind::Kafka => 3 * START_TIMEOUT,
+        };
+        self.process.until("worker in its group", timeout, is_ready)
     }
 
     /// `kill -9`.
