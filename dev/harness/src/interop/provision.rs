@@ -24,6 +24,7 @@ pub(crate) const KAFKA: &str = "4.4.0";
 /// ones do not run in a worker of [`KAFKA`].
 pub(crate) const CONNECT: &str = "4.3.1";
 const LOG4J: &str = "2.25.1";
+const JACKSON: &str = "2.21.4";
 const FLINK: &str = "2.0.0";
 const FLINK_CONNECTOR: &str = "4.0.1-2.0";
 const FRANZ_GO: &str = "v1.22.4";
@@ -614,7 +615,17 @@ fn pom(artifacts: [(&str, &str); 2]) -> String {
     let kafka = artifacts.map(|(artifact, version)| ("org.apache.kafka", artifact, version));
     let logging =
         ["log4j-slf4j-impl", "log4j-core"].map(|name| ("org.apache.logging.log4j", name, LOG4J));
-    pom_of(&[kafka, logging].concat())
+    let mut all = [kafka, logging].concat();
+
+    // Log4j needs this to read `log4j2.yaml`. Kafka's broker brings it along, but Connect does not.
+    if artifacts.iter().any(|(name, _)| *name == "connect-runtime") {
+        all.push((
+            "com.fasterxml.jackson.dataformat",
+            "jackson-dataformat-yaml",
+            JACKSON,
+        ));
+    }
+    pom_of(&all)
 }
 
 /// The same for any groups, artifacts and versions.
