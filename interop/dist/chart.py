@@ -271,4 +271,7 @@ def restored(packages: Path) -> None:
     container.kill()
 
     kubelet.start()
+    # The node has no external listener, so kcat needs its name inside the cluster.
+    name = f"{pod.host.name}.{nodes['spec']['serviceName']}.{NAMESPACE}.svc"
+    kubelet.engine.add_name("outside", name, pod.host.address)
     same(consume(["-b", f"shop.{NAMESPACE}.svc:9092"], "orders"), ["tea"])
