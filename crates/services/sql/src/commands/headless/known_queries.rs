@@ -329,7 +329,7 @@ impl KnownQueries {
         await_brokers(cluster, &topic, deadline).await;
         if self.stored.is_empty() {
             cluster.create_topic(&topic).await?;
-            if rights::is_read_denied(cluster, &topic.name, deadline).await {
+            if rights::is_read_denied(cluster, &topic.name, deadline).await? {
                 return Err(ClusterError(
                     "this server may not read it; grant it the operation Read".to_owned(),
                 ));

@@ -1,9 +1,9 @@
 //! Finds out whether a server may read the topic of its plans.
 //!
 //! A service of 0.1.0 needed no such right, and must run without it. But plans that exist must not
-//! be ignored, because they say which state belongs to which query. So a server stores none unless
-//! it can read them again.
-use crate::cluster::interface::Cluster;
+//! be ignored, because they say which state belongs to which query. So a server stores none if
+//! the brokers would not let it read them again.
+use crate::cluster::interface::{Cluster, ClusterError};
 use client::{
     Admin, ErrorCode, TopicPartition,
     admin::{AclOperation, DescribeTopicsOptions, IsolationLevel, OffsetSpec, TopicRef},
@@ -15,9 +15,13 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Whether the brokers say that the topic may not be read. They have until the deadline to learn
 /// of a new topic.
-pub(super) async fn is_read_denied(cluster: &dyn Cluster, topic: &str, deadline: Instant) -> bool {
+pub(super) async fn is_read_denied(
+    cluster: &dyn Cluster,
+    topic: &str,
+    deadline: Instant,
+) -> Result<bool, ClusterError> {
     let Some(admin) = cluster.client().map(Admin::new) else {
-        return false;
+        return Ok(false);
     };
     let topics = [TopicRef::Name(topic.to_owned())];
     let options = DescribeTopicsOptions {
@@ -32,12 +36,12 @@ pub(super) async fn is_read_denied(cluster: &dyn Cluster, topic: &str, deadline:
             Ok(description) => {
                 // Describe is allowed, so an empty set means that the broker does not tell.
                 let allowed = description.authorized_operations.unwrap_or_default();
-                return !allowed.is_empty() && !allowed.contains(&AclOperation::Read);
+                return Ok(!allowed.is_empty() && !allowed.contains(&AclOperation::Read));
             }
             Err(error) if is_unknown(&error) && Instant::now() < deadline => {
-                sleep(RETRY_DELAY).await
+                sleep(RETRY_DELAY).await;
             }
-            Err(_) => return false,
+            Err(error) => return Err(error.into()),
         }
     }
 }
@@ -53,6 +57,8 @@ pub(super) async fn is_unused(cluster: &dyn Cluster, topic: &str, partitions: i3
     let ends = admin
         .list_offsets(&requested, IsolationLevel::ReadUncommitted)
         .await;
-    ends.into_iter()
-        .all(|(_, end)| end.is_ok_and(|end| end.offset == Some(0)))
+    partitions > 0
+        && ends
+            .into_iter()
+            .all(|(_, end)| end.is_ok_and(|end| end.offset == Some(0)))
 }
