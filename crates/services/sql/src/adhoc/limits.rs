@@ -35,10 +35,9 @@ impl AdHocLimits {
         let session = Session::default();
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let threads: Option<usize> = engine.number(&session, "mainstem.sql.adhoc.threads");
-        // Whoever has limited the threads does not want one query to take more.
         let max_scan_workers = engine
             .number(&session, "mainstem.sql.adhoc.scan.workers")
-            .unwrap_or(threads.unwrap_or(cores).clamp(1, cores) - 1);
+            .unwrap_or(default_scan_workers(cores, threads));
 
         Self {
             max_memory_bytes: engine.number(&session, MEMORY).unwrap_or(usize::MAX),
@@ -53,4 +52,13 @@ impl AdHocLimits {
             http_threads: Arc::new(Semaphore::new(MAX_THREADS)),
         }
     }
+}
+
+fn default_scan_workers(cores: usize, threads: Option<usize>) -> usize {
+    // Fetching keeps the second processor busy, so handing rows to it costs more than it saves.
+    if cores <= 2 {
+        return 0;
+    }
+    // Whoever has limited the threads does not want one query to take more.
+    threads.unwrap_or(cores).clamp(1, cores) - 1
 }
