@@ -3,6 +3,7 @@
 //! A compacted topic has the last plan of each query, under a name that does not depend on its place
 //! in the file. A query keeps its id by that name, and is rebuilt if its new plan cannot read its
 //! state. A query of an earlier release is found by its internal topics or its position.
+mod markers;
 mod rebuilds;
 mod rights;
 
@@ -67,6 +68,8 @@ pub(super) struct Identity {
     full_text: String,
     /// Whether the cluster has state of it.
     has_changelog: bool,
+    /// Its lasting choices, if it has run without a stored plan.
+    marked_choices: BTreeMap<String, String>,
     /// The id that the planner has chosen.
     planned_id: String,
     /// The query whose state it goes on with.
@@ -156,6 +159,7 @@ impl KnownQueries {
         let id = query.query_id.clone();
         Some(Identity {
             has_changelog: self.has_changelog(&id, topics),
+            marked_choices: self.marked_choices(&id, topics),
             name,
             id,
             statement,
@@ -226,6 +230,7 @@ impl KnownQueries {
             statement,
             full_text,
             has_changelog,
+            marked_choices,
             known,
             predecessor,
             ..
@@ -235,9 +240,12 @@ impl KnownQueries {
             for choice in LASTING_CHOICES {
                 command.original_properties.remove(choice);
             }
-            for (choice, value) in known.iter().flat_map(|known| &known.choices) {
-                command.store(choice, value.clone());
-            }
+        }
+        for (choice, value) in known
+            .as_ref()
+            .map_or(&marked_choices, |known| &known.choices)
+        {
+            command.store(choice, value.clone());
         }
         if command.stored(KEEPS_HISTORIES).is_none() {
             command.original_properties.remove(CURRENT_TABLES);
@@ -291,14 +299,15 @@ impl KnownQueries {
         environment: &Environment,
         deadline: Instant,
     ) -> Result<(), ClusterError> {
-        let (topic, is_first) = (self.topic.clone(), self.stored.is_empty());
+        let topic = &self.topic;
         match self.write_changes(environment, deadline).await {
             // A service of 0.1.0 may have no right to create, write or read this topic.
-            Err(error) if is_first => {
+            Err(error) if self.stored.is_empty() => {
                 tracing::warn!(
                     target: LOG_TARGET,
                     "edits of the file cannot be checked without the topic {topic}: {error}"
                 );
+                self.mark_choices(environment).await;
                 Ok(())
             }
             written => written,
@@ -306,24 +315,22 @@ impl KnownQueries {
     }
 
     async fn write_changes(
-        mut self,
+        &self,
         environment: &Environment,
         deadline: Instant,
     ) -> Result<(), ClusterError> {
-        self.present
-            .retain(|name, query| self.stored.get(name).and_then(encoded) != encoded(&*query));
-        if self.present.is_empty() {
+        let mut changed = self.present.clone();
+        changed.retain(|name, query| self.stored.get(name).and_then(encoded) != encoded(&*query));
+        if changed.is_empty() {
             return Ok(());
         }
 
         let cluster = &*environment.cluster;
-        let replicas = find_setting(&environment.settings, "ksql.internal.topic.replicas")
-            .and_then(|it| it.parse().ok());
         let configs = [("cleanup.policy".to_owned(), "compact".to_owned())].into();
         let topic = NewTopic {
             name: self.topic.clone(),
             partitions: 1,
-            replicas,
+            replicas: internal_replicas(environment),
             configs,
         };
         await_brokers(cluster, &topic, deadline).await;
@@ -336,7 +343,7 @@ impl KnownQueries {
             }
         }
 
-        for (name, query) in self.present {
+        for (name, query) in changed {
             let value = encoded(&query).map(|value| environment.encrypt(name.as_bytes(), value));
             let record = Insertion {
                 topic: self.topic.clone(),
@@ -348,6 +355,12 @@ impl KnownQueries {
         }
         Ok(())
     }
+}
+
+fn internal_replicas(environment: &Environment) -> Option<i16> {
+    find_setting(&environment.settings, "ksql.internal.topic.replicas")?
+        .parse()
+        .ok()
 }
 
 fn with_views(engine: &Engine, statement: &Statement) -> String {

@@ -3,30 +3,34 @@ use super::{
     broker::{Node, quick_broker},
     *,
 };
+use crate::engine::{KEEPS_HISTORIES, RESULT_RETENTION};
 use client::admin::{
     AclBinding, AclOperation, AclPermission, AclResourceType, PatternType, ResourcePattern,
 };
 use testkit::TestBroker;
 
-#[test]
-fn a_server_that_may_not_read_its_plans_stores_none_and_starts_again() {
-    let broker = TestBroker::with(&[
+const PLANS: &str = "_confluent-ksql-default__headless_queries";
+const STATEMENTS: &str = "
+    CREATE STREAM s (n BIGINT) WITH (kafka_topic='s', partitions=1, format='JSON', timestamp='n');
+    CREATE STREAM a AS SELECT n FROM s;
+    CREATE TABLE b AS SELECT n, COUNT(*) AS total FROM s GROUP BY n;";
+
+fn broker_with_acls() -> TestBroker {
+    TestBroker::with(&[
         (
             "authorizer.class.name",
             "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         ),
         ("allow.everyone.if.no.acl.found", "true"),
-    ]);
-    let plans = "_confluent-ksql-default__headless_queries";
-    let statements = "CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, format='JSON');
-        CREATE STREAM a AS SELECT n FROM s;";
-    broker.connect().create(plans, 1);
+    ])
+}
 
+fn forbid_reading_plans(broker: &TestBroker) {
     // The first ACL of a topic takes all other rights away.
     let only_write = AclBinding {
         pattern: ResourcePattern {
             resource_type: AclResourceType::Topic,
-            name: plans.to_owned(),
+            name: PLANS.to_owned(),
             pattern_type: PatternType::Literal,
         },
         principal: "User:ANONYMOUS".to_owned(),
@@ -42,15 +46,48 @@ fn a_server_that_may_not_read_its_plans_stores_none_and_starts_again() {
         admin.create_acls(&[only_write]).await.only().unwrap();
     });
     testkit::eventually("the ACL applies", || {
-        let response = broker.connect().fetch(plans, 0, 0);
+        let response = broker.connect().fetch(PLANS, 0, 0);
         (response.error_code == client::ErrorCode::TOPIC_AUTHORIZATION_FAILED).then_some(())
     });
+}
+
+#[test]
+fn a_server_that_may_not_read_its_plans_stores_none_and_starts_again_with_the_same_rules() {
+    let broker = broker_with_acls();
+    broker.connect().create(PLANS, 1);
+    forbid_reading_plans(&broker);
 
     for _ in 0..2 {
-        let node = Node::with(broker.address(), &[], Some(statements));
-        assert_eq!(node.server.components.engine.current().queries().count(), 1);
-        assert_eq!(broker.connect().list_offset(plans, 0, -1).offset, 0);
+        let node = Node::with(broker.address(), &[], Some(STATEMENTS));
+        let engine = node.server.components.engine.current();
+        let queries_with = |choice| {
+            engine
+                .queries()
+                .filter(|(id, _)| engine.settings_of(id).contains_key(choice))
+                .count()
+        };
+        assert_eq!(
+            [KEEPS_HISTORIES, RESULT_RETENTION].map(queries_with),
+            [2, 1]
+        );
+        assert_eq!(broker.connect().list_offset(PLANS, 0, -1).offset, 0);
+
+        let changelog =
+            "_confluent-ksql-default_query_CTAS_B_2-Aggregate-Aggregate-Materialize-changelog";
+        testkit::eventually("the table has state", || {
+            (broker.connect().list_offset(changelog, 0, -1).offset == 0).then_some(())
+        });
     }
+}
+
+#[test]
+#[should_panic(expected = "_headless_queries")]
+fn a_server_does_not_start_if_it_may_not_read_the_plans_that_it_has_stored() {
+    let broker = broker_with_acls();
+    drop(Node::with(broker.address(), &[], Some(STATEMENTS)));
+    forbid_reading_plans(&broker);
+
+    Node::with(broker.address(), &[], Some(STATEMENTS));
 }
 
 #[test]

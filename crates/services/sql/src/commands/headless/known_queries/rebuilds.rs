@@ -169,6 +169,7 @@ impl KnownQueries {
 
         old.predecessor = None;
         identity.has_changelog = false;
+        identity.marked_choices.clear();
         identity.predecessor = Some(Box::new(Predecessor {
             query: old,
             request,

@@ -1,0 +1,51 @@
+//! Keeps the lasting choices of queries for a server that may not store their plans.
+//!
+//! Such a server can still create the internal topics of a query. So each choice becomes the name
+//! of an empty one: `APPLICATION-CHOICE-VALUE`. Otherwise, the next start would take the query for
+//! one of 0.1.0.
+use super::{KnownQueries, LASTING_CHOICES, LOG_TARGET, internal_replicas};
+use crate::{
+    context::environment::Environment,
+    engine::{NewTopic, Topics},
+};
+use std::collections::BTreeMap;
+
+impl KnownQueries {
+    /// Returns the choices that the topics of a query name.
+    pub(super) fn marked_choices(&self, id: &str, topics: &Topics) -> BTreeMap<String, String> {
+        let find = |choice: &str| {
+            let start = self.marker_start(id, choice);
+            let value = topics.keys().find_map(|topic| topic.strip_prefix(&start))?;
+            Some((choice.to_owned(), value.to_owned()))
+        };
+        LASTING_CHOICES.into_iter().filter_map(find).collect()
+    }
+
+    /// Marks the choices of all queries of the file. It only warns of a failure, because 0.1.0 ran
+    /// with topics that others had created.
+    pub(super) async fn mark_choices(&self, environment: &Environment) {
+        for query in self.present.values() {
+            let id = &query.plan.query_id;
+            for (choice, value) in &query.choices {
+                let marker = NewTopic {
+                    name: self.marker_start(id, choice) + value,
+                    partitions: 1,
+                    replicas: internal_replicas(environment),
+                    configs: BTreeMap::new(),
+                };
+                if let Err(error) = environment.cluster.create_topic(&marker).await {
+                    tracing::warn!(
+                        target: LOG_TARGET,
+                        "query {id} may get the rules of 0.1.0 at the next start, unless the topic \
+                         {} exists by then: {error}",
+                        marker.name
+                    );
+                }
+            }
+        }
+    }
+
+    fn marker_start(&self, id: &str, choice: &str) -> String {
+        format!("{}{id}-{}-", self.prefix, choice.replace('.', "-"))
+    }
+}
