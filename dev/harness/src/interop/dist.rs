@@ -7,6 +7,7 @@ use super::{
     broker,
     deployment::{Check, empty_folder, isolated, run_checks},
     process,
+    provision::debian_packages,
     session::Session,
 };
 use crate::{
@@ -46,6 +47,13 @@ const STATIC_CHECKS: [Check; 2] = [
     ),
     ("packages.wheel", "the same with the installed wheel"),
 ];
+const ARM_CHECKS: [Check; 2] = [
+    ("arm.readme", "Arm: the README's five minutes"),
+    (
+        "arm.codecs",
+        "Arm: kcat's records in each codec survive a kill",
+    ),
+];
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let binary = broker::binary();
@@ -71,6 +79,23 @@ pub(super) fn run_static(session: &mut Session<'_>) -> Result<()> {
     check_services(session, &contents, &packages)?;
     contents.pack(Format::Wheel, &packages)?;
     run_checks(session, &STATIC_CHECKS, &packages);
+    Ok(())
+}
+
+/// Compiles the static binary for Arm, and runs its archive in an emulator.
+pub(super) fn run_arm(session: &mut Session<'_>) -> Result<()> {
+    let target = Target::LinuxArm;
+    let installed =
+        cross::provision(target).and_then(|()| debian_packages(&[("qemu-aarch64", "qemu-user")]));
+    if let Err(error) = installed {
+        session.skip("the binary for Arm", &format!("{error:#}"));
+        return Ok(());
+    }
+
+    let binary = dist::build(target, "dev")?;
+    let packages = empty_folder(session.folder("packages"))?;
+    Contents::new(&binary, Platform::named(target.triple())?)?.pack(Format::Archive, &packages)?;
+    run_checks(session, &ARM_CHECKS, &packages);
     Ok(())
 }
 

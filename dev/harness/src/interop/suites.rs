@@ -686,6 +686,15 @@ pub(super) const SUITES: &[Suite] = &[
         run: dist::run_static,
     },
     Suite {
+        name: "dist-arm",
+        about: "the static binary for Arm, compiled, packed and run under QEMU",
+        always: false,
+        needs: &[Need::Packaging, Need::Deployment, Need::Hosts, Need::Kcat],
+        minutes: 14,
+        waits: false,
+        run: dist::run_arm,
+    },
+    Suite {
         name: "configs",
         about: "DescribeConfigs beside Apache Kafka's",
         always: true,
