@@ -11,6 +11,7 @@ from view_fixtures import (
     compacted,
     difference,
     kafka,
+    postgres,
     produce,
     records,
     statuses,
@@ -43,6 +44,30 @@ def stream(name: str) -> None:
 class Materialized(Case):
     def equals(self, view: str, query: str) -> None:
         self.assertEqual(difference(server(), view, query), "")
+
+    def test_rows_that_a_filter_drops_leave_no_values_in_later_rows(self) -> None:
+        columns = "n INT, price DECIMAL(9, 2), word VARCHAR"
+        rows: list[dict[str, object]] = [{"n": n} for n in range(3000)]
+        for n, row in enumerate(rows):
+            if n % 3:
+                row["price"] = n % 100 / 4
+            if n % 7:
+                row["word"] = "é" * (n % 40)
+
+        sql(
+            f"CREATE STREAM sparse ({columns}) WITH (KAFKA_TOPIC='sparse', VALUE_FORMAT='JSON', PARTITIONS=1)"
+        )
+        produce("sparse", (f"|{json.dumps(row)}" for row in rows))
+        postgres().query(f"CREATE TABLE sparse ({columns})")
+        postgres().query(
+            "INSERT INTO sparse SELECT * FROM json_populate_recordset(NULL::sparse, %s)",
+            [json.dumps(rows)],
+        )
+
+        for number, condition in enumerate(["n % 5 = 0", "price > 20 OR word IS NULL"]):
+            query = f"SELECT n, price, word FROM sparse WHERE {condition}"
+            sql(f"CREATE MATERIALIZED VIEW sparse_{number} AS {query}")
+            self.equals(f"sparse_{number}", query)
 
     def test_a_join_on_several_workers_goes_on_after_a_restart(self) -> None:
         table = accounts(server(), "pairs")

@@ -25,6 +25,7 @@ mod index;
 mod operators;
 mod pending;
 mod plan;
+mod source_filter;
 mod table;
 mod task;
 
@@ -32,6 +33,7 @@ pub use change::decode_row;
 pub use host::{Error, Output, Progress, Sink, State};
 pub use plan::{PlanOptions, Stage, ViewPlan, compile};
 pub use query::algebra::{Source, encode_key, encode_row};
+pub use source_filter::SourceFilter;
 pub use task::Task;
 
 #[cfg(test)]

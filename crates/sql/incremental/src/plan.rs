@@ -12,7 +12,7 @@ use crate::{
 };
 use query::{
     Catalog, Column, Options, Table, Type, Value, Zone,
-    algebra::{self, Graph, Operation, Source, has_one_form},
+    algebra::{self, Graph, Operation, RowEvaluator, Source, has_one_form},
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, sync::Arc};
@@ -208,6 +208,16 @@ impl ViewPlan {
     /// Returns the time zone in which its expressions are evaluated.
     pub fn zone(&self) -> &Zone {
         &self.0.zone
+    }
+
+    pub(crate) fn evaluator(&self, max_memory_bytes: usize) -> RowEvaluator {
+        RowEvaluator::new(&Options {
+            zone: self.zone().clone(),
+            now_micros: 0,
+            seed: 0,
+            max_memory_bytes,
+            memory_setting: "mainstem.sql.adhoc.memory.bytes",
+        })
     }
 
     /// Returns the tables that it reads, each once. In a plan that was stored, their OIDs are 0.

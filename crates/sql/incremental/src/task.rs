@@ -14,7 +14,7 @@ use crate::{
 };
 use backlog::{Backlog, Ending};
 use query::{
-    Options, Value,
+    Value,
     algebra::{Operation, RowEvaluator},
 };
 use std::{collections::BTreeMap, fmt, iter::repeat_n};
@@ -103,18 +103,11 @@ impl Task {
         );
         nodes.push(Node::new(operators::open_failures(plan, stage, state)?));
 
-        let evaluator = RowEvaluator::new(&Options {
-            zone: plan.zone().clone(),
-            now_micros: 0,
-            seed: 0,
-            max_memory_bytes,
-            memory_setting: "mainstem.sql.adhoc.memory.bytes",
-        });
         Ok(Self {
             backlog: Backlog::load(nodes.len(), state)?,
             nodes,
             entrances,
-            evaluator,
+            evaluator: plan.evaluator(max_memory_bytes),
         })
     }
 

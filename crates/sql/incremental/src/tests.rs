@@ -1,6 +1,7 @@
 mod clock;
 mod cluster;
 mod database;
+mod source_filter;
 
 use crate::{
     Error, PlanOptions, ViewPlan,

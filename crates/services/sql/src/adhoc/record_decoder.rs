@@ -267,7 +267,7 @@ fn has_default(field: &SourceField) -> bool {
 
 /// Moves a value into its column. That mostly has the variant of the previous row, which is reused.
 #[inline]
-fn convert(field: &SourceField, value: &mut Datum, column: &mut Value) -> Result<()> {
+pub(super) fn convert(field: &SourceField, value: &mut Datum, column: &mut Value) -> Result<()> {
     match (&mut *value, &mut *column) {
         (Datum::Int64(number), Value::Int(old)) if !field.is_time => *old = *number,
         (Datum::Int32(number), Value::Int(old)) => *old = (*number).into(),

@@ -1,8 +1,9 @@
 //! Lets a materialized view read a stream, a table or a topic as an ad-hoc query does.
 use super::{
+    record_decoder::convert,
     tables::{Origin, SourceField, SourceTable},
     topic_columns::Part,
-    topic_rows::{PartReader, column_value},
+    topic_rows::PartReader,
 };
 use crate::{
     catalogue::{Schema, Source},
@@ -15,6 +16,7 @@ use crate::{
     topology::{Host, RowScanner, SourceReader},
 };
 use client::partition_for_key;
+use incremental::SourceFilter;
 use parking_lot::Mutex;
 use query::{Error, SqlState, Table, Value};
 use schema::data::Value as Datum;
@@ -161,8 +163,9 @@ fn restore(stored: &RecordSource, table: &Table) -> Result<SourceTable, RowError
 
 /// Returns the decoder of one worker for one source.
 pub(crate) fn decoder(request: &DecoderRequest) -> Result<Box<dyn RowDecoder>, BoxError> {
-    let table = Arc::new(restore(&request.source, &request.table)?);
-    let columns = &request.columns;
+    let planned = &request.plan.sources()[request.index];
+    let table = Arc::new(restore(&request.source, &planned.table)?);
+    let columns = &planned.columns;
     let host = Host {
         now: Box::new(|| 0),
         log: Box::new(drop),
@@ -183,13 +186,21 @@ pub(crate) fn decoder(request: &DecoderRequest) -> Result<Box<dyn RowDecoder>, B
     let parts = (table.origin != Origin::Declaration)
         .then(|| PartReader::new(&table, columns, host.registry.clone()));
 
-    let (scanned, unscanned) = columns.iter().partition(|it| table.fields[**it].is_scanned);
+    let filter = SourceFilter::new(&request.plan, request.index, request.max_memory_bytes);
+    let (scanned, unscanned): (Vec<usize>, _) =
+        columns.iter().partition(|it| table.fields[**it].is_scanned);
+    let (eager, lazy) = scanned.iter().partition(|&&column| {
+        table.fields[column].is_json || filter.as_ref().is_none_or(|it| it.reads(column))
+    });
     Ok(Box::new(SourceDecoder {
         row: vec![Value::Null; table.fields.len()],
         table,
         columns: columns.clone(),
         scanned,
         unscanned,
+        eager,
+        lazy,
+        filter,
         scanner,
         has_cut_fraction,
         keys: keys.transpose()?,
@@ -206,6 +217,11 @@ struct SourceDecoder {
     /// Those of them that the scanner reads, and the others.
     scanned: Vec<usize>,
     unscanned: Vec<usize>,
+    /// The scanned columns that the filter reads, or that can have a fault.
+    eager: Vec<usize>,
+    /// The other scanned columns. They are converted only for a row that the filter keeps.
+    lazy: Vec<usize>,
+    filter: Option<SourceFilter>,
     /// Has a place for each column of the table.
     row: Vec<Value>,
     scanner: RowScanner,
@@ -216,6 +232,14 @@ struct SourceDecoder {
     parts: Option<PartReader>,
     partitions: usize,
     wait: Arc<RegistryWait>,
+}
+
+/// How much of a record's scanned columns is in the row.
+#[derive(Clone, Copy, PartialEq)]
+enum Scanned {
+    NoRow,
+    EagerColumns,
+    AllColumns,
 }
 
 impl RowDecoder for SourceDecoder {
@@ -237,7 +261,8 @@ impl RowDecoder for SourceDecoder {
 
 impl SourceDecoder {
     fn read(&mut self, partition: i32, record: &InputRecord) -> Result<Decoded, Fault> {
-        let has_row = self.table.origin == Origin::Records || self.scan(partition, record)?;
+        let scanned = self.scan(partition, record)?;
+        let mut has_row = scanned != Scanned::NoRow;
         let mut has_misfits = self.has_cut_fraction.swap(false, Relaxed);
         if let Some(parts) = &self.parts
             && has_row
@@ -246,6 +271,18 @@ impl SourceDecoder {
             has_misfits |= !parts
                 .read((partition, record), &self.unscanned, &mut self.row)
                 .is_empty();
+        }
+
+        if has_row && let Some(filter) = &mut self.filter {
+            has_row = !filter.rejects(&mut self.row);
+        }
+        if has_row && scanned == Scanned::EagerColumns {
+            convert_columns(
+                &self.table,
+                &self.lazy,
+                self.scanner.last_row(),
+                &mut self.row,
+            )?;
         }
 
         let values = self
@@ -263,8 +300,12 @@ impl SourceDecoder {
         })
     }
 
-    /// Fills the scanned columns. Returns whether the record has a row.
-    fn scan(&mut self, partition: i32, record: &InputRecord) -> Result<bool, Fault> {
+    /// Fills at least the eager columns, if the record has a row.
+    fn scan(&mut self, partition: i32, record: &InputRecord) -> Result<Scanned, Fault> {
+        if self.table.origin == Origin::Records {
+            return Ok(Scanned::AllColumns);
+        }
+
         let Ok(found) = self.scanner.read(partition, record.clone()) else {
             // A record that does not fit inferred columns is not a bad one.
             let parts = self.parts.as_ref().ok_or(Fault::Skipped)?;
@@ -272,10 +313,14 @@ impl SourceDecoder {
                 && parts
                     .read((partition, record), &self.scanned, &mut self.row)
                     .is_empty();
-            return if fits { Ok(true) } else { Err(Fault::Rejected) };
+            return if fits {
+                Ok(Scanned::AllColumns)
+            } else {
+                Err(Fault::Rejected)
+            };
         };
         let Some(values) = found else {
-            return Ok(false);
+            return Ok(Scanned::NoRow);
         };
 
         // The plan relies on unique keys, and replacing a zero byte can make two of them equal.
@@ -284,12 +329,8 @@ impl SourceDecoder {
             return Err(Fault::Skipped);
         }
 
-        for &column in &self.scanned {
-            let field = &self.table.fields[column];
-            self.row[column] =
-                column_value(field, &mut values[field.index]).map_err(|_| Fault::Rejected)?;
-        }
-        Ok(true)
+        convert_columns(&self.table, &self.eager, values, &mut self.row)?;
+        Ok(Scanned::EagerColumns)
     }
 
     /// Skips a record without a key, which no table has.
@@ -315,6 +356,19 @@ impl SourceDecoder {
             is_stray: usize::try_from(partition) != Ok(usual),
         })
     }
+}
+
+fn convert_columns(
+    table: &SourceTable,
+    columns: &[usize],
+    values: &mut [Datum],
+    row: &mut [Value],
+) -> Result<(), Fault> {
+    for &column in columns {
+        let field = &table.fields[column];
+        convert(field, &mut values[field.index], &mut row[column]).map_err(|_| Fault::Rejected)?;
+    }
+    Ok(())
 }
 
 fn has_zero_byte(value: &Datum) -> bool {

@@ -7,6 +7,7 @@ use crate::{
     runtime::{outage::RegistryWait, services::Services},
 };
 use client::{Admin, Cluster};
+use incremental::ViewPlan;
 use parking_lot::Mutex;
 use schema::registry::Registry;
 use sql_topology::view::RowDecoder;
@@ -24,9 +25,10 @@ pub(crate) type OpenDecoder = fn(&DecoderRequest) -> Result<Box<dyn RowDecoder>,
 
 pub(crate) struct DecoderRequest {
     pub source: RecordSource,
-    pub table: query::Table,
-    /// The indexes of the columns that are read.
-    pub columns: Vec<usize>,
+    pub plan: ViewPlan,
+    /// Its position among the sources of the plan.
+    pub index: usize,
+    pub max_memory_bytes: usize,
     /// The number of the topic's partitions.
     pub partitions: usize,
     /// It waits as `wait` says.

@@ -63,12 +63,7 @@ fn job(
         .map(|it| wait.around(it));
 
     let mut sources = Vec::new();
-    for ((source, extent), planned) in view
-        .sources
-        .iter()
-        .zip(&view.extents)
-        .zip(view.plan.sources())
-    {
+    for (index, (source, extent)) in view.sources.iter().zip(&view.extents).enumerate() {
         let format = match source {
             ViewSource::View {
                 generation, layout, ..
@@ -80,8 +75,9 @@ fn job(
                 let open = context.open_decoder;
                 let request = DecoderRequest {
                     source: RecordSource::clone(source),
-                    table: planned.table.clone(),
-                    columns: planned.columns.clone(),
+                    plan: view.plan.clone(),
+                    index,
+                    max_memory_bytes: context.max_memory_bytes,
                     partitions: extent.ends.len(),
                     registry: registry.clone(),
                     wait: Arc::clone(wait),

@@ -1,7 +1,7 @@
 //! All tasks of a view in one thread. They pause, restart and interleave at random.
 use super::database::{MAX_MEMORY_BYTES, Random, Update};
 use crate::{
-    Output, Progress, Sink, State, Task, ViewPlan,
+    Output, Progress, Sink, SourceFilter, State, Task, ViewPlan,
     change::{Row, encoded},
     host::{Entry, Result},
 };
@@ -141,6 +141,11 @@ impl Cluster {
                 .iter()
                 .position(|source| source.table.name == *table)
             {
+                let filter = SourceFilter::new(&self.plan, stage, MAX_MEMORY_BYTES);
+                if filter.is_some_and(|mut filter| filter.rejects(&mut row.clone())) {
+                    continue;
+                }
+
                 let partition = row[0].as_int() as u32 % self.plan.partitions();
                 let values = sources[stage]
                     .columns

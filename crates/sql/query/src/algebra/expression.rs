@@ -7,7 +7,7 @@ use super::{decode_row, encode_row};
 use crate::{
     Type,
     functions::Function,
-    plan::{Expr, Op},
+    plan::{Expr, Op, Slots},
     syntax::tree::Quantifier,
 };
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -23,6 +23,13 @@ impl Expression {
     /// Returns the position of the column, if it is nothing but a column.
     pub fn as_column(&self) -> Option<usize> {
         self.0.slot()
+    }
+
+    /// Returns the positions of the columns that it reads.
+    pub fn columns(&self) -> Vec<usize> {
+        let mut slots = Slots::new();
+        self.0.add_slots(&mut slots);
+        Vec::from_iter(slots)
     }
 }
 
