@@ -12,7 +12,7 @@ use crate::{
     engine::{Outcome, Response, Session, with_clause_notices},
     persistent::{
         guarantee::Guarantees,
-        result_retention::{expiry_risk, protect_results},
+        result_retention::{expiry_risk, growth_risk, protect_results},
     },
     request::{
         failure::Failure,
@@ -121,6 +121,11 @@ impl HeadlessScript {
         }
         if let Some(identity) = identity {
             known.continue_query(identity, &mut write);
+        }
+        if let Some(client) = cluster.client()
+            && let Some(risk) = Box::pin(growth_risk(client, &write)).await
+        {
+            tracing::warn!(target: LOG_TARGET, "{}: {risk}", write.id);
         }
         for warning in engine.warnings(&write) {
             tracing::warn!(target: LOG_TARGET, "{}: {warning}", write.id);

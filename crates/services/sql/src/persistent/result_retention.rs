@@ -92,6 +92,24 @@ pub(crate) async fn expiry_risk(cluster: &Cluster, write: &Write) -> Option<Stri
     })
 }
 
+/// Warns if a stream's topic leaves its retention to a query that does not know of it. That happens
+/// if the start of a headless server fails after it has created the topic.
+pub(crate) async fn growth_risk(cluster: &Cluster, write: &Write) -> Option<String> {
+    let is_insert = write.command.plan.as_ref()?.ddl_command.is_none();
+    if is_insert || write.creates.is_some() || write.command.stored(RESULT_RETENTION).is_some() {
+        return None;
+    }
+
+    let topic = sink_topic(&write.query()?.physical_plan)?;
+    let settings = topic_settings(cluster, topic).await.ok()?;
+    (settings.get(RETENTION)? == LEFT_TO_QUERY).then(|| {
+        format!(
+            "The topic {topic} has a retention of a thousand years, and this query does not remove \
+             its old results. Set its retention.ms to the age of the oldest events to keep, or to -1."
+        )
+    })
+}
+
 /// Whether the timestamps of a stream's results come from a TIMESTAMP column.
 fn has_event_times(plan: &Step) -> bool {
     let Step::StreamSink(sink) = plan else {

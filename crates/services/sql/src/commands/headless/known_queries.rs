@@ -245,7 +245,9 @@ impl KnownQueries {
             .as_ref()
             .map_or(&marked_choices, |known| &known.choices)
         {
-            command.store(choice, value.clone());
+            if command.stored(choice).is_none() {
+                command.store(choice, value.clone());
+            }
         }
         if command.stored(KEEPS_HISTORIES).is_none() {
             command.original_properties.remove(CURRENT_TABLES);
