@@ -1,4 +1,4 @@
-"""Checks of the archive for Arm, under QEMU. That emulates its instructions, but not its weaker order of memory."""
+"""Checks of the archive for Arm, under QEMU. That emulates its instructions, but not its weaker memory ordering."""
 
 import shlex
 import subprocess

@@ -8,7 +8,7 @@ use query::{
 };
 use std::mem::swap;
 
-/// Testing a row twice pays only if many rows fail. So many rows in a round show whether they do.
+/// Testing a row twice pays only if many rows fail. Each round begins with a sample of this size.
 const SAMPLED_ROWS: usize = 256;
 const ROUND_ROWS: usize = 32 * SAMPLED_ROWS;
 

@@ -171,10 +171,7 @@ impl RecordDecoder {
         }
 
         let values = self.scanner.last_row();
-        for &column in &self.lazy_columns {
-            let field = &self.table.fields[column];
-            convert(field, &mut values[field.index], &mut row[column])?;
-        }
+        convert_columns(&self.table, &self.lazy_columns, values, row)?;
         Ok(true)
     }
 
@@ -265,9 +262,24 @@ fn has_default(field: &SourceField) -> bool {
     matches!(&field.part, Some(Part::Decoded(_, default)) if !default.is_null())
 }
 
+/// Moves the scanner's values of these columns into a row.
+#[inline]
+pub(super) fn convert_columns(
+    table: &SourceTable,
+    columns: &[usize],
+    values: &mut [Datum],
+    row: &mut [Value],
+) -> Result<()> {
+    for &column in columns {
+        let field = &table.fields[column];
+        convert(field, &mut values[field.index], &mut row[column])?;
+    }
+    Ok(())
+}
+
 /// Moves a value into its column. That mostly has the variant of the previous row, which is reused.
 #[inline]
-pub(super) fn convert(field: &SourceField, value: &mut Datum, column: &mut Value) -> Result<()> {
+fn convert(field: &SourceField, value: &mut Datum, column: &mut Value) -> Result<()> {
     match (&mut *value, &mut *column) {
         (Datum::Int64(number), Value::Int(old)) if !field.is_time => *old = *number,
         (Datum::Int32(number), Value::Int(old)) => *old = (*number).into(),

@@ -1,6 +1,6 @@
 //! Lets a materialized view read a stream, a table or a topic as an ad-hoc query does.
 use super::{
-    record_decoder::convert,
+    record_decoder::convert_columns,
     tables::{Origin, SourceField, SourceTable},
     topic_columns::Part,
     topic_rows::PartReader,
@@ -163,7 +163,7 @@ fn restore(stored: &RecordSource, table: &Table) -> Result<SourceTable, RowError
 
 /// Returns the decoder of one worker for one source.
 pub(crate) fn decoder(request: &DecoderRequest) -> Result<Box<dyn RowDecoder>, BoxError> {
-    let planned = &request.plan.sources()[request.index];
+    let planned = &request.plan.sources()[request.source_index];
     let table = Arc::new(restore(&request.source, &planned.table)?);
     let columns = &planned.columns;
     let host = Host {
@@ -186,10 +186,14 @@ pub(crate) fn decoder(request: &DecoderRequest) -> Result<Box<dyn RowDecoder>, B
     let parts = (table.origin != Origin::Declaration)
         .then(|| PartReader::new(&table, columns, host.registry.clone()));
 
-    let filter = SourceFilter::new(&request.plan, request.index, request.max_memory_bytes);
+    let filter = SourceFilter::new(
+        &request.plan,
+        request.source_index,
+        request.max_memory_bytes,
+    );
     let (scanned, unscanned): (Vec<usize>, _) =
         columns.iter().partition(|it| table.fields[**it].is_scanned);
-    let (eager, lazy) = scanned.iter().partition(|&&column| {
+    let (eager_columns, lazy_columns) = scanned.iter().partition(|&&column| {
         table.fields[column].is_json || filter.as_ref().is_none_or(|it| it.reads(column))
     });
     Ok(Box::new(SourceDecoder {
@@ -198,8 +202,8 @@ pub(crate) fn decoder(request: &DecoderRequest) -> Result<Box<dyn RowDecoder>, B
         columns: columns.clone(),
         scanned,
         unscanned,
-        eager,
-        lazy,
+        eager_columns,
+        lazy_columns,
         filter,
         scanner,
         has_cut_fraction,
@@ -218,9 +222,9 @@ struct SourceDecoder {
     scanned: Vec<usize>,
     unscanned: Vec<usize>,
     /// The scanned columns that the filter reads, or that can have a fault.
-    eager: Vec<usize>,
+    eager_columns: Vec<usize>,
     /// The other scanned columns. They are converted only for a row that the filter keeps.
-    lazy: Vec<usize>,
+    lazy_columns: Vec<usize>,
     filter: Option<SourceFilter>,
     /// Has a place for each column of the table.
     row: Vec<Value>,
@@ -236,10 +240,10 @@ struct SourceDecoder {
 
 /// How much of a record's scanned columns is in the row.
 #[derive(Clone, Copy, PartialEq)]
-enum Scanned {
+enum FilledColumns {
     NoRow,
-    EagerColumns,
-    AllColumns,
+    Eager,
+    All,
 }
 
 impl RowDecoder for SourceDecoder {
@@ -261,8 +265,8 @@ impl RowDecoder for SourceDecoder {
 
 impl SourceDecoder {
     fn read(&mut self, partition: i32, record: &InputRecord) -> Result<Decoded, Fault> {
-        let scanned = self.scan(partition, record)?;
-        let mut has_row = scanned != Scanned::NoRow;
+        let filled = self.scan(partition, record)?;
+        let mut has_row = filled != FilledColumns::NoRow;
         let mut has_misfits = self.has_cut_fraction.swap(false, Relaxed);
         if let Some(parts) = &self.parts
             && has_row
@@ -276,13 +280,14 @@ impl SourceDecoder {
         if has_row && let Some(filter) = &mut self.filter {
             has_row = !filter.rejects(&mut self.row);
         }
-        if has_row && scanned == Scanned::EagerColumns {
+        if has_row && filled == FilledColumns::Eager {
             convert_columns(
                 &self.table,
-                &self.lazy,
+                &self.lazy_columns,
                 self.scanner.last_row(),
                 &mut self.row,
-            )?;
+            )
+            .map_err(|_| Fault::Rejected)?;
         }
 
         let values = self
@@ -301,9 +306,9 @@ impl SourceDecoder {
     }
 
     /// Fills at least the eager columns, if the record has a row.
-    fn scan(&mut self, partition: i32, record: &InputRecord) -> Result<Scanned, Fault> {
+    fn scan(&mut self, partition: i32, record: &InputRecord) -> Result<FilledColumns, Fault> {
         if self.table.origin == Origin::Records {
-            return Ok(Scanned::AllColumns);
+            return Ok(FilledColumns::All);
         }
 
         let Ok(found) = self.scanner.read(partition, record.clone()) else {
@@ -314,13 +319,13 @@ impl SourceDecoder {
                     .read((partition, record), &self.scanned, &mut self.row)
                     .is_empty();
             return if fits {
-                Ok(Scanned::AllColumns)
+                Ok(FilledColumns::All)
             } else {
                 Err(Fault::Rejected)
             };
         };
         let Some(values) = found else {
-            return Ok(Scanned::NoRow);
+            return Ok(FilledColumns::NoRow);
         };
 
         // The plan relies on unique keys, and replacing a zero byte can make two of them equal.
@@ -329,8 +334,9 @@ impl SourceDecoder {
             return Err(Fault::Skipped);
         }
 
-        convert_columns(&self.table, &self.eager, values, &mut self.row)?;
-        Ok(Scanned::EagerColumns)
+        convert_columns(&self.table, &self.eager_columns, values, &mut self.row)
+            .map_err(|_| Fault::Rejected)?;
+        Ok(FilledColumns::Eager)
     }
 
     /// Skips a record without a key, which no table has.
@@ -356,19 +362,6 @@ impl SourceDecoder {
             is_stray: usize::try_from(partition) != Ok(usual),
         })
     }
-}
-
-fn convert_columns(
-    table: &SourceTable,
-    columns: &[usize],
-    values: &mut [Datum],
-    row: &mut [Value],
-) -> Result<(), Fault> {
-    for &column in columns {
-        let field = &table.fields[column];
-        convert(field, &mut values[field.index], &mut row[column]).map_err(|_| Fault::Rejected)?;
-    }
-    Ok(())
 }
 
 fn has_zero_byte(value: &Datum) -> bool {

@@ -153,7 +153,7 @@ settings! {
     File "mainstem.sql.adhoc.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
         "Memory budget of one ad-hoc query.";
     File "mainstem.sql.adhoc.scan.workers": Type::Integer(0, 4096), "",
-        "Number of further threads that decode records for all ad-hoc queries. If empty, one less than the processors, or than `mainstem.sql.adhoc.threads` if that is set lower; none on two processors.";
+        "Number of further threads that decode records for all ad-hoc queries. If empty, one less than the processors, or than `mainstem.sql.adhoc.threads` if that is set lower; 0 on one or two processors.";
     File "mainstem.sql.adhoc.spill.dir": Type::Text, "",
         "Directory for the rows of ad-hoc queries that do not fit into memory. If empty, that of the state.";
     File "mainstem.sql.adhoc.spill.max.bytes": Type::Integer(0, i64::MAX as u64), "68719476736",

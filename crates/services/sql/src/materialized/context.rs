@@ -27,7 +27,7 @@ pub(crate) struct DecoderRequest {
     pub source: RecordSource,
     pub plan: ViewPlan,
     /// Its position among the sources of the plan.
-    pub index: usize,
+    pub source_index: usize,
     pub max_memory_bytes: usize,
     /// The number of the topic's partitions.
     pub partitions: usize,

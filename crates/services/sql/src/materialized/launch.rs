@@ -63,7 +63,7 @@ fn job(
         .map(|it| wait.around(it));
 
     let mut sources = Vec::new();
-    for (index, (source, extent)) in view.sources.iter().zip(&view.extents).enumerate() {
+    for (source_index, (source, extent)) in view.sources.iter().zip(&view.extents).enumerate() {
         let format = match source {
             ViewSource::View {
                 generation, layout, ..
@@ -76,7 +76,7 @@ fn job(
                 let request = DecoderRequest {
                     source: RecordSource::clone(source),
                     plan: view.plan.clone(),
-                    index,
+                    source_index,
                     max_memory_bytes: context.max_memory_bytes,
                     partitions: extent.ends.len(),
                     registry: registry.clone(),
