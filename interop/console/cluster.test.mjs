@@ -99,7 +99,8 @@ test("the cluster is described", async () => {
 test("the console and the broker name their version", async () => {
   const { versions } = await api.get("api/versions");
   assert.match(versions.console, /^\d+\.\d+\.\d+/);
-  assert.equal(versions["broker 1"], versions.console);
+  // Apache Kafka does not tell its version.
+  assert.equal(versions["broker 1"], process.env.IS_APACHE_KAFKA ? null : versions.console);
 });
 
 test("a live tail sends new records, and ends when the console stops", async () => {

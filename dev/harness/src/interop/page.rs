@@ -48,7 +48,7 @@ pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
     run_files(
         session,
         &["console/cluster"],
-        &[("BOOTSTRAP", &kafka.address)],
+        &[("BOOTSTRAP", &kafka.address), ("IS_APACHE_KAFKA", "1")],
         TIMEOUT,
     )?;
     drop(kafka);
