@@ -72,7 +72,10 @@ def run_jvm(options: argparse.Namespace, classes: str, selections: list[str]) ->
         f"-Dadapter.timeout={options.timeout}",
         f"-Djava.io.tmpdir={data}",
     ]
-    java = ["java", *JVM_OPTIONS, *properties, "-cp", classes, "adapter.Runner", *selections]
+    # Otherwise Mockito attaches its agent from another JVM, which times out on a busy machine.
+    agents = [f"-javaagent:{jar}" for jar in classes.split(":") if "byte-buddy-agent" in jar]
+    runner = ["-cp", classes, "adapter.Runner", *selections]
+    java = ["java", *JVM_OPTIONS, *agents, *properties, *runner]
 
     code = RESTART
     with (output / "jvm.log").open("a") as log:
