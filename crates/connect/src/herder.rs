@@ -551,9 +551,8 @@ impl Herder {
             }
             Target::Running => {
                 connector.status = State::Unassigned.into();
-                let mut actions: Vec<_> = ids.map(Action::ResumeTask).collect();
-                actions.push(self.start_connector(name));
-                Ok(actions)
+                // Its tasks have the settings from before an edit. They wait to be replaced.
+                Ok(vec![self.start_connector(name)])
             }
         }
     }

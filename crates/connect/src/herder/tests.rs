@@ -153,6 +153,21 @@ fn a_new_configuration_restarts_all_tasks() {
 }
 
 #[test]
+fn tasks_that_were_edited_in_a_pause_resume_only_with_their_new_settings() {
+    let mut play = Play::with_two_tasks();
+    let name = || "a".to_owned();
+    play.ask(SetTargetState(name(), Target::Paused));
+    play.ask(Request::Put(name(), new("2")));
+
+    let actions = play.ask(SetTargetState(name(), Target::Running));
+    assert!(
+        matches!(actions[..], [StartConnector { .. }]),
+        "{actions:?}"
+    );
+    assert_eq!(play.divide(4, &["x", "y"]), [start(0, 5), start(1, 6)]);
+}
+
+#[test]
 fn connectors_pause_and_stop() {
     let mut play = Play::with_two_tasks();
     let aim = |target| SetTargetState("a".to_owned(), target);

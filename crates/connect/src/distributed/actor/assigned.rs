@@ -146,6 +146,11 @@ impl LocalWork {
 
                     match self.tasks.get_mut(&id) {
                         Some(task) if task.config == config && task.generation == generation => {
+                            // Otherwise it would work off its backlog with the settings from
+                            // before an edit.
+                            if task.is_paused && *divided != connector.config {
+                                continue;
+                            }
                             if std::mem::replace(&mut task.is_paused, is_paused) != is_paused {
                                 let action = if is_paused {
                                     Action::PauseTask

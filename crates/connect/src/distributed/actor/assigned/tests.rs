@@ -149,6 +149,17 @@ fn only_what_has_changed_starts_anew() {
 }
 
 #[test]
+fn tasks_that_were_edited_in_a_pause_resume_only_with_their_new_settings() {
+    let mut play = Play::with_two_tasks();
+    play.aim(Target::Paused);
+    play.configure("2");
+    assert_eq!(play.follow(), []);
+
+    assert_eq!(play.aim(Target::Running), [start_connector(6)]);
+    assert_eq!(play.divide(2), [start_task(0, 7), start_task(1, 8)]);
+}
+
+#[test]
 fn everybody_learns_what_a_worker_does() {
     let mut play = Play::with_two_tasks();
     assert_eq!(
