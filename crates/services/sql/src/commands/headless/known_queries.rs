@@ -237,9 +237,8 @@ impl KnownQueries {
         } = identity;
         let command = &mut write.command;
         if known.is_some() || has_changelog {
-            for choice in LASTING_CHOICES {
-                command.original_properties.remove(choice);
-            }
+            // The command has a retention only if its sink is new, or for a rebuild.
+            command.original_properties.remove(KEEPS_HISTORIES);
         }
         for (choice, value) in known
             .as_ref()
