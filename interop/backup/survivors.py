@@ -220,6 +220,19 @@ def compact(cluster: Cluster, count: int, value: bytes, nodes: list[int]) -> Non
 
 
 def an_accepted_cut_keeps_the_keys(folder: Path, _: S3) -> None:
+    cut_compacted_tier(folder, own_records=1)
+
+
+def kept_keys_may_pass_the_end_of_the_tier(folder: Path, _: S3) -> None:
+    cut_compacted_tier(folder, own_records=50)
+
+
+def an_old_copy_that_has_outgrown_its_compacted_tier_is_noticed(folder: Path, _: S3) -> None:
+    cut_compacted_tier(folder, own_records=500)
+
+
+def cut_compacted_tier(folder: Path, own_records: int) -> None:
+    """A disk tiers about 60 records, and its old copy writes others in the same leader epoch."""
     with Cluster(folder, [1], tiering.in_folder(folder)) as cluster:
         cluster.start()
         create_on(cluster, "t", [1], COMPACTED)
@@ -234,7 +247,7 @@ def an_accepted_cut_keeps_the_keys(folder: Path, _: S3) -> None:
         (folder / "copy").rename(folder / "1/data")
         (folder / "bucket").rename(folder / "away")
         cluster.start()
-        write(cluster, "t", [(b"1", b"own"), (b"2", None)])
+        write(cluster, "t", [(b"1", b"own")] * own_records + [(b"2", None)])
         (folder / "away").rename(folder / "bucket")
         mainstem("tier", "claim", "-c", cluster.files[0])
 
@@ -543,6 +556,8 @@ CHECKS = [
     a_standalone_worker_reports_the_loss,
     a_cut_of_the_tier_waits_for_a_person,
     an_accepted_cut_keeps_the_keys,
+    kept_keys_may_pass_the_end_of_the_tier,
+    an_old_copy_that_has_outgrown_its_compacted_tier_is_noticed,
     an_unclean_election_in_an_outage_keeps_the_keys_and_goes_on,
     old_copies_of_all_disks_continue_the_tier,
     a_policy_may_list_prefixes_and_forbid_overwriting_backups,

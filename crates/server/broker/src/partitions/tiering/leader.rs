@@ -4,7 +4,12 @@
 //! then deletes the objects that no manifest needs any more. Only a commit of the manifest makes a
 //! change visible.
 use super::{
-    Backlog, Leader, RemoteLog, audit::Audit, forks, remote_log::Lag, trim::Trim, upload::OnDamage,
+    Backlog, Leader, RemoteLog,
+    audit::Audit,
+    forks::{self, Comparison},
+    remote_log::Lag,
+    trim::Trim,
+    upload::OnDamage,
 };
 use crate::cluster::bucket_guard::Standing;
 use base::{NodeId, Offset};
@@ -373,10 +378,11 @@ impl Round<'_> {
         let last_batch = remote
             .on_log(move |log| Ok(forks::last_header(log, end)))
             .await?;
-        match forks::has_forked(&remote.archive, manifest, last_batch).await {
-            Ok(true) => Ok(log.log_start_offset()),
+        match forks::compare(&remote.archive, manifest, last_batch).await {
+            // Local records that count as tiered are deleted, so a person decides in case of doubt.
+            Ok(Comparison::Forked | Comparison::CompactedAway) => Ok(log.log_start_offset()),
             // A lost object is uploaded again.
-            Ok(false) | Err(Error::Damaged(_)) => Ok(end),
+            Ok(Comparison::NoConflict) | Err(Error::Damaged(_)) => Ok(end),
             Err(error) => Err(error),
         }
     }
