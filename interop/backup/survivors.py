@@ -180,22 +180,38 @@ def a_standalone_worker_reports_the_loss(folder: Path, _: S3) -> None:
         until("record", lambda: b"new" in b"".join(value for _, value in read(cluster, "t")))
 
 
+def copy_disks(folder: Path, nodes: list[int]) -> None:
+    for node in nodes:
+        shutil.copytree(folder / f"{node}/data", folder / f"{node}/copy")
+
+
+def start_copies_without_bucket(cluster: Cluster, nodes: list[int]) -> None:
+    """Without the bucket, the copies cannot know that they are behind."""
+    folder = cluster.folder
+    for node in nodes:
+        shutil.rmtree(folder / f"{node}/data")
+        (folder / f"{node}/copy").rename(folder / f"{node}/data")
+    (folder / "bucket").rename(folder / "away")
+    cluster.start()
+
+
+def wait_until_no_disk_is_old(folder: Path) -> None:
+    marks = ["*/data/mainstem-tier-old-disk", "*/data/mainstem-tier-log-ends"]
+    until("end of the marks", lambda: not any(list(folder.glob(it)) for it in marks))
+
+
 def a_cut_of_the_tier_waits_for_a_person(folder: Path, _: S3) -> None:
     with Cluster(folder, [1], tiering.in_folder(folder)) as cluster:
         cluster.start()
         written = fill(cluster, 10)
         cluster.close()
-        shutil.copytree(folder / "1/data", folder / "copy")
+        copy_disks(folder, [1])
         cluster.start()
         write(cluster, "t", records(20))
         until("upload", lambda: local_start(cluster, 1) == 30)
         cluster.close()
 
-        # Without the bucket, the copy cannot know that it is behind.
-        shutil.rmtree(folder / "1/data")
-        (folder / "copy").rename(folder / "1/data")
-        (folder / "bucket").rename(folder / "away")
-        cluster.start()
+        start_copies_without_bucket(cluster, [1])
         written += write(cluster, "t", records(5))
         (folder / "away").rename(folder / "bucket")
         mainstem("tier", "claim", "-c", cluster.files[0])
@@ -205,6 +221,50 @@ def a_cut_of_the_tier_waits_for_a_person(folder: Path, _: S3) -> None:
         mainstem("tier", "accept-loss", advice[1], "-c", cluster.files[0])
         until("upload", lambda: local_start(cluster, 1) == 15)
         assert tiering.read(cluster, "t") == written
+
+
+def a_waiting_cut_outlives_a_restart(folder: Path, _: S3) -> None:
+    restart_while_cut_waits(folder, [1])
+
+
+def followers_keep_their_records_while_a_cut_waits(folder: Path, _: S3) -> None:
+    restart_while_cut_waits(folder, [1, 2])
+
+
+def restart_while_cut_waits(folder: Path, nodes: list[int]) -> None:
+    with Cluster(folder, nodes, tiering.in_folder(folder)) as cluster:
+
+        def is_local_from(offset: int) -> bool:
+            return all(local_start(cluster, node) == offset for node in nodes)
+
+        cluster.start()
+        create_on(cluster, "t", nodes, {"remote.storage.enable": "true", "local.retention.ms": "1"})
+        written = write(cluster, "t", records(10))
+        until("upload", lambda: is_local_from(10))
+        cluster.close()
+        copy_disks(folder, nodes)
+        cluster.start()
+        write(cluster, "t", records(20))
+        until("upload", lambda: is_local_from(30))
+        cluster.close()
+
+        start_copies_without_bucket(cluster, nodes)
+        for _batch in range(5):
+            written += write(cluster, "t", records(5))
+        (folder / "away").rename(folder / "bucket")
+        mainstem("tier", "claim", "-c", cluster.files[0])
+        stamps = {it: it.read_bytes() for it in folder.glob("*/data/mainstem-tier-stamp")}
+        until("stamps", lambda: all(it.read_bytes() != old for it, old in stamps.items()))
+        until("finding", lambda: "accept-loss" in doctor(cluster))
+
+        cluster.close()
+        cluster.start()
+        advice = until("finding", lambda: re.search(r"accept-loss (\S+)", doctor(cluster)))
+        assert is_local_from(10)
+        mainstem("tier", "accept-loss", advice[1], "-c", cluster.files[0])
+        until("upload", lambda: is_local_from(35))
+        assert tiering.read(cluster, "t") == written
+        wait_until_no_disk_is_old(folder)
 
 
 def compact(cluster: Cluster, count: int, value: bytes, nodes: list[int]) -> None:
@@ -231,25 +291,51 @@ def an_old_copy_that_has_outgrown_its_compacted_tier_is_noticed(folder: Path, _:
     cut_compacted_tier(folder, own_records=500)
 
 
-def cut_compacted_tier(folder: Path, own_records: int) -> None:
-    """A disk tiers about 60 records, and its old copy writes others in the same leader epoch."""
-    with Cluster(folder, [1], tiering.in_folder(folder)) as cluster:
-        cluster.start()
-        create_on(cluster, "t", [1], COMPACTED)
-        compact(cluster, 100, b"old", [1])
-        cluster.close()
-        shutil.copytree(folder / "1/data", folder / "copy")
-        cluster.start()
-        compact(cluster, 60, b"new", [1])
-        cluster.close()
+def a_restarted_copy_keeps_its_records_at_compacted_offsets(folder: Path, _: S3) -> None:
+    cut_compacted_tier(folder, own_records=1, restarts=True)
 
-        shutil.rmtree(folder / "1/data")
-        (folder / "copy").rename(folder / "1/data")
-        (folder / "bucket").rename(folder / "away")
-        cluster.start()
-        write(cluster, "t", [(b"1", b"own")] * own_records + [(b"2", None)])
+
+def an_old_copy_without_own_records_continues_its_compacted_tier(folder: Path, _: S3) -> None:
+    with Cluster(folder, [1], tiering.in_folder(folder)) as cluster:
+        start_copy_behind_compacted_tier(cluster, [b"new"])
+        cluster.close()
         (folder / "away").rename(folder / "bucket")
         mainstem("tier", "claim", "-c", cluster.files[0])
+        cluster.start()
+
+        compact(cluster, 1, b"last", [1])
+        table = dict(tiering.read(cluster, "t"))
+        expected = [b"last"] + [b"new"] * 59 + [b"old"] * 40
+        assert [table.get(b"%d" % key) for key in range(100)] == expected, table
+        wait_until_no_disk_is_old(folder)
+
+
+def start_copy_behind_compacted_tier(cluster: Cluster, later_values: list[bytes]) -> None:
+    """Copies a disk with 100 keys. The original then gives 60 of them each of these values."""
+    cluster.start()
+    create_on(cluster, "t", [1], COMPACTED)
+    compact(cluster, 100, b"old", [1])
+    cluster.close()
+    copy_disks(cluster.folder, [1])
+
+    cluster.start()
+    for value in later_values:
+        compact(cluster, 60, value, [1])
+    cluster.close()
+    start_copies_without_bucket(cluster, [1])
+
+
+def cut_compacted_tier(folder: Path, own_records: int, *, restarts: bool = False) -> None:
+    """A disk tiers records, and its old copy writes others in the same leader epoch."""
+    with Cluster(folder, [1], tiering.in_folder(folder)) as cluster:
+        start_copy_behind_compacted_tier(cluster, [b"gone", b"new"] if restarts else [b"new"])
+        write(cluster, "t", [(b"1", b"own")] * own_records + [(b"2", None)])
+        if restarts:
+            cluster.close()
+        (folder / "away").rename(folder / "bucket")
+        mainstem("tier", "claim", "-c", cluster.files[0])
+        if restarts:
+            cluster.start()
 
         advice = until("finding", lambda: re.search(r"(\S+) --keep-keys", doctor(cluster)))
         cluster.run("tier", "accept-loss", *advice[0].split(), "-c", cluster.files[0])
@@ -301,8 +387,7 @@ def old_copies_of_all_disks_continue_the_tier(folder: Path, _: S3) -> None:
         )
         add_records()
         cluster.close()
-        for node in (1, 2, 3):
-            shutil.copytree(folder / f"{node}/data", folder / f"{node}/copy")
+        copy_disks(folder, [1, 2, 3])
         for _restart in range(2):
             cluster.start()
             add_records()
@@ -315,6 +400,7 @@ def old_copies_of_all_disks_continue_the_tier(folder: Path, _: S3) -> None:
         mainstem("tier", "claim", "-c", cluster.files[1])
         add_records()
         assert tiering.read(cluster, "t") == written
+        wait_until_no_disk_is_old(folder)
 
 
 def a_policy_may_list_prefixes_and_forbid_overwriting_backups(folder: Path, s3: S3) -> None:
@@ -555,9 +641,13 @@ CHECKS = [
     an_old_broker_is_cut_off_when_its_controller_is_restored,
     a_standalone_worker_reports_the_loss,
     a_cut_of_the_tier_waits_for_a_person,
+    a_waiting_cut_outlives_a_restart,
+    followers_keep_their_records_while_a_cut_waits,
     an_accepted_cut_keeps_the_keys,
     kept_keys_may_pass_the_end_of_the_tier,
     an_old_copy_that_has_outgrown_its_compacted_tier_is_noticed,
+    a_restarted_copy_keeps_its_records_at_compacted_offsets,
+    an_old_copy_without_own_records_continues_its_compacted_tier,
     an_unclean_election_in_an_outage_keeps_the_keys_and_goes_on,
     old_copies_of_all_disks_continue_the_tier,
     a_policy_may_list_prefixes_and_forbid_overwriting_backups,

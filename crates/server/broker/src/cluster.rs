@@ -20,6 +20,7 @@ pub(crate) mod lease;
 pub(crate) mod lifecycle;
 pub(crate) mod metadata_source;
 pub(crate) mod offsets_replicas;
+pub(crate) mod old_disk;
 pub(crate) mod other_brokers;
 pub(crate) mod outdated_brokers;
 pub(crate) mod producer_ids;

@@ -4,18 +4,18 @@
 //! timeline, or if this broker's disk is an old copy (see [`tier::custody`]). An old or empty disk
 //! in a living cluster is harmless, because the cluster brings it up to date. The stamp of another
 //! broker proves that case.
+use super::old_disk::{self, OldDisk};
 use crate::context::{NodeContext, tasks};
 use ::metadata::MetadataImage;
-use base::BrokerEpoch;
+use base::{BrokerEpoch, TopicId};
 use bucket::{ErrorKind, Pending, Store, WriteGuard};
+use host::files::FileSystem;
 use parking_lot::Mutex;
 use planted::StorageBug;
 use std::{
     io,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    path::Path,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 use tier::{
@@ -51,7 +51,7 @@ pub(crate) struct BucketGuard {
     busy_interval: Duration,
     /// The incarnation id of this broker's process before this one.
     previous_incarnation: OnceLock<Uuid>,
-    had_old_disk: AtomicBool,
+    pub old_disk: OldDisk,
     standing: Mutex<Standing>,
     /// Held during a check, so that concurrent writes share one.
     progress: tokio::sync::Mutex<Progress>,
@@ -87,7 +87,7 @@ impl BucketGuard {
             purpose,
             busy_interval: busy_interval.min(STAMP_INTERVAL),
             previous_incarnation: OnceLock::new(),
-            had_old_disk: AtomicBool::new(false),
+            old_disk: OldDisk::default(),
             standing: Mutex::default(),
             progress: tokio::sync::Mutex::default(),
         })
@@ -106,9 +106,20 @@ impl BucketGuard {
             .get_or_init(|| before.map_or(Uuid::nil(), |broker| broker.incarnation_id));
     }
 
-    /// Whether the disk was ever found behind the bucket. Its logs may be behind their tiers then.
+    /// Whether the disk was found behind the bucket, and its logs may still be behind their tiers.
     pub(crate) fn had_old_disk(&self) -> bool {
-        self.had_old_disk.load(Relaxed)
+        self.old_disk.is_old()
+    }
+
+    /// Treats the disk as any other once none of these partitions is in doubt.
+    pub(crate) async fn settle(&self, tiered_partitions: impl FnOnce() -> Vec<(TopicId, i32)>) {
+        // No check may write the mark meanwhile.
+        let _progress = self.progress.lock().await;
+        if self.old_disk.settle(tiered_partitions)
+            && let Err(error) = self.change_disk(old_disk::remove_files).await
+        {
+            tracing::warn!(%error, "the marks of an old disk cannot be removed");
+        }
     }
 
     pub(crate) fn standing(&self) -> Standing {
@@ -192,6 +203,12 @@ impl BucketGuard {
         let lacks_owner = owner.is_none();
         let Stamps { on_disk, in_bucket } = self.judge(&image, owner).await?;
 
+        let marked = if self.purpose == Purpose::Tier && self.had_old_disk() {
+            self.change_disk(old_disk::write_mark).await
+        } else {
+            Ok(())
+        };
+
         let incarnations = incarnations(&image);
         let is_due = has_passed(progress.stamped_at, self.busy_interval)
             || progress.stamped_incarnations != incarnations;
@@ -211,8 +228,14 @@ impl BucketGuard {
         let mut next = unsent.unwrap_or_else(|| in_bucket.advanced(1));
         next.incarnations.clone_from(&incarnations);
 
+        // Without the mark, only the present stamp tells the next run that the disk is old.
+        let written = match marked {
+            Ok(()) => self.write_to_disk(next.clone()).await,
+            Err(error) => Err(error),
+        };
+
         // A full disk must not stop the uploads that would free it.
-        match self.write_to_disk(next.clone()).await {
+        match written {
             Ok(()) => match custody.put_stamp(self.node.node_id, &next).await {
                 // A bucket that lets nobody overwrite an object still takes restore points.
                 Err(Error::Store(error))
@@ -222,7 +245,8 @@ impl BucketGuard {
                         tracing::warn!(%error, "the bucket refuses this node's stamp, so a copy of its disk is not recognised");
                     }
                 }
-                outcome => outcome?,
+                Err(error) => return Err(error),
+                Ok(()) => self.old_disk.note_stamped(),
             },
             Err(error) => {
                 tracing::warn!(%error, "the stamp for the bucket cannot be written to the disk");
@@ -244,7 +268,9 @@ impl BucketGuard {
             .on_disk
             .as_ref()
             .is_some_and(|stamp| stamp.incarnations.is_empty());
-        self.had_old_disk.fetch_or(is_old || is_claimed, Relaxed);
+        if is_old || is_claimed {
+            self.old_disk.note_old();
+        }
 
         let standing = match owner {
             Some(owner) if Some(owner.as_str()) != self.custody(image).restore => {
@@ -300,9 +326,18 @@ impl BucketGuard {
     }
 
     async fn write_to_disk(&self, stamp: Stamp) -> io::Result<()> {
-        let (node, purpose) = (self.node.clone(), self.purpose);
-        let write =
-            move || stamp.write(&*node.host.files, &node.config.metadata_log_dir(), purpose);
+        let purpose = self.purpose;
+        self.change_disk(move |fs, folder| stamp.write(fs, folder, purpose))
+            .await
+    }
+
+    /// Works in the metadata directory, on a thread that may wait for the disk.
+    async fn change_disk(
+        &self,
+        change: impl FnOnce(&dyn FileSystem, &Path) -> io::Result<()> + Send + 'static,
+    ) -> io::Result<()> {
+        let node = self.node.clone();
+        let write = move || change(&*node.host.files, &node.config.metadata_log_dir());
         tasks::blocking(&self.node.host.threads, write)
             .await
             .map_err(io::Error::other)?

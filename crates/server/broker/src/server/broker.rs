@@ -412,6 +412,9 @@ impl Broker {
         let now_ms = node.now_ms();
         let loaded = tasks::blocking(&node.host.threads, move || loading.load(now_ms, &config));
         loaded.await.expect("opening logs does not panic")?;
+        if let Some(tiering) = &self.services.tiering {
+            tiering.load_old_disk(storage.clone()).await;
+        }
 
         let publisher = MetadataPublisher::new(
             reconfigurer,
@@ -506,7 +509,7 @@ impl Broker {
 
         if let Some(tiering) = &self.services.tiering {
             self.tasks
-                .push(tasks::spawn(tiering.clone().keep_custody()));
+                .push(tasks::spawn(tiering.clone().keep_custody(topics.clone())));
             self.tasks.push(tasks::spawn(deleted_topics::run(
                 tiering.clone(),
                 topics.clone(),

@@ -3,20 +3,95 @@
 //! Each copy counts epochs by itself, so equal epochs prove nothing there. The header of a batch
 //! does, because it has the checksum and the times of its records. Compaction changes the
 //! checksum, but keeps the offsets and the producer.
-use base::Offset;
+use super::{RemoteLog, Tiering};
+use crate::partitions::Key;
+use base::{LeaderEpoch, Offset};
 use records::BatchHeader;
 use storage::{FetchedRecords, Log, Read};
 use tier::{Archive, Error, Manifest, Walk};
 
 /// What the tier has in place of a local batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Comparison {
+enum Comparison {
     /// The same batch, or the tier does not cover its offsets.
     NoConflict,
     /// Another batch.
     Forked,
-    /// Compaction has left nothing to compare.
-    CompactedAway,
+    /// Compaction or retention has left nothing to compare.
+    Removed,
+}
+
+impl Tiering {
+    /// Whether the tier must count as another history than the log with this batch.
+    pub(super) async fn has_forked(
+        &self,
+        key: Key,
+        manifest: &Manifest,
+        local: Option<BatchHeader>,
+    ) -> Result<bool, Error> {
+        let old_disk = &self.guard.old_disk;
+        let Some(local) = local.filter(|_| old_disk.may_have_forked(key)) else {
+            return Ok(false);
+        };
+
+        let archive = self.archive(key);
+        Ok(match compare(&archive, manifest, local).await? {
+            Comparison::NoConflict => false,
+            Comparison::Forked => true,
+            // Local records that count as tiered are deleted, so a person decides in case of doubt.
+            Comparison::Removed => !old_disk.has_inherited(key, &local),
+        })
+    }
+}
+
+impl RemoteLog {
+    /// Returns up to where the tier has the same records as this log.
+    pub(super) async fn common_end(&self, manifest: &Manifest) -> Result<Offset, Error> {
+        let (log, tiering) = (&self.log, &self.tiering);
+        let end = manifest.common_end(&log.leader_epochs(), log.log_end_offset());
+        if end <= log.log_start_offset() {
+            return Ok(end);
+        }
+
+        // The bucket may have been away at the start. It need not take writes, but the stamps must
+        // have been read.
+        let old_disk = &tiering.guard.old_disk;
+        let is_checked = tiering.store.check_guard().await.is_ok();
+        if !is_checked && !old_disk.is_old() && old_disk.is_in_doubt(self.key) {
+            tiering.guard.inspect().await?;
+        }
+        if !old_disk.may_have_forked(self.key) {
+            return Ok(end);
+        }
+
+        let last_batch = self.on_log(move |log| Ok(last_header(log, end))).await?;
+        match tiering.has_forked(self.key, manifest, last_batch).await {
+            Ok(true) => Ok(log.log_start_offset()),
+            // A lost object is uploaded again.
+            Ok(false) | Err(Error::Damaged(_)) => Ok(end),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Whether a follower's log agrees with the tier. On an old disk, a manifest with the leader's
+    /// epoch does not prove that, because the original may have written it.
+    pub(super) async fn agrees_with_tier(&self, leader_epoch: LeaderEpoch) -> Result<bool, Error> {
+        let old_disk = &self.tiering.guard.old_disk;
+        let Some(manifest) = self.load_manifest().await? else {
+            old_disk.note_reconciled(self.key);
+            return Ok(true);
+        };
+        if manifest.leader_epoch != leader_epoch {
+            return Ok(false);
+        }
+
+        let log_end = self.log.log_end_offset();
+        let common_end = self.common_end(&manifest).await?;
+        if common_end >= manifest.end {
+            old_disk.note_reconciled(self.key);
+        }
+        Ok(common_end >= manifest.end.min(log_end))
+    }
 }
 
 /// Returns the header of the batch with the offset before `end`, if the disk has it.
@@ -31,15 +106,17 @@ pub(super) fn last_header(log: &Log, end: Offset) -> Option<BatchHeader> {
 }
 
 /// Compares a local batch with what the tier has at its offsets.
-pub(super) async fn compare(
+async fn compare(
     archive: &Archive,
     manifest: &Manifest,
-    local: Option<BatchHeader>,
+    local: BatchHeader,
 ) -> Result<Comparison, Error> {
-    let tiered = manifest.start..manifest.end;
-    let Some(local) = local.filter(|local| tiered.contains(&local.base_offset)) else {
+    if local.last_offset() < manifest.start && !manifest.entries.is_empty() {
+        return Ok(Comparison::Removed);
+    }
+    if !(manifest.start..manifest.end).contains(&local.base_offset) {
         return Ok(Comparison::NoConflict);
-    };
+    }
 
     let remote = remote_header(archive, manifest, local.base_offset).await?;
     if local.base_offset < manifest.clean_end {
@@ -55,7 +132,7 @@ fn compare_compacted(local: &BatchHeader, remote: Option<BatchHeader>) -> Compar
     match remote.filter(|remote| remote.base_offset <= local.last_offset()) {
         Some(remote) if have_same_origin(local, &remote) => Comparison::NoConflict,
         Some(_) => Comparison::Forked,
-        None => Comparison::CompactedAway,
+        None => Comparison::Removed,
     }
 }
 
@@ -122,7 +199,7 @@ fn first_header(found: &FetchedRecords) -> Option<BatchHeader> {
 #[cfg(test)]
 mod tests {
     use super::{
-        Comparison::{CompactedAway, Forked, NoConflict},
+        Comparison::{Forked, NoConflict, Removed},
         *,
     };
     use records::{BatchBuilder, Compression, NewRecord, RecordBatch, retain_records};
@@ -157,7 +234,7 @@ mod tests {
         for horizon in [None, Some(900)] {
             check(&batch(10, 100), &[0, 1, 2], horizon, NoConflict);
             check(&batch(10, 100), &[1], horizon, NoConflict);
-            check(&batch(13, 100), &[1], horizon, CompactedAway);
+            check(&batch(13, 100), &[1], horizon, Removed);
         }
     }
 

@@ -4,12 +4,7 @@
 //! then deletes the objects that no manifest needs any more. Only a commit of the manifest makes a
 //! change visible.
 use super::{
-    Backlog, Leader, RemoteLog,
-    audit::Audit,
-    forks::{self, Comparison},
-    remote_log::Lag,
-    trim::Trim,
-    upload::OnDamage,
+    Backlog, Leader, RemoteLog, audit::Audit, remote_log::Lag, trim::Trim, upload::OnDamage,
 };
 use crate::cluster::bucket_guard::Standing;
 use base::{NodeId, Offset};
@@ -118,6 +113,10 @@ impl Round<'_> {
         let segments = remote.on_log(Log::segment_facts).await?;
         self.update_copy_lag(&segments);
 
+        // The disk can turn out to be old after this leader has taken the manifest over.
+        if remote.tiering.guard.old_disk.may_have_forked(remote.key) {
+            self.writer.detach();
+        }
         let base = match &self.writer.base {
             Some(base) if base.leader_epoch == partition.leader_epoch() => base.clone(),
             _ => Box::pin(self.attach()).await?,
@@ -305,7 +304,7 @@ impl Round<'_> {
         let mut manifest =
             loaded.unwrap_or_else(|| Manifest::new(self.partition.leader_epoch(), first));
 
-        let common_end = self.common_end(&manifest).await?;
+        let common_end = remote.common_end(&manifest).await?;
         let kept_end = self.end_to_keep(&manifest, local_start, common_end);
         let is_cut = kept_end < manifest.end && !manifest.entries.is_empty();
         if is_cut {
@@ -354,37 +353,11 @@ impl Round<'_> {
             remote.load_loss().await?;
         }
         let committed = self.commit(manifest).await?;
+        remote.tiering.guard.old_disk.note_reconciled(remote.key);
         if replaces_lost {
             remote.archive.forget_acceptance().await?;
         }
         Ok(committed)
-    }
-
-    /// Returns up to where the tier has the same records as this log.
-    async fn common_end(&self, manifest: &Manifest) -> Result<Offset, Error> {
-        let remote = self.remote;
-        let log = &remote.log;
-        let end = manifest.common_end(&log.leader_epochs(), log.log_end_offset());
-        if end <= log.log_start_offset() {
-            return Ok(end);
-        }
-
-        // The bucket may have been away at the start. The commit reports a refusal.
-        let _ = remote.tiering.store.check_guard().await;
-        if !remote.tiering.guard.had_old_disk() {
-            return Ok(end);
-        }
-
-        let last_batch = remote
-            .on_log(move |log| Ok(forks::last_header(log, end)))
-            .await?;
-        match forks::compare(&remote.archive, manifest, last_batch).await {
-            // Local records that count as tiered are deleted, so a person decides in case of doubt.
-            Ok(Comparison::Forked | Comparison::CompactedAway) => Ok(log.log_start_offset()),
-            // A lost object is uploaded again.
-            Ok(Comparison::NoConflict) | Err(Error::Damaged(_)) => Ok(end),
-            Err(error) => Err(error),
-        }
     }
 
     /// Returns the offset up to which the tier stays: where it diverges from this log, or earlier

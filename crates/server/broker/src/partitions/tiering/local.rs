@@ -47,6 +47,12 @@ impl RemoteLog {
             return Ok(Backlog::Empty);
         }
 
+        if self.tiering.guard.old_disk.is_in_doubt(self.key)
+            && !Box::pin(self.agrees_with_tier(followed.leader_epoch())).await?
+        {
+            return Ok(Backlog::Empty);
+        }
+
         let segments = self.on_log(Log::segment_facts).await?;
         let closed_end = segments
             .iter()

@@ -1,10 +1,6 @@
 //! Lets a leader whose log may be behind its tier continue at the tier's end. Otherwise it would
 //! give out the offsets of the tier's records again.
-use super::{
-    Tiering, WRITER_THREAD,
-    forks::{self, Comparison},
-    local::resumption,
-};
+use super::{Tiering, WRITER_THREAD, forks, local::resumption};
 use crate::{
     cluster::{bucket_guard::Standing, leader_epochs},
     partitions::Key,
@@ -146,9 +142,7 @@ impl Tiering {
         }
 
         // The log is no prefix of the tier then, and its task reports that.
-        if self.guard.had_old_disk()
-            && forks::compare(&archive, &manifest, last_batch).await? == Comparison::Forked
-        {
+        if self.has_forked(key, &manifest, last_batch).await? {
             return Ok(None);
         }
 

@@ -4,10 +4,14 @@
 //! broker can start during an outage: it knows the id from the metadata, and compares before its
 //! first request.
 use super::Tiering;
-use crate::context::{
-    NodeContext,
-    error::{REMOTE_STORE, StartError},
-    feature_levels::store_of,
+use crate::{
+    cluster::old_disk::LogEnds,
+    context::{
+        NodeContext,
+        error::{REMOTE_STORE, StartError},
+        feature_levels::store_of,
+    },
+    partitions::{Key, topics::Topics},
 };
 use ::metadata::{ConfigResourceType, MetadataImage};
 use base::NodeId;
@@ -17,6 +21,7 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
+use storage::{LogManager, TopicPartition};
 use tier::{Error, catalog};
 
 /// How long the start waits for a store that the cluster has used before. It goes on without it.
@@ -143,7 +148,31 @@ impl Tiering {
             "the broker starts without its remote store, and keeps trying"
         );
         node.store_id.get_or_init(|| id.to_owned());
+        if !tiering.is_private {
+            tiering.guard.old_disk.note_start_without_bucket();
+        }
         Ok(())
+    }
+
+    /// Loads what earlier runs knew of the disk's age. Call it before the open logs get roles.
+    pub(crate) async fn load_old_disk(&self, storage: Arc<LogManager>) {
+        if self.is_private {
+            return;
+        }
+
+        let (node, guard) = (self.node.clone(), self.guard.clone());
+        let load = move || {
+            let folder = node.config.metadata_log_dir();
+            let present_ends = || log_ends(&node.image(), &storage);
+            guard
+                .old_disk
+                .load(&*node.host.files, &folder, present_ends)
+        };
+
+        // A full disk must not stop the start.
+        if let Err(error) = self.blocking(load).await {
+            tracing::warn!(%error, "the ends of the logs cannot be kept for a comparison with the remote tier");
+        }
     }
 
     /// Returns the id of the store, and claims it if it is new. `required` is a broker, and the id
@@ -240,7 +269,7 @@ impl Tiering {
     }
 
     /// Keeps the store's identity and this broker's stamp up to date while nothing is uploaded.
-    pub(crate) async fn keep_custody(self: Arc<Self>) {
+    pub(crate) async fn keep_custody(self: Arc<Self>, topics: Arc<Topics>) {
         if self.is_private {
             return;
         }
@@ -256,9 +285,42 @@ impl Tiering {
                 tracing::debug!(%error, "the remote store was not stamped");
                 tokio::time::sleep(CUSTODY_BACKOFF).await;
             }
+            self.guard.settle(|| self.tiered_partitions(&topics)).await;
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
+
+    /// Returns the tiered partitions with a replica here, also those without a role.
+    fn tiered_partitions(&self, topics: &Topics) -> Vec<Key> {
+        let (image, table) = (self.node.image(), topics.load());
+        let mut keys = Vec::new();
+        for topic in image.topics() {
+            // The table may lag behind the image.
+            if table.by_id(topic.id).is_some_and(|it| !it.is_tiered()) {
+                continue;
+            }
+            for (index, partition) in topic.partitions.iter() {
+                if partition.replicas.contains(&self.node.node_id) {
+                    keys.push((topic.id, *index));
+                }
+            }
+        }
+        keys
+    }
+}
+
+fn log_ends(image: &MetadataImage, storage: &LogManager) -> LogEnds {
+    let mut ends = LogEnds::new();
+    for topic in image.topics() {
+        for index in topic.partitions.keys() {
+            if let Some(log) = storage.get(&TopicPartition::new(&*topic.name, *index))
+                && let Some(epoch) = log.latest_epoch()
+            {
+                ends.insert((topic.id, *index), (epoch, log.log_end_offset()));
+            }
+        }
+    }
+    ends
 }
 
 fn has_tiered_topic(image: &MetadataImage) -> bool {
