@@ -29,6 +29,7 @@ PLAIN = {
     "none": None,
 }
 STRUCTS = {"output.format.key": "schema", "output.format.value": "schema"}
+SIMPLIFIED = {"output.json.formatter": PACKAGE + "source.json.formatter.SimplifiedJson"}
 UNWRAP = {
     "transforms": "u",
     "transforms.u.type": "io.debezium.connector.mongodb.transforms.ExtractNewDocumentState",
@@ -50,10 +51,7 @@ SOURCES = [
         "change.stream.full.document": "required",
         "change.stream.full.document.before.change": "whenAvailable",
     },
-    {
-        "output.json.formatter": PACKAGE + "source.json.formatter.SimplifiedJson",
-        "change.stream.document.key.as.key": "false",
-    },
+    SIMPLIFIED | {"change.stream.document.key.as.key": "false"},
     {"output.format.value": "bson", "pipeline": "[{$addFields: {mark: /a/i}}]"},
     STRUCTS | {"output.schema.key": json.dumps(KEY_SCHEMA)},
 ]
@@ -253,29 +251,18 @@ class Originals(unittest.TestCase):
             self.expect_equal(*found)
 
     def test_keys_and_inferred_structs(self) -> None:
-        keys = [
-            1,
-            2**40,
-            1e10,
-            "a\u00fc",
-            Decimal128("2.5"),
-            b"\0",
-            Binary(bytes(16), 4),
-            PLAIN["at"],
-            {"a": 2**40, "b": PLAIN["at"]},
+        # In the order of `_id`, so that both sides mark the same records as first and last.
+        documents = [
+            {"_id": 1, "v": {}},
+            {"_id": Decimal128("2.5"), "v": {"a": {"b": [{"c": [{"d": 1}]}]}}},
+            {"_id": 1e10, "v": [None]},
+            {"_id": 2**40, "v": []},
+            {"_id": "a\u00fc", "v": [[1], [2, 3]]},
+            {"_id": {"a": 2**40, "b": PLAIN["at"]}, "v": Code("f")},
+            {"_id": b"\0", "v": [{"a": None}, {"a": 1}]},
+            {"_id": Binary(bytes(16), 4), "v": Regex("a", "i")},
+            {"_id": PLAIN["at"], "v": Timestamp(5, 1)},
         ]
-        values = [
-            {},
-            [],
-            [None],
-            [[1], [2, 3]],
-            {"a": {"b": [{"c": [{"d": 1}]}]}},
-            [{"a": None}, {"a": 1}],
-            Regex("a", "i"),
-            Timestamp(5, 1),
-            Code("f"),
-        ]
-        documents = [{"_id": key, "v": value} for key, value in zip(keys, values, strict=True)]
         self.compare_documents("k0", self.database.debezium("k0"), documents, 9)
         self.compare_documents(
             "k1",
@@ -284,13 +271,31 @@ class Originals(unittest.TestCase):
             9,
         )
         # Debezium refuses this array.
-        documents[5]["v"] = [{"a": 1}]
+        documents[6]["v"] = [{"a": 1}]
         self.compare_documents(
             "k2",
             self.database.debezium("k2") | UNWRAP | {"transforms.u.add.headers": "op,collection"},
             documents,
             9,
         )
+
+    def test_only_our_copy_is_in_the_order_of_ids(self) -> None:
+        """This difference lets an interrupted copy go on at its last document."""
+        inserted = [3, "a", 1, 2.5]
+        for name, settings, field in (
+            ("o0", self.database.source("o0") | STRUCTS | SIMPLIFIED, "fullDocument"),
+            ("o1", self.database.debezium("o1"), "after"),
+        ):
+            self.database.client[name].c.insert_many({"_id": key} for key in inserted)
+            found = {}
+            for worker in self.workers:
+                worker.create(name, settings | WITH_SCHEMAS | {"topic.prefix": worker.name})
+                records = self.broker.read(f"{worker.name}.{name}.c", len(inserted))
+                events = [json.loads(record.value())["payload"] for record in records]
+                found[worker.name] = [json.loads(event[field])["_id"] for event in events]
+                worker.request("DELETE", f"/connectors/{name}")
+            with self.subTest(name):
+                self.assertEqual(found, {"ours": [1, 2.5, 3, "a"], "theirs": inserted})
 
     def test_outbox(self) -> None:
         payload = {
