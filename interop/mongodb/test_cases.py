@@ -87,16 +87,18 @@ class Cases(unittest.TestCase):
         )
 
     def test_a_restart_repeats_no_copy_and_views_are_left_out(self) -> None:
-        self.client.again.command("create", "a_view", viewOn="c")
+        self.client.restart.command("create", "a_view", viewOn="c")
         collection = self.capture(
-            "again", self.database.source("again") | {"heartbeat.interval.ms": "100"}
+            "restart", self.database.source("restart") | {"heartbeat.interval.ms": "100"}
         )
         self.broker.wait_for("__mongodb_heartbeats", 1)
-        self.worker.stop("again")
+        self.worker.stop("restart")
         collection.insert_one({"_id": 1})
-        self.worker.request("PUT", "/connectors/again/resume")
-        self.assertEqual([event["documentKey"]["_id"] for event in self.values("again", 2)], [0, 1])
-        self.assertEqual(self.broker.count("p.again.a_view"), 0)
+        self.worker.request("PUT", "/connectors/restart/resume")
+        self.assertEqual(
+            [event["documentKey"]["_id"] for event in self.values("restart", 2)], [0, 1]
+        )
+        self.assertEqual(self.broker.count("p.restart.a_view"), 0)
 
     def test_a_database_that_comes_later_is_captured_into_its_mapped_topic(self) -> None:
         self.create(
