@@ -508,8 +508,11 @@ impl Broker {
         ));
 
         if let Some(tiering) = &self.services.tiering {
+            // The table may lag behind the metadata, so a topic that it lacks counts as tiered.
+            let table = topics.clone();
+            let is_local_only = move |id| table.load().by_id(id).is_some_and(|it| !it.is_tiered());
             self.tasks
-                .push(tasks::spawn(tiering.clone().keep_custody(topics.clone())));
+                .push(tasks::spawn(tiering.clone().keep_custody(is_local_only)));
             self.tasks.push(tasks::spawn(deleted_topics::run(
                 tiering.clone(),
                 topics.clone(),

@@ -11,10 +11,10 @@ use crate::{
         error::{REMOTE_STORE, StartError},
         feature_levels::store_of,
     },
-    partitions::{Key, topics::Topics},
+    partitions::Key,
 };
 use ::metadata::{ConfigResourceType, MetadataImage};
-use base::NodeId;
+use base::{NodeId, TopicId};
 use bucket::ErrorKind;
 use std::{
     path::Path,
@@ -269,7 +269,7 @@ impl Tiering {
     }
 
     /// Keeps the store's identity and this broker's stamp up to date while nothing is uploaded.
-    pub(crate) async fn keep_custody(self: Arc<Self>, topics: Arc<Topics>) {
+    pub(crate) async fn keep_custody(self: Arc<Self>, is_local_only: impl Fn(TopicId) -> bool) {
         if self.is_private {
             return;
         }
@@ -285,18 +285,19 @@ impl Tiering {
                 tracing::debug!(%error, "the remote store was not stamped");
                 tokio::time::sleep(CUSTODY_BACKOFF).await;
             }
-            self.guard.settle(|| self.tiered_partitions(&topics)).await;
+            self.guard
+                .settle(|| self.tiered_partitions(&is_local_only))
+                .await;
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
 
     /// Returns the tiered partitions with a replica here, also those without a role.
-    fn tiered_partitions(&self, topics: &Topics) -> Vec<Key> {
-        let (image, table) = (self.node.image(), topics.load());
+    fn tiered_partitions(&self, is_local_only: &dyn Fn(TopicId) -> bool) -> Vec<Key> {
+        let image = self.node.image();
         let mut keys = Vec::new();
         for topic in image.topics() {
-            // The table may lag behind the image.
-            if table.by_id(topic.id).is_some_and(|it| !it.is_tiered()) {
+            if is_local_only(topic.id) {
                 continue;
             }
             for (index, partition) in topic.partitions.iter() {
