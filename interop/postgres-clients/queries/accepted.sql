@@ -59,3 +59,4 @@ SELECT id, r.*, r FROM events, jsonb_to_record(doc) r(a int, ab text) WHERE doc 
 SELECT id, sum(a) FROM events LEFT JOIN json_to_recordset(CASE WHEN flag THEN json_build_array(coalesce(doc, '{}')) END) r(a int8) ON true GROUP BY 1
 SELECT 1e23::float8, 1.92666667205e18::float8, (n * 1e7)::float4, (-n * 1e19)::float8, (33554000 + n)::float4, (2e16 + n)::float8 FROM generate_series(1, 2000) n
 SELECT jsonb_build_object(3e38::float4, 1, true, 2, 1.50, 3)
+SELECT j @@ '$.**.ceiling() > 0', jsonb_path_query_array(j, '$.**.abs()', '{}', true) FROM (VALUES (jsonb '{}'), (jsonb '{"a": 1}'), (jsonb '{"a": {"b": 1}}'), (jsonb '"a"'), (jsonb '[1, "a"]')) v (j)

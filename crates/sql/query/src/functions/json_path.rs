@@ -109,6 +109,7 @@ impl<'a> Search<'a> {
             last_index: 0,
             is_lax: self.path.is_lax,
             ignores_structure: self.path.is_lax,
+            is_silent: self.is_silent,
         }
     }
 

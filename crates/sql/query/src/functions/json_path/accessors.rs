@@ -1,6 +1,6 @@
 //! Follows the accessors of a path from one item.
 use super::{
-    evaluation::{Flow, Scope, Visitor, mismatch, number},
+    evaluation::{Flow, Scope, Stop, Visitor, mismatch, number},
     tree::{Accessor, LAST_LEVEL, Node},
 };
 use crate::{
@@ -155,7 +155,12 @@ impl Scope<'_> {
         while let Some((item, level)) = pending.pop() {
             self.call.session.step()?;
             if levels.contains(&level) || (wants_leaves && level > 0 && item.is_scalar()) {
-                visit(item)?;
+                match visit(item) {
+                    // PostgreSQL goes on with the members, but only of the first item.
+                    Err(Stop::Mismatch(_)) if self.is_silent && level == 0 && !item.is_scalar() => {
+                    }
+                    outcome => outcome?,
+                }
             }
             if level < *levels.end() {
                 let values = item.entries().iter().map(|(_, value)| value);

@@ -39,6 +39,8 @@ pub(super) struct Scope<'a> {
     pub is_lax: bool,
     /// Whether a missing member or element yields nothing. That also holds after `.**`.
     pub ignores_structure: bool,
+    /// Whether a mismatch is no error of the query. That also holds inside a predicate.
+    pub is_silent: bool,
 }
 
 impl Scope<'_> {

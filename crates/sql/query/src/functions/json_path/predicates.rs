@@ -8,7 +8,11 @@ use std::cmp::Ordering;
 
 impl Scope<'_> {
     pub(super) fn test(&self, predicate: &Predicate) -> Flow<Option<bool>> {
-        match self.test_or_mismatch(predicate) {
+        let silent = Self {
+            is_silent: true,
+            ..*self
+        };
+        match silent.test_or_mismatch(predicate) {
             Err(Stop::Mismatch(_)) => Ok(None),
             outcome => outcome,
         }
