@@ -18,7 +18,7 @@ use crate::{
 };
 use base::CollectOrdered;
 use client::{
-    Admin, Cluster, TopicPartition,
+    Admin, Cluster, ErrorCode, TopicPartition,
     admin::{self, CreateOptions, DescribeConfigsOptions, OffsetSpec, Resource},
     consumer::{End, Start},
 };
@@ -52,11 +52,7 @@ pub(crate) async fn protect_results(cluster: &Cluster, write: &mut Write) {
 
     let mut is_at_risk = has_event_times(plan);
     for source in stream_topics(plan) {
-        let settings = topic_settings(cluster, &source).await.unwrap_or_default();
-        let retention = settings
-            .get(RETENTION)
-            .and_then(|it| it.parse::<i64>().ok());
-        is_at_risk |= retention.is_some_and(|it| !(0..=default).contains(&it));
+        is_at_risk |= may_keep_longer(cluster, &source, default).await;
     }
 
     if let Some(topic) = write
@@ -68,6 +64,20 @@ pub(crate) async fn protect_results(cluster: &Cluster, write: &mut Write) {
             .configs
             .insert(RETENTION.to_owned(), LEFT_TO_QUERY.to_owned());
         write.command.store(RESULT_RETENTION, default.to_string());
+    }
+}
+
+/// Whether a topic can have records that are older than this.
+async fn may_keep_longer(cluster: &Cluster, topic: &str, age_ms: i64) -> bool {
+    match topic_settings(cluster, topic).await {
+        Ok(settings) => settings
+            .get(RETENTION)
+            .and_then(|it| it.parse::<i64>().ok())
+            .is_some_and(|it| !(0..=age_ms).contains(&it)),
+        // A server without this right could not remove old results either.
+        Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => false,
+        // A broker may not yet know the sink of the previous statement.
+        Err(_) => true,
     }
 }
 
@@ -398,5 +408,19 @@ mod tests {
         assert_eq!(check(9000).await, [1]);
         delete_input(2).await;
         assert_eq!(check(9001).await, [2]);
+    }
+
+    #[test]
+    fn a_source_that_the_broker_does_not_know_yet_may_have_old_records() {
+        let broker = testkit::TestBroker::with(&[]);
+        broker.connect().create("usual", 1);
+
+        tokio::runtime::Runtime::new().unwrap().block_on(async {
+            let cluster = Cluster::connect(broker.address().to_string())
+                .await
+                .unwrap();
+            assert!(!may_keep_longer(&cluster, "usual", WEEK_MS).await);
+            assert!(may_keep_longer(&cluster, "unknown", WEEK_MS).await);
+        });
     }
 }
