@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     engine::definition::{Definition, RecordKind, ViewSource},
-    persistent::result_retention::topic_settings,
+    persistent::result_retention::visible_settings,
 };
 use client::{
     TopicPartition,
@@ -79,10 +79,9 @@ async fn check_tombstones(
     next: i64,
     progress: &Progress,
 ) -> Result<()> {
-    // The server may lack the right to see them.
-    let settings = topic_settings(context.cluster(), &at.topic)
+    let settings = visible_settings(context.cluster(), &at.topic)
         .await
-        .unwrap_or_default();
+        .map_err(system_error)?;
     let is_compacted = settings
         .get("cleanup.policy")
         .is_some_and(|it| it.contains("compact"));

@@ -69,13 +69,11 @@ pub(crate) async fn protect_results(cluster: &Cluster, write: &mut Write) {
 
 /// Whether a topic can have records that are older than this.
 async fn may_keep_longer(cluster: &Cluster, topic: &str, age_ms: i64) -> bool {
-    match topic_settings(cluster, topic).await {
+    match visible_settings(cluster, topic).await {
         Ok(settings) => settings
             .get(RETENTION)
             .and_then(|it| it.parse::<i64>().ok())
             .is_some_and(|it| !(0..=age_ms).contains(&it)),
-        // A server without this right could not remove old results either.
-        Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => false,
         // A broker may not yet know the sink of the previous statement.
         Err(_) => true,
     }
@@ -167,6 +165,19 @@ pub(crate) async fn topic_settings(
     Ok(entries
         .filter_map(|entry| Some((entry.name, entry.value?)))
         .collect_map())
+}
+
+/// Like [`topic_settings`], but returns none if the server lacks the right to see them.
+pub(crate) async fn visible_settings(
+    cluster: &Cluster,
+    topic: &str,
+) -> Result<BTreeMap<String, String>, client::Error> {
+    match topic_settings(cluster, topic).await {
+        Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
+            Ok(BTreeMap::new())
+        }
+        outcome => outcome,
+    }
 }
 
 /// Returns the topics that a plan reads as streams.
@@ -410,17 +421,15 @@ mod tests {
         assert_eq!(check(9001).await, [2]);
     }
 
-    #[test]
-    fn a_source_that_the_broker_does_not_know_yet_may_have_old_records() {
-        let broker = testkit::TestBroker::with(&[]);
+    #[tokio::test]
+    async fn a_source_that_the_broker_does_not_know_yet_may_have_old_records() {
+        let broker = TestBroker::start();
         broker.connect().create("usual", 1);
 
-        tokio::runtime::Runtime::new().unwrap().block_on(async {
-            let cluster = Cluster::connect(broker.address().to_string())
-                .await
-                .unwrap();
-            assert!(!may_keep_longer(&cluster, "usual", WEEK_MS).await);
-            assert!(may_keep_longer(&cluster, "unknown", WEEK_MS).await);
-        });
+        let cluster = Cluster::connect(broker.address().to_string())
+            .await
+            .unwrap();
+        assert!(!may_keep_longer(&cluster, "usual", WEEK_MS).await);
+        assert!(may_keep_longer(&cluster, "unknown", WEEK_MS).await);
     }
 }

@@ -13,7 +13,7 @@ use crate::{
     },
     persistent::{
         growth::has_large_results,
-        result_retention::{ResultRetention, topic_settings},
+        result_retention::{ResultRetention, visible_settings},
         retention::WindowTopics,
         start_offsets,
         takeover::{Prepared, Takeover},
@@ -359,9 +359,7 @@ impl RunningQuery {
             "message.timestamp.before.max.ms",
             "message.timestamp.after.max.ms",
         ];
-        let mut configs = topic_settings(&self.shared.cluster, sink)
-            .await
-            .unwrap_or_default();
+        let mut configs = visible_settings(&self.shared.cluster, sink).await?;
         configs.retain(|name, _| limits.contains(&name.as_str()));
         configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
 
