@@ -5,7 +5,8 @@ use super::{
 };
 use crate::engine::{KEEPS_HISTORIES, RESULT_RETENTION};
 use client::admin::{
-    AclBinding, AclOperation, AclPermission, AclResourceType, PatternType, ResourcePattern,
+    AclBinding, AclOperation, AclPermission, AclResourceType, ConfigChange, PatternType, Resource,
+    ResourcePattern,
 };
 use testkit::TestBroker;
 
@@ -77,6 +78,46 @@ fn a_server_that_may_not_read_its_plans_stores_none_and_starts_again_with_the_sa
         testkit::eventually("the table has state", || {
             (broker.connect().list_offset(changelog, 0, -1).offset == 0).then_some(())
         });
+    }
+}
+
+#[test]
+fn a_sink_that_is_created_again_gets_the_present_retention_of_the_brokers() {
+    const MONTH_MS: &str = "2592000000";
+
+    for stores_plans in [true, false] {
+        let broker = broker_with_acls();
+        if !stores_plans {
+            broker.connect().create(PLANS, 1);
+            forbid_reading_plans(&broker);
+        }
+        drop(Node::with(broker.address(), &[], Some(STATEMENTS)));
+
+        tokio::runtime::Runtime::new().unwrap().block_on(async {
+            let cluster = client::Cluster::connect(broker.address().to_string())
+                .await
+                .unwrap();
+            let admin = client::Admin::new(&cluster);
+            let longer = ConfigChange::Set("log.retention.ms".to_owned(), MONTH_MS.to_owned());
+            let changes = [(Resource::Broker(String::new()), vec![longer])];
+            admin.alter_configs(&changes, false).await.only().unwrap();
+            admin.delete_topic("A").await.unwrap();
+        });
+        testkit::eventually("the sink is gone", || {
+            (broker.connect().list_offset("A", 0, -1).offset < 0).then_some(())
+        });
+
+        // The first start creates the sink, and the second must remember its retention.
+        for _ in 0..2 {
+            let node = Node::with(broker.address(), &[], Some(STATEMENTS));
+            let settings = node
+                .server
+                .components
+                .engine
+                .current()
+                .settings_of("CSAS_A_1");
+            assert_eq!(settings[RESULT_RETENTION], MONTH_MS, "{stores_plans}");
+        }
     }
 }
 
