@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import tarfile
@@ -9,6 +10,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 MAX_CLIENT_PACKAGES = 110
+GUIDES = ("client/typed-records", "streams/serdes", "streams/watermarks")
 MANIFEST = """\
 [package]
 name = "outside"
@@ -27,8 +29,15 @@ mainstem-connect-api = { version = "*", optional = true }
 mainstem-test-broker = { version = "*", optional = true }
 tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 
+[dev-dependencies]
+serde = { version = "1", features = ["derive"] }
+
 [patch.crates-io]
 """
+
+
+def code_blocks(page: str, language: str) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
 
 
 class Project:
@@ -80,6 +89,19 @@ class Project:
 
     def check_all(self) -> None:
         self.cargo("check", "--features=all")
+
+    def check_guide(self, guide: str) -> None:
+        """Compiles the first program of a guide. A file that it includes is the first JSON."""
+        page = (ROOT / f"docs/{guide}.md").read_text()
+        program = code_blocks(page, "rust")[0]
+
+        example = self.folder / "examples" / Path(guide).name
+        example.mkdir(parents=True)
+        (example / "main.rs").write_text(program)
+        if included := re.search(r'include_str!\("(.+?)"\)', program):
+            (example / included[1]).write_text(code_blocks(page, "json")[0])
+
+        self.cargo("check", "--features=all", f"--example={example.name}")
 
     def program(self, name: str) -> Path:
         self.cargo("build", "--release")

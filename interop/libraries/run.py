@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msk
 import service
-from packages import Project
+from packages import GUIDES, Project
 
 from suitekit import processes
 from suitekit.checks import run_check
@@ -34,6 +34,8 @@ def main(folder: Path, cache: Path, ours: str, kafka: str) -> None:
     run_check("the libraries can be packaged", project.create)
     run_check("the client without features needs few packages", project.check_weight)
     run_check("the packages compile with all features", project.check_all)
+    for guide in GUIDES:
+        run_check(f"the program of {guide}.md compiles", project.check_guide, guide)
 
     program = project.program("service")
     for broker, bootstrap in (("Mainstem", ours), ("Apache Kafka", kafka)):
