@@ -139,18 +139,13 @@ impl LocalWork {
                     // With another configuration, the connector first divides its work anew.
                     let divided = connector.divided.as_ref().unwrap_or(&connector.config);
                     let config = (divided.clone(), connector.tasks[id.task].clone());
-                    let is_paused = configs.target(&id.connector) == Target::Paused;
+                    let is_paused = configs.are_tasks_paused(&id.connector);
                     let generation = configs
                         .generation(&id.connector)
                         .filter(|_| self.is_exactly_once);
 
                     match self.tasks.get_mut(&id) {
                         Some(task) if task.config == config && task.generation == generation => {
-                            // Otherwise it would work off its backlog with the settings from
-                            // before an edit.
-                            if task.is_paused && *divided != connector.config {
-                                continue;
-                            }
                             if std::mem::replace(&mut task.is_paused, is_paused) != is_paused {
                                 let action = if is_paused {
                                     Action::PauseTask

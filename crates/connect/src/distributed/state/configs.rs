@@ -16,7 +16,10 @@ use crate::{
 use base::CollectOrdered;
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 const TARGET: &str = "target-state-";
 const CONNECTOR: &str = "connector-";
@@ -332,6 +335,8 @@ pub struct Configs {
     connectors: BTreeMap<String, ConnectorConfig>,
     /// A connector can be created with a target, which is then written first.
     targets: BTreeMap<String, Target>,
+    /// The connectors whose tasks have had outdated settings since a pause.
+    outdated_since_pause: BTreeSet<String>,
     /// Settings of tasks that no commit has followed yet.
     uncommitted: BTreeMap<String, BTreeMap<usize, Settings>>,
     fencing: BTreeMap<String, Fencing>,
@@ -366,6 +371,7 @@ impl Default for Configs {
             offset: -1,
             connectors: BTreeMap::new(),
             targets: BTreeMap::new(),
+            outdated_since_pause: BTreeSet::new(),
             uncommitted: BTreeMap::new(),
             fencing: BTreeMap::new(),
             generations: BTreeMap::new(),
@@ -396,6 +402,12 @@ impl Configs {
     /// Returns what a connector is to do. Without a record about it, it runs.
     pub fn target(&self, connector: &str) -> Target {
         self.targets.get(connector).copied().unwrap_or_default()
+    }
+
+    /// Whether the tasks of a connector must pause. After an edit, a pause lasts until they have
+    /// their new settings. Otherwise they would work off their backlog with the old ones.
+    pub(crate) fn are_tasks_paused(&self, connector: &str) -> bool {
+        self.target(connector) == Target::Paused || self.outdated_since_pause.contains(connector)
     }
 
     /// Returns what is known about the fencing of a connector's producers.
@@ -429,7 +441,32 @@ impl Configs {
         // Kafka Connect does not count records that are no JSON. If this did, workers of the two
         // kinds would never agree on how far they have read.
         self.offset = offset + 1;
-        Ok(self.apply(ConfigRecord::decode(&key, value.as_ref()).map_err(broken)?))
+
+        let change = self.apply(ConfigRecord::decode(&key, value.as_ref()).map_err(broken)?);
+        if let Some(
+            Change::Connector(name)
+            | Change::Deleted(name)
+            | Change::Tasks(name)
+            | Change::Target(name),
+        ) = &change
+        {
+            self.note_outdated_tasks(name);
+        }
+        Ok(change)
+    }
+
+    fn note_outdated_tasks(&mut self, name: &str) {
+        let is_outdated = self.connector(name).is_some_and(|connector| {
+            connector
+                .divided
+                .as_ref()
+                .is_some_and(|divided| *divided != connector.config)
+        });
+        if !is_outdated {
+            self.outdated_since_pause.remove(name);
+        } else if self.target(name) == Target::Paused {
+            self.outdated_since_pause.insert(name.to_owned());
+        }
     }
 
     fn apply(&mut self, record: ConfigRecord) -> Option<Change> {

@@ -160,6 +160,38 @@ fn tasks_that_were_edited_in_a_pause_resume_only_with_their_new_settings() {
 }
 
 #[test]
+fn a_task_that_moves_to_another_worker_waits_for_new_settings_only_after_a_pause() {
+    for (target, is_paused) in [(Target::Paused, true), (Target::Running, false)] {
+        let mut play = Play::with_two_tasks();
+        play.aim(target);
+        play.configure("2");
+        play.aim(Target::Running);
+
+        play.assigned = LocalWork::default();
+        let start = StartTask {
+            id: id(0),
+            run: 2,
+            is_paused,
+        };
+        assert_eq!(play.follow()[1], start);
+        assert_eq!(play.divide(2), [start_task(0, 4), start_task(1, 5)]);
+    }
+}
+
+#[test]
+fn tasks_resume_if_an_edit_in_their_pause_was_undone() {
+    let mut play = Play::with_two_tasks();
+    play.aim(Target::Paused);
+    play.configure("2");
+    play.configure("1");
+
+    assert_eq!(
+        play.aim(Target::Running)[1..],
+        [ResumeTask(id(0)), ResumeTask(id(1))]
+    );
+}
+
+#[test]
 fn everybody_learns_what_a_worker_does() {
     let mut play = Play::with_two_tasks();
     assert_eq!(
