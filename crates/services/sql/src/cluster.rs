@@ -4,4 +4,5 @@ pub(crate) mod interface;
 pub(crate) mod kafka;
 pub(crate) mod ordered;
 pub(crate) mod shared_readers;
+pub(crate) mod topic_settings;
 mod transactions;

@@ -59,20 +59,24 @@ fn for_admin(topic: &NewTopic) -> client::admin::NewTopic {
     }
 }
 
+/// Asks how the cluster would create a topic, without creating it.
+pub(super) async fn validate_topic(
+    admin: &Admin,
+    topic: &NewTopic,
+) -> Result<client::admin::CreatedTopic, client::Error> {
+    let options = CreateOptions {
+        validate_only: true,
+    };
+    admin.create_topic(&for_admin(topic), options).await
+}
+
 /// Waits until there are enough brokers to create a topic. Its creation reports all errors, also
 /// after the deadline.
 pub(crate) async fn await_brokers(cluster: &dyn Cluster, topic: &NewTopic, deadline: Instant) {
     let Some(admin) = cluster.client().map(Admin::new) else {
         return;
     };
-    while let Err(error) = admin
-        .create_topic(
-            &for_admin(topic),
-            CreateOptions {
-                validate_only: true,
-            },
-        )
-        .await
+    while let Err(error) = validate_topic(&admin, topic).await
         && error.code() == Some(ErrorCode::INVALID_REPLICATION_FACTOR)
         && Instant::now() < deadline
     {

@@ -113,8 +113,13 @@ impl HeadlessScript {
         let window_marker = self
             .keep_headless_windows(access, &mut write, parsed, session, &topics)
             .await?;
+
+        // The cluster tells the retention of a new topic only if it has brokers for all replicas.
+        if let Some(topic) = &write.creates {
+            await_brokers(cluster, topic, deadline).await;
+        }
         if let Some(client) = cluster.client() {
-            Box::pin(protect_results(client, &mut write)).await;
+            Box::pin(protect_results(client, &mut write)).await?;
             if let Some(risk) = Box::pin(expiry_risk(client, &write)).await {
                 tracing::warn!(target: LOG_TARGET, "{}: {risk}", write.id);
             }
@@ -132,7 +137,6 @@ impl HeadlessScript {
         }
 
         if let Some(topic) = &write.creates {
-            await_brokers(cluster, topic, deadline).await;
             cluster.create_topic(topic).await?;
         }
 

@@ -1,6 +1,7 @@
 //! What the cluster must offer before a statement may use a feature that ksqlDB and earlier
 //! releases lack.
 use crate::{
+    cluster::topic_settings::topic_settings,
     context::environment::Environment,
     engine::{
         CURRENT_TABLES, DEAD_LETTER_TOPIC, Engine, KEEPS_HISTORIES, Write, find_setting, to_text,
@@ -10,10 +11,6 @@ use crate::{
     request::failure::Failure,
     rights::access::Access,
     text::Error,
-};
-use client::{
-    Admin,
-    admin::{DescribeConfigsOptions, Resource},
 };
 use serde_json::Value;
 use std::sync::Arc;
@@ -147,17 +144,8 @@ impl FeatureChecks {
 
 /// Warns if a topic can be compacted within the history that a temporal join keeps.
 async fn compaction_risk(client: &client::Cluster, topic: &str, history_ms: i64) -> Option<String> {
-    let resource = [Resource::Topic(topic.into())];
-    let described = Admin::new(client)
-        .describe_configs(&resource, &DescribeConfigsOptions::default())
-        .await;
-    let configs = described.only().unwrap_or_default();
-    let value = |name: &str| {
-        let entry = configs.iter().find(|entry| entry.name == name);
-        entry
-            .and_then(|entry| entry.value.as_deref())
-            .unwrap_or_default()
-    };
+    let settings = topic_settings(client, topic).await.ok()?;
+    let value = |name: &str| settings.get(name).map_or("", String::as_str);
 
     let lag_ms = value("min.compaction.lag.ms").parse().unwrap_or(0_i64);
     if !value("cleanup.policy").contains("compact") || lag_ms >= history_ms {

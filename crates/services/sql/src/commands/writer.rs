@@ -109,7 +109,7 @@ impl CommandWriter {
         risks.extend(Box::pin(check_rebuild(&self.guarantees, text, &write)).await?);
         risks.extend(self.engine.current().warnings(&write));
         if let Some(client) = self.environment.cluster.client() {
-            Box::pin(protect_results(client, &mut write)).await;
+            Box::pin(protect_results(client, &mut write)).await?;
             risks.extend(Box::pin(expiry_risk(client, &write)).await);
         }
 

@@ -8,12 +8,12 @@ use super::{
     views::MaterializedViews,
 };
 use crate::{
+    cluster::topic_settings::topic_settings,
     engine::{
         NewTopic,
         definition::{Definition, Extent, ViewSource},
         find_setting,
     },
-    persistent::result_retention::topic_settings,
     rights::read_only::check_topic,
     topology::random_seed,
 };

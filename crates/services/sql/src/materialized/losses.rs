@@ -8,8 +8,8 @@ use super::{
     progress::Progress,
 };
 use crate::{
+    cluster::topic_settings::visible_settings,
     engine::definition::{Definition, RecordKind, ViewSource},
-    persistent::result_retention::visible_settings,
 };
 use client::{
     TopicPartition,

@@ -10,16 +10,16 @@ use crate::{
     cluster::{
         interface::{Cluster as _, ClusterError},
         kafka::{KafkaCluster, committed_reader, offsets, partitions_of},
+        topic_settings::{prospective_settings, topic_settings, visible_settings},
     },
     engine::{Insertion, NewTopic, RESULT_RETENTION, Write, find_setting},
     plan::{QueryPlan, Step},
     rights::{owner::OwnerRights, required::sink_topic},
     topology::Host,
 };
-use base::CollectOrdered;
 use client::{
-    Admin, Cluster, ErrorCode, TopicPartition,
-    admin::{self, CreateOptions, DescribeConfigsOptions, OffsetSpec, Resource},
+    Admin, Cluster, TopicPartition,
+    admin::OffsetSpec,
     consumer::{End, Start},
 };
 use serde::{Deserialize, Serialize};
@@ -35,20 +35,23 @@ const WEEK_MS: i64 = 7 * 24 * 3_600_000;
 const CHECKPOINTS: i64 = 20;
 
 /// Lifts the limit of a new stream's topic if its results could expire before their input.
-pub(crate) async fn protect_results(cluster: &Cluster, write: &mut Write) {
+pub(crate) async fn protect_results(
+    cluster: &Cluster,
+    write: &mut Write,
+) -> Result<(), ClusterError> {
     let (Some(topic), Some(query)) = (&write.creates, write.query()) else {
-        return;
+        return Ok(());
     };
     let plan = &query.physical_plan;
     if !matches!(plan, Step::StreamSink(_)) {
-        return;
+        return Ok(());
     }
     if topic.configs.contains_key(RETENTION) || topic.configs.contains_key("cleanup.policy") {
-        return;
+        return Ok(());
     }
-    let default = default_retention(cluster, &topic.name)
-        .await
-        .unwrap_or(WEEK_MS);
+
+    let settings = prospective_settings(cluster, topic).await?;
+    let default = retention_ms(&settings).unwrap_or(WEEK_MS);
 
     let mut is_at_risk = has_event_times(plan);
     for source in stream_topics(plan) {
@@ -65,18 +68,20 @@ pub(crate) async fn protect_results(cluster: &Cluster, write: &mut Write) {
             .insert(RETENTION.to_owned(), LEFT_TO_QUERY.to_owned());
         write.command.store(RESULT_RETENTION, default.to_string());
     }
+    Ok(())
 }
 
 /// Whether a topic can have records that are older than this.
 async fn may_keep_longer(cluster: &Cluster, topic: &str, age_ms: i64) -> bool {
     match visible_settings(cluster, topic).await {
-        Ok(settings) => settings
-            .get(RETENTION)
-            .and_then(|it| it.parse::<i64>().ok())
-            .is_some_and(|it| !(0..=age_ms).contains(&it)),
+        Ok(settings) => retention_ms(&settings).is_some_and(|it| !(0..=age_ms).contains(&it)),
         // A broker may not yet know the sink of the previous statement.
         Err(_) => true,
     }
+}
+
+fn retention_ms(settings: &BTreeMap<String, String>) -> Option<i64> {
+    settings.get(RETENTION)?.parse().ok()
 }
 
 /// Warns if an existing topic deletes the results of old events. Its settings are its owner's.
@@ -125,59 +130,6 @@ fn has_event_times(plan: &Step) -> bool {
     };
     let mut sources = plan.steps().into_iter().filter_map(Step::as_source);
     sink.timestamp_column.is_some() || sources.any(|it| it.timestamp_column.is_some())
-}
-
-/// Returns the retention that a new topic would get.
-async fn default_retention(cluster: &Cluster, name: &str) -> Option<i64> {
-    let topic = admin::NewTopic {
-        name: name.to_owned(),
-        partitions: Some(1),
-        replication_factor: None,
-        assignment: Vec::new(),
-        configs: [].into(),
-    };
-    let tried = Admin::new(cluster)
-        .create_topic(
-            &topic,
-            CreateOptions {
-                validate_only: true,
-            },
-        )
-        .await;
-    let mut entries = tried.ok()?.configs.ok()?.into_iter();
-    entries
-        .find(|entry| entry.name == RETENTION)?
-        .value?
-        .parse()
-        .ok()
-}
-
-/// Returns all settings of a topic, also its defaults.
-pub(crate) async fn topic_settings(
-    cluster: &Cluster,
-    topic: &str,
-) -> Result<BTreeMap<String, String>, client::Error> {
-    let resource = [Resource::Topic(topic.to_owned())];
-    let described = Admin::new(cluster)
-        .describe_configs(&resource, &DescribeConfigsOptions::default())
-        .await;
-    let entries = described.only()?.into_iter();
-    Ok(entries
-        .filter_map(|entry| Some((entry.name, entry.value?)))
-        .collect_map())
-}
-
-/// Like [`topic_settings`], but returns none if the server lacks the right to see them.
-pub(crate) async fn visible_settings(
-    cluster: &Cluster,
-    topic: &str,
-) -> Result<BTreeMap<String, String>, client::Error> {
-    match topic_settings(cluster, topic).await {
-        Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
-            Ok(BTreeMap::new())
-        }
-        outcome => outcome,
-    }
 }
 
 /// Returns the topics that a plan reads as streams.

@@ -1,5 +1,5 @@
 //! How long the topic of a table keeps the deletion of a key.
-use super::result_retention::topic_settings;
+use crate::cluster::topic_settings::topic_settings;
 use client::Cluster;
 use std::collections::BTreeMap;
 

@@ -5,6 +5,7 @@ use crate::{
     cluster::{
         interface::{Cluster as _, ClusterError, explain},
         kafka::KafkaCluster,
+        topic_settings::visible_settings,
     },
     engine::{
         AWAITS_ALL_SOURCES, KEEPS_HISTORIES, NewTopic, Ownership, WATERMARK_MODE,
@@ -13,7 +14,7 @@ use crate::{
     },
     persistent::{
         growth::has_large_results,
-        result_retention::{ResultRetention, visible_settings},
+        result_retention::ResultRetention,
         retention::WindowTopics,
         start_offsets,
         takeover::{Prepared, Takeover},

@@ -9,6 +9,7 @@ use crate::{
     cluster::{
         interface::{Cluster, ClusterError, Replay, TopicRecord, explain},
         kafka::{committed_reader, high_watermarks, offsets, partitions_of, received},
+        topic_settings::visible_settings,
     },
     context::blocking::blocking,
     persistent::tombstones::tombstone_retention_ms,
@@ -19,8 +20,8 @@ use crate::{
 };
 use bytes::Bytes;
 use client::{
-    Admin, Consumer, TopicPartition,
-    admin::{DescribeConfigsOptions, OffsetSpec, Resource},
+    Consumer, TopicPartition,
+    admin::OffsetSpec,
     consumer::{End, Start},
     partition_for_key,
 };
@@ -260,7 +261,7 @@ impl Follower {
 
         // Compaction may have removed tombstones that the view has never read.
         if let Some(known) = checkpoint.as_ref().filter(|known| known.positions != ends)
-            && now_ms().abs_diff(known.complete_ms) >= deletions_kept_ms(client, topic).await
+            && may_have_lost_tombstones(client, topic, now_ms().abs_diff(known.complete_ms)).await
         {
             checkpoint = None;
         }
@@ -653,19 +654,16 @@ async fn list(
         .collect())
 }
 
-async fn deletions_kept_ms(client: &client::Cluster, topic: &str) -> u64 {
-    let options = DescribeConfigsOptions {
-        names: Some(["delete.retention.ms".to_owned()].into()),
-        ..Default::default()
+/// Whether a topic may have removed tombstones of this age. In doubt it may, because building a
+/// view anew costs only time.
+async fn may_have_lost_tombstones(client: &client::Cluster, topic: &str, age_ms: u64) -> bool {
+    let Ok(settings) = visible_settings(client, topic).await else {
+        return true;
     };
-    let entries = Admin::new(client)
-        .describe_configs(&[Resource::Topic(topic.to_owned())], &options)
-        .await
-        .only();
-    entries
-        .ok()
-        .and_then(|entries| entries.first()?.value.as_ref()?.parse().ok())
-        .unwrap_or(DELETIONS_KEPT_MS)
+    let kept_ms = settings
+        .get("delete.retention.ms")
+        .and_then(|it| it.parse().ok());
+    age_ms >= kept_ms.unwrap_or(DELETIONS_KEPT_MS)
 }
 
 /// Returns the time as checkpoints store it.
