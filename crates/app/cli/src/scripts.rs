@@ -77,6 +77,10 @@ pub(crate) fn requested(words: &[OsString]) -> Option<Script> {
         [_, first, rest @ ..] => (name_of(first)?, rest),
         _ => return None,
     };
+    if arguments == ["--version"] {
+        return Some(Script::Server(vec!["mainstem".into(), "--version".into()]));
+    }
+
     Some(match name {
         START => start(arguments, &["server", "--script=kafka"], "kafkaServer.out"),
         ZOOKEEPER => start(
@@ -222,6 +226,10 @@ mod tests {
             ),
             ("mainstem server s.properties", None),
             ("mainstem", None),
+            (
+                "kafka-server-start.sh --version",
+                Some(Script::Server(words("mainstem --version"))),
+            ),
             (
                 "zookeeper-server-stop.sh",
                 Some(Script::Stop(ServerKind::Zookeeper, Vec::new())),
