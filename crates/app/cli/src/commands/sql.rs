@@ -17,7 +17,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Query topics in SQL, with ksqlDB's statements.
+/// Query topics in standard SQL, or with ksqlDB's statements.
 ///
 /// Without a statement it opens a prompt. Tab completes, and Ctrl-C ends a query but not the
 /// prompt.
