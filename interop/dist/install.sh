@@ -79,6 +79,8 @@ tar)
     cd "$(dirname "$file")"
     follow running-as-a-service.md 'From the archive'
     cd /
+    [ -s /usr/local/share/doc/mainstem/CHANGELOG.md ]
+    [ -s /usr/local/share/doc/mainstem/docs/operations/upgrading.md ]
     mkdir /etc/systemd/system/mainstem.service.d
     write_a_record
     back_up_and_restore

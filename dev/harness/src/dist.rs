@@ -250,7 +250,18 @@ impl<'a> Contents<'a> {
             "examples/shop",
             &folder.join("share/mainstem/examples/shop"),
         )?;
-        self.write_licences(&folder.join("share/doc/mainstem"))?;
+
+        let documents = folder.join("share/doc/mainstem");
+        self.write_licences(&documents)?;
+        archive::copy("docs", &documents.join("docs"))?;
+        for name in ["README.md", "CHANGELOG.md"] {
+            write(
+                &documents.join(name),
+                fs::read(workspace::root().join(name))?,
+                TEXT,
+            )?;
+        }
+
         if self.platform.system() == System::Linux {
             let unit = packaging("mainstem.service")?
                 .replace("/usr/local/bin/", &format!("{prefix}/bin/"));
