@@ -93,6 +93,7 @@ fn dispatch() -> Result<ExitCode, Failure> {
         Some(Script::Server(words)) => run(words),
         Some(Script::Background(words, log)) => scripts::run_in_background(&words, log),
         Some(Script::Stop(kind, options)) => running::stop(kind, &options),
+        Some(Script::KafkaVersion) => output::say(kafka_tools::KAFKA_VERSION),
         Some(Script::Instead(step)) => Err(Failure::new(
             Exit::Usage,
             "Mainstem does not need this script of Kafka",

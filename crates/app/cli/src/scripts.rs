@@ -56,6 +56,8 @@ pub(crate) enum Script {
     Background(Vec<OsString>, &'static str),
     /// Stop the servers of this kind that the options select.
     Stop(ServerKind, Vec<OsString>),
+    /// Print the version of Kafka, as its tools do.
+    KafkaVersion,
     /// Fail, with this next step.
     Instead(&'static str),
 }
@@ -77,11 +79,8 @@ pub(crate) fn requested(words: &[OsString]) -> Option<Script> {
         [_, first, rest @ ..] => (name_of(first)?, rest),
         _ => return None,
     };
-    if arguments == ["--version"] {
-        return Some(Script::Server(vec!["mainstem".into(), "--version".into()]));
-    }
-
     Some(match name {
+        START if arguments == ["--version"] => Script::KafkaVersion,
         START => start(arguments, &["server", "--script=kafka"], "kafkaServer.out"),
         ZOOKEEPER => start(
             arguments,
@@ -228,7 +227,7 @@ mod tests {
             ("mainstem", None),
             (
                 "kafka-server-start.sh --version",
-                Some(Script::Server(words("mainstem --version"))),
+                Some(Script::KafkaVersion),
             ),
             (
                 "zookeeper-server-stop.sh",

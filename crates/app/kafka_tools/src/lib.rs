@@ -255,7 +255,7 @@ const TOOLS: &[Tool] = &[
 ];
 
 /// The release whose command lines these are.
-const KAFKA_VERSION: &str = "4.4.0";
+pub const KAFKA_VERSION: &str = "4.4.0";
 
 type Outcome = Result<(), Stop>;
 

@@ -272,6 +272,10 @@ fn the_program_and_each_node_name_their_version() {
     );
     assert!(printed.contains(env!("MAINSTEM_SHORT_COMMIT")), "{printed}");
     assert_eq!(run("version").text(), printed);
+    assert_eq!(
+        run("kafka-server-start --version").text(),
+        run("kafka-topics --version").text()
+    );
 
     let dev = Dev::ephemeral();
     testkit::eventually("doctor shows the versions", || {
