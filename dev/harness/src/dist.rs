@@ -254,7 +254,14 @@ impl<'a> Contents<'a> {
         let documents = folder.join("share/doc/mainstem");
         self.write_licences(&documents)?;
         archive::copy("docs", &documents.join("docs"))?;
-        for name in ["README.md", "CHANGELOG.md"] {
+        // The tutorial links to these files.
+        archive::copy("examples/shop", &documents.join("examples/shop"))?;
+        for name in [
+            "README.md",
+            "CHANGELOG.md",
+            "ARCHITECTURE.md",
+            "SECURITY.md",
+        ] {
             write(
                 &documents.join(name),
                 fs::read(workspace::root().join(name))?,
