@@ -32,7 +32,7 @@ pub(crate) async fn visible_settings(
 }
 
 /// Returns the settings that a new topic would get. They are empty if the cluster hides them, or
-/// refuses the topic, which the real creation then reports. An outage is an error.
+/// refuses the validation. An outage is an error.
 pub(crate) async fn prospective_settings(
     cluster: &Cluster,
     topic: &NewTopic,
@@ -92,6 +92,23 @@ mod tests {
             partitions: 1,
             replicas: Some(1),
             configs: BTreeMap::new(),
+        }
+    }
+
+    #[test]
+    fn only_a_refusal_by_a_rule_is_lasting() {
+        for (code, is_lasting) in [
+            (ErrorCode::POLICY_VIOLATION, true),
+            (ErrorCode::INVALID_REQUEST, true),
+            (ErrorCode::UNKNOWN_SERVER_ERROR, false),
+            (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, false),
+        ] {
+            let error = Error::Refused {
+                subject: "topic".to_owned(),
+                code,
+                message: None,
+            };
+            assert_eq!(is_lasting_refusal(&error), is_lasting, "{error}");
         }
     }
 

@@ -51,7 +51,7 @@ pub(crate) async fn protect_results(
     }
 
     let settings = prospective_settings(cluster, topic).await?;
-    let default = retention_ms(&settings).unwrap_or(WEEK_MS);
+    let default = retention_ms(&topic.name, &settings).unwrap_or(WEEK_MS);
 
     let mut is_at_risk = has_event_times(plan);
     for source in stream_topics(plan) {
@@ -74,14 +74,26 @@ pub(crate) async fn protect_results(
 /// Whether a topic can have records that are older than this.
 async fn may_keep_longer(cluster: &Cluster, topic: &str, age_ms: i64) -> bool {
     match visible_settings(cluster, topic).await {
-        Ok(settings) => retention_ms(&settings).is_some_and(|it| !(0..=age_ms).contains(&it)),
+        // A server that sees no settings could not remove old results either.
+        Ok(settings) => {
+            retention_ms(topic, &settings).is_some_and(|it| !(0..=age_ms).contains(&it))
+        }
         // A broker may not yet know the sink of the previous statement.
         Err(_) => true,
     }
 }
 
-fn retention_ms(settings: &BTreeMap<String, String>) -> Option<i64> {
-    settings.get(RETENTION)?.parse().ok()
+/// Warns if the settings do not have the retention.
+fn retention_ms(topic: &str, settings: &BTreeMap<String, String>) -> Option<i64> {
+    let retention = settings.get(RETENTION).and_then(|it| it.parse().ok());
+    if retention.is_none() {
+        tracing::warn!(
+            target: LOG_TARGET,
+            "the cluster does not tell the retention of {topic}, so the results of a new stream may \
+             expire early; set RETENTION_MS for that stream"
+        );
+    }
+    retention
 }
 
 /// Warns if an existing topic deletes the results of old events. Its settings are its owner's.

@@ -675,6 +675,21 @@ fn now_ms() -> u64 {
 mod tests {
     use super::*;
 
+    #[tokio::test]
+    async fn tombstones_may_be_lost_after_their_retention_or_if_its_lookup_fails() {
+        let broker = testkit::TestBroker::start();
+        broker
+            .connect()
+            .create_with("known", 1, &[("delete.retention.ms", "100")]);
+        let client = client::Cluster::connect(broker.address().to_string())
+            .await
+            .unwrap();
+
+        assert!(!may_have_lost_tombstones(&client, "known", 99).await);
+        assert!(may_have_lost_tombstones(&client, "known", 100).await);
+        assert!(may_have_lost_tombstones(&client, "unknown", 0).await);
+    }
+
     #[test]
     fn tombstones_expire_one_retention_after_they_were_written() {
         let mut checkpoint = Checkpoint::default();
