@@ -1,7 +1,6 @@
 """Checks of the Helm chart. Its Secrets are made with the commands of the manual."""
 
 import json
-import re
 import shutil
 import ssl
 from pathlib import Path
@@ -13,6 +12,7 @@ from engine import Engine
 from kubelet import NAMESPACE, Kubelet, Manifest, volume
 from pipeline import CONNECTOR, Http, check_pipeline, consume, produce
 
+from suitekit.pages import code_blocks
 from suitekit.processes import run
 from suitekit.waiting import eventually
 
@@ -101,7 +101,7 @@ def manifests(_packages: Path) -> None:
 
 
 def make_secrets(kubelet: Kubelet, blocks: slice = slice(None)) -> None:
-    for script in re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)[blocks]:
+    for script in code_blocks(PAGE, "sh")[blocks]:
         run("sh", "-ec", script)
     for name in ("tls", "passwords"):
         kubelet.store(

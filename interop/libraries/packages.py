@@ -8,6 +8,8 @@ import subprocess
 import tarfile
 from pathlib import Path
 
+from suitekit.pages import code_blocks
+
 ROOT = Path(__file__).resolve().parents[2]
 MAX_CLIENT_PACKAGES = 110
 GUIDES = ("client/typed-records", "streams/serdes", "streams/watermarks")
@@ -34,10 +36,6 @@ serde = { version = "1", features = ["derive"] }
 
 [patch.crates-io]
 """
-
-
-def code_blocks(page: str, language: str) -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
 
 
 class Project:

@@ -4,7 +4,6 @@ import contextlib
 import io
 import json
 import os
-import re
 import signal
 import subprocess
 import sys
@@ -17,6 +16,7 @@ import topics
 from formats import PLAIN_JSON, same, source, values
 from servers import S3, Folder, Hdfs, Proxy, Settings, Worker, firestore
 
+from suitekit.pages import code_blocks
 from suitekit.waiting import until
 from suitekit.web import http
 
@@ -308,8 +308,8 @@ def many_files(folder: Path, store: Folder) -> None:
 
 def hadoop_to_firestore(folder: Path, hdfs: Folder) -> None:
     page = (ROOT / "docs/connect/walkthroughs.md").read_text()
-    [rows] = re.findall(r"```csv\n(.*?)```", page, re.DOTALL)
-    reading, writing = map(json.loads, re.findall(r"```json\n(.*?)```", page, re.DOTALL)[:2])
+    [rows] = code_blocks(page, "csv")
+    reading, writing = map(json.loads, code_blocks(page, "json")[:2])
     hdfs.put("data/orders/march.csv", rows.encode())
     with firestore(folder / "firestore") as address, Worker(folder / "manual", {}) as worker:
         reading["config"]["fs.uris"] = reading["config"]["fs.uris"].replace(

@@ -15,6 +15,7 @@ from formats import PLAIN_JSON
 from servers import JAVA, Hdfs, Worker, firestore
 from tables import expect, start
 
+from suitekit.pages import code_blocks
 from suitekit.processes import running
 from suitekit.waiting import until
 
@@ -100,12 +101,8 @@ def spark_tables_are_read(worker: Worker, hdfs: Hdfs) -> None:
 
 def spark_tables_reach_firestore_through_kills(folder: Path, hdfs: Hdfs) -> None:
     page = (ROOT / "docs/connect/walkthroughs.md").read_text()
-    reading, writing = (
-        json.loads(it)["config"] for it in re.findall(r"```json\n(.*?)```", page, re.DOTALL)[:2]
-    )
-    reading |= dict(
-        it.split("=") for it in re.findall(r"```properties\n(.*?)```", page, re.DOTALL)[0].split()
-    )
+    reading, writing = (json.loads(it)["config"] for it in code_blocks(page, "json")[:2])
+    reading |= dict(it.split("=") for it in code_blocks(page, "properties")[0].split())
     # A transaction for each small batch keeps the source within its files for several kills.
     reading |= {
         "fs.uris": f"{hdfs.uri}/warehouse",
