@@ -63,6 +63,18 @@ fn run_every(nth: usize) {
         .step_by(nth)
         .filter(|case| passes_on_bench(case))
         .collect();
+    assert!(!cases.is_empty(), "no case was run");
+
+    // With their internal topics, these have a thousand partitions, and need a core of their own.
+    let (wide, narrow): (Vec<&Case>, Vec<&Case>) = cases
+        .iter()
+        .partition(|case| case.text().contains("partitions=128"));
+    let mut failures = failures_of(&wide, 1);
+    failures.extend(failures_of(&narrow, THREADS));
+    report("cases on a broker", cases.len() - failures.len(), &failures);
+}
+
+fn failures_of(cases: &[&Case], threads: usize) -> Vec<String> {
     let next = AtomicUsize::new(0);
     let work = || {
         let cases = std::iter::from_fn(|| {
@@ -79,15 +91,13 @@ fn run_every(nth: usize) {
             .collect::<Vec<_>>()
     };
 
-    let failures: Vec<String> = thread::scope(|scope| {
-        let threads: Vec<_> = (0..THREADS).map(|_| scope.spawn(work)).collect();
+    thread::scope(|scope| {
+        let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
         threads
             .into_iter()
             .flat_map(|thread| thread.join().unwrap())
             .collect()
-    });
-    assert!(!cases.is_empty(), "no case was run");
-    report("cases on a broker", cases.len() - failures.len(), &failures);
+    })
 }
 
 fn passes_on_bench(
