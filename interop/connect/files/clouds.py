@@ -148,18 +148,22 @@ class Clouds:
     def login(self, request: Request) -> tuple[bool, object]:
         header, form = request.headers.get, request.form.get
         keys = self.session | {
-            "Code": "Success",
             "Token": self.session["SessionToken"],
             "Expiration": after(self.lifetime_s),
         }
+        lasting_keys = {name: self.user[name] for name in ("AccessKeyId", "SecretAccessKey")}
+        lasting_keys["Expiration"] = keys["Expiration"]
         token = {"access_token": GOOGLE_TOKEN, "expires_in": self.lifetime_s}
         has_session = header("X-aws-ec2-metadata-token") == "session"
         return {
             "/latest/api/token": (request.method == "PUT", "session"),
             "/latest/meta-data/iam/security-credentials/": (has_session, "writer"),
             "/latest/meta-data/iam/security-credentials/writer": (has_session, keys),
+            # A service of version 1, which refuses sessions, and whose keys need no token.
+            "/plain/latest/meta-data/iam/security-credentials/": (True, "user"),
+            "/plain/latest/meta-data/iam/security-credentials/user": (True, lasting_keys),
             "/container": (header("Authorization") == POD_TOKEN, keys),
-            "/sts/": (form("WebIdentityToken") == POD_TOKEN, sts_response(keys)),
+            "/sts": (form("WebIdentityToken") == POD_TOKEN, sts_response(keys)),
             "/computeMetadata/v1/instance/service-accounts/default/token": (
                 header("Metadata-Flavor") == "Google",
                 token,
@@ -273,6 +277,9 @@ def each_source_of_the_default_chain_of_aws(clouds: Clouds) -> None:
     for name, variables in cases.items():
         with clouds.worker(**variables) as worker:
             assert sink_errors(worker, clouds.s3_sink) == "", name
+    with clouds.worker(AWS_EC2_METADATA_SERVICE_ENDPOINT=f"{clouds.url}/plain") as worker:
+        # The login succeeds, but only the role may use the bucket.
+        assert "AccessDenied" in sink_errors(worker, clouds.s3_sink)
     with clouds.worker() as worker:
         assert "the machine gives no role" in sink_errors(worker, clouds.s3_sink)
 
@@ -339,7 +346,7 @@ def each_kind_of_googles_default_credentials(clouds: Clouds) -> None:
         "audience": "pool",
         "subject_token_type": "urn:ietf:params:oauth:token-type:jwt",
         "token_url": f"{clouds.url}/exchange",
-        "credential_source": {"file": file("token", POD_TOKEN)},
+        "credential_source": {"file": file("token", POD_TOKEN), "url": "", "format": {}},
         "service_account_impersonation_url": f"{clouds.url}/impersonate",
     }
     file("application_default_credentials.json", json.dumps(user))

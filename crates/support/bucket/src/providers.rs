@@ -3,16 +3,20 @@
 //! A provider gets our HTTP client, but no variables and no commands. So it uses only the addresses
 //! and files that it was given, which [`Usage`](crate::Usage) has declared.
 
+mod responses;
+
 use crate::{
-    Error, Result,
+    Error, ErrorKind, Result,
     login::{body_of, exchange, read_file, request},
 };
 use bytes::Bytes;
+use http::StatusCode;
 use reqsign_core::{Context, FileRead, HttpSend, ProvideCredential, crypto::CryptoProvider};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use transport::{
     http::{Client, Method},
     jwt::SigningKey,
+    oauth::now_ms,
 };
 
 /// What a provider can use during one login.
@@ -74,11 +78,25 @@ impl ProviderHost {
         }
 
         let response = exchange(outgoing.body(body)).await?;
-        *self.failure() = body_of(&response).err();
+        let outcome = body_of(&response);
+        let path = head.uri.path();
+        let (status, body) = match &outcome {
+            Ok(body) => (
+                StatusCode::OK,
+                responses::in_usual_form(path, body, now_ms()),
+            ),
+            // With this status, the library tries version 1 of AWS's metadata service.
+            Err(error)
+                if error.kind == ErrorKind::Refused && path.ends_with("/latest/api/token") =>
+            {
+                (StatusCode::NOT_FOUND, String::new())
+            }
+            Err(_) => (response.status, response.text()),
+        };
+        *self.failure() = outcome.err();
 
-        // The library puts tokens and names of roles into its next request as they are.
-        let mut relayed = http::Response::new(Bytes::from(response.text().trim().to_owned()));
-        *relayed.status_mut() = response.status;
+        let mut relayed = http::Response::new(Bytes::from(body));
+        *relayed.status_mut() = status;
         Ok(relayed)
     }
 }

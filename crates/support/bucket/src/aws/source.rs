@@ -4,7 +4,7 @@ use super::{Config, Role};
 use crate::{
     Environment, Error, Pending, Result,
     error::element,
-    login::{expiry_ms, header_text, local_client, request, send},
+    login::{expiry_ms, header_text, local_client, read_file, request, send},
     providers::ProviderHost,
 };
 use object_store::{
@@ -12,9 +12,7 @@ use object_store::{
     aws::{AwsAuthorizer, AwsCredential},
     client::HttpRequest,
 };
-use reqsign_aws_v4::{
-    AssumeRoleWithWebIdentityCredentialProvider, ECSCredentialProvider, IMDSv2CredentialProvider,
-};
+use reqsign_aws_v4::{ECSCredentialProvider, IMDSv2CredentialProvider};
 use reqsign_core::ProvideCredential;
 use std::{fmt, sync::Arc};
 use transport::{
@@ -111,18 +109,18 @@ impl Login {
                     NEVER_MS,
                 ),
                 Source::WebIdentity { token_file, role } => {
-                    let session = role.session_name.as_deref().unwrap_or(SESSION_NAME);
-                    let provider = AssumeRoleWithWebIdentityCredentialProvider::new()
-                        .with_role_arn(&role.arn)
-                        .with_role_session_name(session.to_owned())
-                        .with_web_identity_token_file(token_file)
-                        .with_sts_endpoint(&self.sts_url);
-                    let failure = format!("cannot assume the role {}", role.arn);
-                    self.ask(provider, &failure).await
+                    let token = read_file(token_file)?;
+                    let fields = vec![
+                        ("Action", "AssumeRoleWithWebIdentity"),
+                        ("WebIdentityToken", &token),
+                    ];
+                    self.assume(role, fields, None).await
                 }
                 Source::AssumedRole(source, role) => {
                     let caller = self.fetch(source).await?.keys;
-                    self.assume(role, &caller).await
+                    let mut fields = vec![("Action", "AssumeRole")];
+                    fields.extend(role.external_id.as_deref().map(|id| ("ExternalId", id)));
+                    self.assume(role, fields, Some(&caller)).await
                 }
                 Source::Container {
                     url,
@@ -163,7 +161,10 @@ impl Login {
             [
                 Some(found.access_key_id.as_str()),
                 Some(found.secret_access_key.as_str()),
-                found.session_token.as_deref(),
+                found
+                    .session_token
+                    .as_deref()
+                    .filter(|token| !token.is_empty()),
             ],
             found
                 .expires_in
@@ -171,22 +172,28 @@ impl Login {
         )
     }
 
-    /// The library's provider refuses an ARN without an account of AWS, as other stores have them.
-    async fn assume(&self, role: &Role, caller: &AwsCredential) -> Result<Credentials> {
+    /// The library's providers refuse an ARN without an account of AWS, as other stores have them,
+    /// and add a slash to the path of the endpoint.
+    async fn assume<'a>(
+        &self,
+        role: &'a Role,
+        mut fields: Vec<(&'a str, &'a str)>,
+        caller: Option<&AwsCredential>,
+    ) -> Result<Credentials> {
         let session = role.session_name.as_deref().unwrap_or(SESSION_NAME);
-        let mut fields = vec![
-            ("Action", "AssumeRole"),
+        fields.extend([
             ("Version", "2011-06-15"),
             ("RoleArn", role.arn.as_str()),
             ("RoleSessionName", session),
-        ];
-        fields.extend(role.external_id.as_deref().map(|id| ("ExternalId", id)));
+        ]);
 
         let mut request = request(&self.client, Method::POST, &self.sts_url)?.form(&fields);
-        let authorizer = AwsAuthorizer::new(caller, "sts", &self.sts_region);
-        let body = form_encode(&fields);
-        for (name, value) in sign(&authorizer, Method::POST, &self.sts_url, &body)? {
-            request = request.header(&name, &value);
+        if let Some(caller) = caller {
+            let authorizer = AwsAuthorizer::new(caller, "sts", &self.sts_region);
+            let body = form_encode(&fields);
+            for (name, value) in sign(&authorizer, Method::POST, &self.sts_url, &body)? {
+                request = request.header(&name, &value);
+            }
         }
 
         let read = |xml: String| {

@@ -18,8 +18,6 @@ use transport::{
     oauth::{AccessToken, now_ms},
 };
 
-/// For a token whose response names no lifetime.
-const DEFAULT_LIFETIME_MS: i64 = 5 * 60_000;
 const IMPERSONATION_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 
 pub(super) enum Source {
@@ -210,7 +208,7 @@ impl Source {
                     "type": "external_account",
                     "audience": audience,
                     "subject_token_type": token_type,
-                    "credential_source": subject,
+                    "credential_source": effective_subject(subject),
                     "token_url": token_url,
                 });
                 let provider = StaticCredentialProvider::new(file.to_string()).with_scope(scopes);
@@ -245,7 +243,7 @@ impl Source {
         let expires_ms = token.expires_at.map(|time| time.as_second() * 1000);
         Ok(AccessToken::until(
             header_text("access_token", Some(&token.access_token))?,
-            expires_ms.unwrap_or(now_ms() + DEFAULT_LIFETIME_MS),
+            expires_ms.unwrap_or_else(now_ms),
         ))
     }
 
@@ -265,6 +263,22 @@ impl Source {
             _ => error.within("Google refuses the login"),
         }
     }
+}
+
+/// Returns the members of a `credential_source` that count. The library would prefer an empty `url`
+/// to a `file`, and refuse an empty `format`.
+fn effective_subject(subject: &Value) -> Value {
+    let mut effective = if subject["file"].is_string() {
+        serde_json::json!({"file": subject["file"]})
+    } else {
+        serde_json::json!({"url": subject["url"], "headers": subject["headers"]})
+    };
+
+    let format = &subject["format"];
+    if format["type"] == "json" && format["subject_token_field_name"].is_string() {
+        effective["format"] = format.clone();
+    }
+    effective
 }
 
 fn checked_key(pem: String) -> Result<String> {
