@@ -89,8 +89,8 @@ fn retention_ms(topic: &str, settings: &BTreeMap<String, String>) -> Option<i64>
     if retention.is_none() {
         tracing::warn!(
             target: LOG_TARGET,
-            "the cluster does not tell the retention of {topic}, so the results of a new stream may \
-             expire early; set RETENTION_MS for that stream"
+            "the cluster does not tell the retention of {topic}, so that of a new stream which reads or \
+             writes this topic is guessed; RETENTION_MS in its statement chooses one"
         );
     }
     retention
