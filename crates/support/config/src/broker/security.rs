@@ -155,6 +155,17 @@ impl ServerConfig {
         ldap
     }
 
+    /// Whether a key is for LDAP, which no listener turns on. Version 0.1.0 started with any value
+    /// of it.
+    pub(super) fn is_unused_ldap_setting(&self, key: &str) -> bool {
+        let is_on = self.properties.iter().any(|(name, value)| {
+            let value = value.trim();
+            (name.ends_with("mainstem.ldap.mechanisms") && !value.is_empty())
+                || value == LDAP_HANDLER
+        });
+        !is_on && crate::lookup(crate::Scope::Broker, key).is_ok_and(|it| LdapConfig::has(it.key))
+    }
+
     fn of_listener<T: Default>(
         &self,
         listener: &str,

@@ -41,7 +41,8 @@ pub struct ServerConfig {
     pub inter_broker_listener: String,
     /// All keys and values as they were set, for `file` in [`Layers`](crate::Layers).
     pub properties: Properties,
-    /// An [`Error::UnknownKey`] for each unknown key. Show them as warnings.
+    /// An [`Error::UnknownKey`] for each unknown key, and the errors in settings `ldap.*` while LDAP
+    /// is off. Show them as warnings.
     pub unknown: Vec<Error>,
 }
 
@@ -90,6 +91,7 @@ impl ServerConfig {
                 match error {
                     Error::UnknownKey { .. } if key.starts_with("config.providers.") => {}
                     Error::UnknownKey { .. } => config.unknown.push(error),
+                    _ if config.is_unused_ldap_setting(&key) => config.unknown.push(error),
                     error => return Err(error),
                 }
             }

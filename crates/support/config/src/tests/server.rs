@@ -465,6 +465,19 @@ fn kafkas_own_file_has_nothing_in_vain() {
 }
 
 #[test]
+fn a_wrong_ldap_setting_is_an_error_only_if_ldap_is_on() {
+    let wrong = ("ldap.user.search.scope", "SUBTREE");
+    let config = ServerConfig::from_properties([wrong]).expect("a warning");
+    assert_eq!(config.unknown.len(), 1);
+
+    let turned_on = ServerConfig::from_properties([wrong, ("mainstem.ldap.mechanisms", "PLAIN")]);
+    assert_eq!(turned_on.err().as_ref(), config.unknown.first());
+
+    let of_listener = ("listener.name.ldap.max.connections", "many");
+    assert!(ServerConfig::from_properties([of_listener]).is_err());
+}
+
+#[test]
 fn an_unknown_key_is_a_warning_in_a_file_and_an_error_in_an_override() {
     let config = ServerConfig::from_properties([("num.partition", "3"), ("num.partitions", "4")])
         .expect("a warning");
