@@ -237,8 +237,8 @@ impl Tiering {
                 self.is_verified.store(false, Relaxed);
                 return Err(Error::WrongStore(format!(
                     "{store} is not this cluster's store: its object `cluster` is missing or \
-                     another one; if that store is lost for good, run `mainstem tier give-up -c \
-                     FILE`"
+                     another one; check `mainstem.remote.url`, and if that store is lost for good, \
+                     run `mainstem tier give-up -c FILE`"
                 )));
             }
         }
