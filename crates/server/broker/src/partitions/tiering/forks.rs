@@ -47,7 +47,8 @@ impl Tiering {
 impl RemoteLog {
     /// Returns up to where the tier has the same records as this log.
     pub(super) async fn common_end(&self, manifest: &Manifest) -> Result<Offset, Error> {
-        let (log, tiering) = (&self.log, &self.tiering);
+        let log = &self.log;
+        let tiering = &self.tiering;
         let end = manifest.common_end(&log.leader_epochs(), log.log_end_offset());
         if end <= log.log_start_offset() {
             return Ok(end);

@@ -160,7 +160,8 @@ impl Tiering {
             return;
         }
 
-        let (node, guard) = (self.node.clone(), self.guard.clone());
+        let node = self.node.clone();
+        let guard = self.guard.clone();
         let load = move || {
             let folder = node.config.metadata_log_dir();
             let present_ends = || log_ends(&node.image(), &storage);
