@@ -334,12 +334,22 @@ public class Views {
                         if (error != Errors.NONE)
                             throw Evidence.needsInternals(
                                     "authorizer." + method.getName() + ": " + error);
+                    if (response instanceof DeleteAclsResponse deletion)
+                        return deletion.filterResults().stream()
+                                .map(result -> completedFuture(deletedAcls(result)))
+                                .toList();
                     return Collections.nCopies(
                             ((List<?>) arguments[1]).size(),
-                            completedFuture(
-                                    request instanceof CreateAclsRequest
-                                            ? AclCreateResult.SUCCESS
-                                            : new AclDeleteResult(List.of())));
+                            completedFuture(AclCreateResult.SUCCESS));
                 });
+    }
+
+    /** Tests wait until each of these is gone from the brokers. */
+    static AclDeleteResult deletedAcls(DeleteAclsResponseData.DeleteAclsFilterResult result) {
+        return new AclDeleteResult(
+                result.matchingAcls().stream()
+                        .map(DeleteAclsResponse::aclBinding)
+                        .map(AclDeleteResult.AclBindingDeleteResult::new)
+                        .toList());
     }
 }
