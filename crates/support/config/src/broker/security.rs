@@ -155,8 +155,8 @@ impl ServerConfig {
         ldap
     }
 
-    /// Whether a key is for LDAP, which no listener turns on. Version 0.1.0 started with any value
-    /// of it.
+    /// Whether this is a setting of LDAP while LDAP is off. A wrong value is then only a warning,
+    /// so that files that worked with 0.1.0 still do.
     pub(super) fn is_unused_ldap_setting(&self, key: &str) -> bool {
         let is_on = self.properties.iter().any(|(name, value)| {
             let value = value.trim();

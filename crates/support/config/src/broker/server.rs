@@ -41,7 +41,7 @@ pub struct ServerConfig {
     pub inter_broker_listener: String,
     /// All keys and values as they were set, for `file` in [`Layers`](crate::Layers).
     pub properties: Properties,
-    /// An [`Error::UnknownKey`] for each unknown key, and the errors in settings `ldap.*` while LDAP
+    /// An [`Error::UnknownKey`] for each unknown key, and the errors in LDAP's settings while LDAP
     /// is off. Show them as warnings.
     pub unknown: Vec<Error>,
 }
