@@ -72,6 +72,8 @@ fn file_tests(wine: &Wine) -> Result<()> {
         "--tests",
     ])?;
     cargo.args(["--", "files::", "fs::", "manager::", "systems::"]);
+    // A quiet cargo would hide the names of the tests.
+    cargo.arg("--format=pretty");
     contains(
         "the results",
         &steps::quiet(wine.set_environment(&mut cargo))?,
