@@ -20,8 +20,6 @@ use std::{
     time::Duration,
 };
 
-const LOG_TARGET: &str = "mainstem_files::store";
-
 /// Maximum time for one request to HDFS or S3.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -277,7 +275,7 @@ fn warn_skipped(reason: &str) {
         .lock()
         .is_ok_and(|mut logged| !logged.contains(reason) && logged.insert(reason.to_owned()))
     {
-        tracing::warn!(target: LOG_TARGET, reason, "skipping part of a listing");
+        tracing::warn!(reason, "skipping part of a listing");
     }
 }
 

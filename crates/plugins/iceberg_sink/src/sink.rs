@@ -23,8 +23,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-const LOG_TARGET: &str = "mainstem_files::iceberg::sink";
-
 /// An idle task looks at its tables at most this often.
 const MIN_IDLE_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_WARNINGS: usize = 10;
@@ -91,7 +89,7 @@ impl Sink {
                         .values()
                         .any(|writer| writer.table.is_stale) =>
             {
-                tracing::info!(target: LOG_TARGET, %error, "reading the uncommitted records again");
+                tracing::info!(%error, "reading the uncommitted records again");
                 self.reset();
                 Ok(self.reply(records, 0))
             }
@@ -146,7 +144,7 @@ impl Sink {
                 Some(Obstacle::Rejection(reason)) => {
                     // The task is going to fail. The records before this one become visible first.
                     if let Err(error) = self.writers.commit(plan, &mut self.assignments) {
-                        tracing::warn!(target: LOG_TARGET, %error, "cannot commit the records before a bad one");
+                        tracing::warn!(%error, "cannot commit the records before a bad one");
                     }
                     self.reset();
                     return Ok(SinkReply {

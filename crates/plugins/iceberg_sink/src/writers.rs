@@ -20,8 +20,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-const LOG_TARGET: &str = "mainstem_files::iceberg::writers";
-
 /// The memory for changed keys at which a commit comes early.
 const MAX_CHANGE_MEMORY: usize = 32 << 20;
 /// After this time, upkeep begins nothing new until the next commit.
@@ -81,7 +79,7 @@ impl Writers {
                     "the table {name} was restored or dropped, so {at} is written again from \
                      offset {offset}"
                 );
-                tracing::warn!(target: LOG_TARGET, "{warning}");
+                tracing::warn!("{warning}");
                 self.regression = Some(warning);
             }
         }

@@ -31,8 +31,6 @@ use std::{
     time::Instant,
 };
 
-const LOG_TARGET: &str = "mainstem_connectors::mirror::checkpoints";
-
 /// The last checkpoints of each group, by their partitions in the target.
 pub(super) type Checkpoints = BTreeMap<String, BTreeMap<TopicPartition, Checkpoint>>;
 
@@ -115,7 +113,7 @@ impl Task {
                         .insert(at, checkpoint),
                 );
             }
-            None => tracing::warn!(target: LOG_TARGET, topic, offset = record.offset, "a record is no checkpoint"),
+            None => tracing::warn!(topic, offset = record.offset, "a record is no checkpoint"),
         });
         read.await
             .map_err(|error| failure(&format!("read {topic}"), error))?;
@@ -151,7 +149,7 @@ impl Task {
         let read = clients.syncs.catch_up(|record| match records::read_offset_sync(&record) {
             Some((at, run)) => self.runs.entry(at).or_default().add(run),
             None => {
-                tracing::warn!(target: LOG_TARGET, topic = %record.at.topic, offset = record.offset, "a record is no offset sync");
+                tracing::warn!(topic = %record.at.topic, offset = record.offset, "a record is no offset sync");
             }
         });
         read.await
@@ -163,7 +161,7 @@ impl Task {
             let offsets = match offsets {
                 Ok(offsets) => offsets.committed,
                 Err(error) => {
-                    tracing::warn!(target: LOG_TARGET, group, %error, "cannot read the offsets of a group in the source");
+                    tracing::warn!(group, %error, "cannot read the offsets of a group in the source");
                     continue;
                 }
             };
@@ -250,7 +248,7 @@ impl Task {
                 && self.groups.allows(group)
                 && let Err(error) = commit_group(target, group, checkpoints).await
             {
-                tracing::warn!(target: LOG_TARGET, group, %error, "cannot commit the offsets of a group in the target");
+                tracing::warn!(group, %error, "cannot commit the offsets of a group in the target");
             }
         }
         Ok(())

@@ -18,8 +18,6 @@ use connector_support::kafka;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-const LOG_TARGET: &str = "mainstem_connectors::mirror::connector";
-
 /// Something that is done at once, and then again and again.
 pub(super) struct Schedule {
     pub interval: Option<Duration>,
@@ -101,7 +99,7 @@ impl SourceConnector {
         let (known, mut problems) = topics.refresh(&self.known).await?;
         if known.values().all(|count| *count == 0) {
             problems.pop().map_or(Ok(()), Err)?;
-            tracing::warn!(target: LOG_TARGET, "no topic of the source matches the setting `topics`");
+            tracing::warn!("no topic of the source matches the setting `topics`");
         }
         problems.iter().for_each(report);
         self.refresh.is_due();
@@ -112,7 +110,6 @@ impl SourceConnector {
 
 fn report(problem: &Error) {
     tracing::error!(
-        target: LOG_TARGET,
         error = problem.trace(),
         "the mirror is not complete, and tries again later"
     );

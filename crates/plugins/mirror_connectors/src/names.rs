@@ -5,8 +5,6 @@ use connect_api::{Result, config_def::Config};
 use connector_support::service::refusal;
 use java::regex::AnchoredPattern;
 
-const LOG_TARGET: &str = "mainstem_connectors::mirror::names";
-
 pub(super) const HEARTBEATS: &str = "heartbeats";
 
 /// Regular expressions, of which one must match a whole name.
@@ -40,7 +38,7 @@ impl Patterns {
         self.0.iter().any(|pattern| {
             let matched = pattern.matches(name);
             matched
-                .inspect_err(|error| tracing::warn!(target: LOG_TARGET, name, %error, "a pattern cannot be applied"))
+                .inspect_err(|error| tracing::warn!(name, %error, "a pattern cannot be applied"))
                 .unwrap_or(false)
         })
     }

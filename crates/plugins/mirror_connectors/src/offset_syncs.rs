@@ -17,8 +17,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-const LOG_TARGET: &str = "mainstem_connectors::mirror::offset_syncs";
-
 const INTERVAL: Duration = Duration::from_secs(1);
 const DELIVERY_WAIT: Duration = Duration::from_secs(3);
 
@@ -98,7 +96,6 @@ impl OffsetSyncs {
                 Ok(flushed) => flushed.map_err(not_written)?,
                 Err(_) => {
                     tracing::warn!(
-                        target: LOG_TARGET,
                         topic = self.topic,
                         "offset syncs are not written yet; without them, groups read records again"
                     );

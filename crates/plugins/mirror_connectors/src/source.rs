@@ -39,8 +39,6 @@ use std::{
 };
 use tokio::{sync::watch, task::JoinSet};
 
-const LOG_TARGET: &str = "mainstem_connectors::mirror::source";
-
 /// The setting of a task with its partitions.
 pub(super) const ASSIGNED: &str = "task.assigned.partitions";
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -214,7 +212,7 @@ impl Task {
         self.progress
             .warnings
             .iter()
-            .for_each(|warning| tracing::warn!(target: LOG_TARGET, "{warning}"));
+            .for_each(|warning| tracing::warn!("{warning}"));
         changed
     }
 
@@ -405,11 +403,10 @@ impl Task {
         let lag = self.lag();
         match lag {
             None => {
-                tracing::warn!(target: LOG_TARGET, partitions, lag = "unknown", "a cluster does not respond");
+                tracing::warn!(partitions, lag = "unknown", "a cluster does not respond");
             }
             Some(_) if lag == self.reported_lag.1 => {}
             Some(lag) => tracing::info!(
-                target: LOG_TARGET,
                 partitions,
                 lag,
                 "offsets of the source that are not copied yet"

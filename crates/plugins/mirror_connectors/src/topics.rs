@@ -23,8 +23,6 @@ use std::{
 };
 use tokio::time::{Instant, sleep};
 
-const LOG_TARGET: &str = "mainstem_connectors::mirror::topics";
-
 /// How long a broker may take to learn of a new topic.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF: Duration = Duration::from_millis(50);
@@ -183,7 +181,6 @@ impl Topics {
                 Err(error) if is_needed => result = Err(error),
                 Err(error) => {
                     tracing::warn!(
-                        target: LOG_TARGET,
                         error = error.trace(),
                         "the target does not take a setting of the source"
                     );

@@ -2,14 +2,12 @@
 
 use connect_api::progress::Progress;
 
-const LOG_TARGET: &str = "mainstem_connectors::mongodb::report";
-
 const MAX_WARNINGS: usize = 10;
 
 /// Logs a warning and shows it in the status, unless it is there already.
 pub(super) fn warn(progress: &mut Progress, warning: String) {
     if !progress.warnings.contains(&warning) {
-        tracing::warn!(target: LOG_TARGET, "{warning}");
+        tracing::warn!("{warning}");
         progress.warnings.insert(0, warning);
         progress.warnings.truncate(MAX_WARNINGS);
     }

@@ -37,9 +37,6 @@
 //! Each concern is a type whose fields are the parts that it needs; `server::components` connects
 //! them. A method that acts for a caller takes an `Access`.
 //!
-//! A file's `LOG_TARGET` is the module path that its code had in earlier releases, so that
-//! operators' log filters keep selecting the same lines.
-//!
 //! Invariants:
 //!
 //! - Connection settings come only from the server's file.

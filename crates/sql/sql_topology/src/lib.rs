@@ -17,6 +17,3 @@ pub mod topology;
 pub mod view;
 
 use sql_plan::{catalogue, eval, functions, plan, text};
-
-/// One logger covers all of SQL.
-const LOG_TARGET: &str = "mainstem_sql::topology";

@@ -8,6 +8,8 @@
 //!
 //! A restart resets the levels to the filter. Sources: KIP-412 (log levels through the admin
 //! client).
+pub(crate) mod moved;
+
 use crate::audit;
 use parking_lot::Mutex;
 use std::{
@@ -165,24 +167,48 @@ impl Levels {
             .own
             .iter()
             .map(|(name, level)| (name.clone(), level.filter()));
+
+        // `tracing` knows a line only by the path of its module.
+        let named_paths = self.own.keys().flat_map(|name| moved::paths_of(name));
+        let of_moved = moved::modules().chain(named_paths).map(|path| {
+            let level = self.level_of_module(&path);
+            (path, level.filter())
+        });
+
         Targets::new()
             .with_default(self.root.filter())
+            .with_targets(of_moved)
             .with_targets(own)
             .with_target(audit::TARGET, LevelFilter::INFO)
     }
 
+    /// Returns the longest name with a level of its own with which `name` begins.
+    fn closest(&self, name: &str) -> Option<(&String, &LogLevel)> {
+        self.own
+            .iter()
+            .filter(|(other, _)| name.starts_with(other.as_str()))
+            .max_by_key(|(other, _)| other.len())
+    }
+
+    fn level_of(&self, logger: &str) -> LogLevel {
+        self.closest(logger).map_or(self.root, |(_, level)| *level)
+    }
+
+    /// A moved module has the level of its logger, unless the filter names its new path.
+    fn level_of_module(&self, path: &str) -> LogLevel {
+        let logger = moved::logger_of(path).unwrap_or_else(|| path.to_owned());
+        match self.closest(path) {
+            Some((name, level)) if !logger.starts_with(name) => *level,
+            _ => self.level_of(&logger),
+        }
+    }
+
     /// Returns the level that counts for each logger.
     fn effective(&self) -> BTreeMap<String, LogLevel> {
-        let level = |name: &String| {
-            let above = self
-                .own
-                .iter()
-                .filter(|(other, _)| name.starts_with(other.as_str()));
-            above
-                .max_by_key(|(other, _)| other.len())
-                .map_or(self.root, |(_, level)| *level)
-        };
-        let all = self.known.iter().map(|name| (name.clone(), level(name)));
+        let all = self
+            .known
+            .iter()
+            .map(|name| (name.clone(), self.level_of(name)));
         all.chain([(ROOT_LOGGER.to_owned(), self.root)]).collect()
     }
 
@@ -331,6 +357,31 @@ mod tests {
     }
 
     #[test]
+    fn filters_select_a_moved_module_by_its_logger_or_its_path() {
+        let jdbc = "mainstem_database_connectors::jdbc::sink";
+        let log = "mainstem_sql::commands::log";
+        let termination = "mainstem_sql::commands::log::termination";
+
+        for (filter, module, passes) in [
+            ("info", jdbc, false),
+            ("debug", jdbc, true),
+            ("mainstem_connectors=debug", jdbc, true),
+            ("mainstem_connectors::jdbc=debug", jdbc, true),
+            ("mainstem_connectors::cdc=debug", jdbc, false),
+            ("debug,mainstem_connectors::jdbc::sink=off", jdbc, false),
+            ("mainstem_database_connectors=debug", jdbc, true),
+            ("mainstem_sql=off,mainstem_sql::server=debug", log, true),
+            ("mainstem_sql::server::statements=debug", log, true),
+            ("mainstem_sql::server::statements=debug", termination, false),
+            ("mainstem_sql::commands=debug", termination, true),
+        ] {
+            let targets = Levels::new(&filter.parse().expect("a filter")).filter();
+            let is_enabled = targets.would_enable(module, &tracing::Level::DEBUG);
+            assert_eq!(is_enabled, passes, "{filter} {module}");
+        }
+    }
+
+    #[test]
     fn no_level_filters_the_audit_log() {
         for filter in ["off", "info,mainstem=off", "info,mainstem_audit=off"] {
             let levels = Levels::new(&filter.parse().expect("a filter"));
@@ -390,16 +441,10 @@ mod tests {
             let is_apart = ["telemetry", "simulation"].contains(&name.as_str());
             if manifest.contains("\ntracing.workspace") && !is_apart {
                 // Some crates write their lines under the name of the crate that exports them.
-                let logger = match name.as_str() {
-                    "sql_topology" => "sql",
-                    "file_io" | "iceberg_sink" => "files",
-                    name if name.ends_with("_connectors") || name == "connector_support" => {
-                        "connectors"
-                    }
-                    name => name,
-                };
-                let target = format!("mainstem_{logger}");
-                assert!(LOGGERS.contains(&target.as_str()), "{target}");
+                let path = format!("mainstem_{name}");
+                let logger = moved::logger_of(&path).unwrap_or(path);
+                let top = logger.split("::").next().expect("a name");
+                assert!(LOGGERS.contains(&top), "{logger}");
             }
         }
     }

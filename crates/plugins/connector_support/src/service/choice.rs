@@ -8,8 +8,6 @@ use connect_api::{
     record::SinkRecord,
 };
 
-const LOG_TARGET: &str = "mainstem_connectors::service::choice";
-
 /// Whether a setting has this word, in any case.
 pub fn is(config: &Config, key: &str, word: &str) -> bool {
     config.string(key).eq_ignore_ascii_case(word)
@@ -48,7 +46,7 @@ impl OnBadRecord {
             Self::Reject => reply.rejected.push((index, error)),
             Self::Warn => {
                 let SinkRecord { at, offset, .. } = &records[index];
-                tracing::warn!(target: LOG_TARGET, partition = %at, offset, %error, "a record is skipped");
+                tracing::warn!(partition = %at, offset, %error, "a record is skipped");
             }
         }
         (self == Self::Warn).into()

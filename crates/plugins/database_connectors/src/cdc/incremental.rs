@@ -27,8 +27,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-const LOG_TARGET: &str = "mainstem_connectors::cdc::incremental";
-
 const TABLES: &str = "incremental_snapshot_collections";
 const ID: &str = "incremental_snapshot_collections_id";
 const CONDITION: &str = "incremental_snapshot_collections_additional_condition";
@@ -213,7 +211,7 @@ impl Incremental {
             ("pause-snapshot", _) => self.is_paused = !self.requests.is_empty(),
             ("resume-snapshot", _) => self.is_paused = false,
             ("log", _) => {
-                tracing::info!(target: LOG_TARGET, connector = name, "{}", data["message"]);
+                tracing::info!(connector = name, "{}", data["message"]);
             }
             _ => refuse(&format!("its type `{kind}` is unknown")),
         }
@@ -449,7 +447,6 @@ impl Incremental {
         }
         if end.is_none() {
             tracing::info!(
-                target: LOG_TARGET,
                 connector = self.settings.name,
                 "the snapshot of `{}` is complete",
                 scan.table.id()

@@ -5,8 +5,6 @@ use java::regex::AnchoredPattern;
 use schema::data::Text;
 use std::fmt::{self, Write};
 
-const LOG_TARGET: &str = "mainstem_connectors::cdc::names";
-
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct TableId {
     /// The schema in PostgreSQL, and the database in MySQL.
@@ -134,7 +132,6 @@ impl Patterns {
         self.0.iter().any(|pattern| {
             pattern.matches(name).unwrap_or_else(|error| {
                 tracing::warn!(
-                    target: LOG_TARGET,
                     "the pattern `{}` counts as not matching `{name}`: {error}",
                     pattern.as_str()
                 );

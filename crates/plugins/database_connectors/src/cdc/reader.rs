@@ -15,8 +15,6 @@ use futures_util::FutureExt;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-const LOG_TARGET: &str = "mainstem_connectors::cdc::reader";
-
 pub(super) const GENERATION: &str = "mainstem_generation";
 /// How long a poll waits for a change.
 const MAX_WAIT: Duration = Duration::from_secs(1);
@@ -108,7 +106,6 @@ impl Reader {
         let tables = database.tables().await?;
         if tables.is_empty() {
             tracing::warn!(
-                target: LOG_TARGET,
                 connector = settings.name,
                 "no table is captured so far; check table.include.list"
             );
@@ -117,7 +114,6 @@ impl Reader {
         let names: Vec<_> = tables.iter().map(ToString::to_string).collect();
         for pattern in settings.tables.include.unmatched(&names) {
             tracing::warn!(
-                target: LOG_TARGET,
                 connector = settings.name,
                 "`{pattern}` in table.include.list matches no captured table"
             );
@@ -288,7 +284,7 @@ impl Reader {
                 .take_if(|snapshot| snapshot.is_finished())
                 .is_some()
             {
-                tracing::info!(target: LOG_TARGET, connector = self.settings.name, "the snapshot is complete");
+                tracing::info!(connector = self.settings.name, "the snapshot is complete");
                 self.database.end_snapshot().await?;
             }
         }
@@ -448,7 +444,6 @@ impl Reader {
             } else {
                 let id = signal.id;
                 tracing::warn!(
-                    target: LOG_TARGET,
                     connector = self.settings.name,
                     "the signal `{id}` is ignored: signal.enabled.channels lacks `source`"
                 );

@@ -5,8 +5,6 @@ use super::names::TableId;
 use connect_api::{connector::Finding, progress::Progress};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-const LOG_TARGET: &str = "mainstem_connectors::cdc::report";
-
 const MAX_WARNINGS: usize = 20;
 
 #[derive(Debug, Default)]
@@ -42,7 +40,7 @@ impl Report {
     pub(super) fn warn(&self, message: String) {
         let incidents = &mut self.state().incidents;
         if !incidents.contains(&message) {
-            tracing::warn!(target: LOG_TARGET, connector = self.connector, "{message}");
+            tracing::warn!(connector = self.connector, "{message}");
             if incidents.len() == MAX_WARNINGS {
                 incidents.remove(0);
             }
@@ -87,7 +85,7 @@ impl Report {
             .collect();
         let mut state = self.state();
         for text in texts.iter().filter(|text| !state.findings.contains(text)) {
-            tracing::warn!(target: LOG_TARGET, connector = self.connector, "{text}");
+            tracing::warn!(connector = self.connector, "{text}");
         }
         state.findings = texts;
     }

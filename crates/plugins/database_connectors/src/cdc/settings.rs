@@ -22,8 +22,6 @@ use connect_api::{
 pub(super) use definitions::definition;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-const LOG_TARGET: &str = "mainstem_connectors::cdc::settings";
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SnapshotMode {
     Initial,
@@ -43,9 +41,9 @@ pub(super) enum OnFailure {
 impl OnFailure {
     pub(super) fn log(self, message: &str) {
         if self == Self::Skip {
-            tracing::debug!(target: LOG_TARGET, "{message}");
+            tracing::debug!("{message}");
         } else {
-            tracing::warn!(target: LOG_TARGET, "{message}");
+            tracing::warn!("{message}");
         }
     }
 }

@@ -20,8 +20,6 @@ use serde_json::Value as Json;
 use std::{collections::BTreeMap, time::Duration};
 use tokio::{select, sync::mpsc, time::sleep};
 
-const LOG_TARGET: &str = "mainstem_connectors::cdc::signals";
-
 const POSITIONS: &str = "mainstem_signal_offsets";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
@@ -157,7 +155,6 @@ impl Follower {
             {
                 reported = error.trace();
                 tracing::warn!(
-                    target: LOG_TARGET,
                     connector = self.channel.name,
                     "no signals arrive from Kafka: {reported}"
                 );
@@ -231,7 +228,6 @@ impl Follower {
         *next = record.offset + 1;
         if record.key.as_deref() != Some(prefix.as_bytes()) {
             tracing::info!(
-                target: LOG_TARGET,
                 connector = name,
                 offset = record.offset,
                 "the key of a signal is not `{prefix}`"

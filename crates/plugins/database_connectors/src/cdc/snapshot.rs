@@ -19,8 +19,6 @@ use connect_api::{Result, record::Document};
 use serde_json::{Value as Json, json};
 use std::{collections::VecDeque, sync::Arc};
 
-const LOG_TARGET: &str = "mainstem_connectors::cdc::snapshot";
-
 const TABLE: &str = "mainstem_snapshot_table";
 const FINISHED: &str = "mainstem_snapshot_finished";
 const KEY: &str = "mainstem_snapshot_key";
@@ -277,7 +275,6 @@ impl Snapshot {
                 continue;
             };
             tracing::info!(
-                target: LOG_TARGET,
                 connector = self.settings.name,
                 "the snapshot reads the table `{id}`"
             );

@@ -12,8 +12,6 @@ use connect_api::{Error, Result};
 use schema::data::{Data, Schema, Value};
 use std::sync::Arc;
 
-const LOG_TARGET: &str = "mainstem_connectors::cdc::table";
-
 /// A value as the database delivers it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum Raw {
@@ -312,7 +310,6 @@ fn key_columns(description: &Description, settings: &Settings) -> Vec<usize> {
             .collect();
         if found.is_empty() {
             tracing::warn!(
-                target: LOG_TARGET,
                 "message.key.columns names `{name}`, which the table `{id}` does not have"
             );
         }
@@ -349,7 +346,6 @@ fn value_columns(description: &Description, settings: &Settings) -> Vec<usize> {
         let is_known = *kind != Kind::Unknown || settings.include_unknown;
         if !is_known {
             tracing::warn!(
-                target: LOG_TARGET,
                 "events leave out `{name}`, whose type {type_name} has no mapping; \
                  include.unknown.datatypes=true includes it as bytes"
             );
@@ -392,7 +388,7 @@ fn field(
             } else {
                 "since it is no text"
             };
-            tracing::warn!(target: LOG_TARGET, "the column `{name}` is not masked or truncated {what}");
+            tracing::warn!("the column `{name}` is not masked or truncated {what}");
         }
         applies
     });

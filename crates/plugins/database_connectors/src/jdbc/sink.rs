@@ -40,8 +40,6 @@ use std::{
 };
 use tokio::time::sleep;
 
-const LOG_TARGET: &str = "mainstem_connectors::jdbc::sink";
-
 type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// How often a batch is planned again at once because a table was changed.
@@ -239,7 +237,7 @@ impl Task {
     fn warn(&mut self, message: String) {
         if !self.progress.warnings.contains(&message) && self.progress.warnings.len() < MAX_WARNINGS
         {
-            tracing::warn!(target: LOG_TARGET, "{message}");
+            tracing::warn!("{message}");
             self.progress.warnings.push(message);
         }
     }
@@ -430,7 +428,7 @@ impl Task {
                     if error.class == ErrorClass::Statement
                         && writes.iter().any(|write| !write.arrays.is_empty()) =>
                 {
-                    tracing::info!(target: LOG_TARGET, "{error}; writing rows as lists of values instead of arrays");
+                    tracing::info!("{error}; writing rows as lists of values instead of arrays");
                     self.uses_arrays = false;
                     compared.clear();
                     parts.push(part);
@@ -528,7 +526,6 @@ impl Task {
                 skipped += 1;
                 if self.skipping.insert(setting) {
                     tracing::warn!(
-                        target: LOG_TARGET,
                         "records of `{topic}` that remove rows are skipped, because {setting} is \
                          false"
                     );
@@ -669,7 +666,7 @@ impl Task {
 
         let mut failure = None;
         for sql in statements {
-            tracing::info!(target: LOG_TARGET, "{sql}");
+            tracing::info!("{sql}");
             failure = database.define(&sql).await.err().or(failure);
         }
 

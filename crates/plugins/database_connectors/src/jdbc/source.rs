@@ -36,8 +36,6 @@ use std::{
 };
 use tokio::time::sleep;
 
-const LOG_TARGET: &str = "mainstem_connectors::jdbc::source";
-
 pub(crate) fn explain(error: DatabaseError) -> Error {
     if error.is_retriable() {
         Error::retriable(error.message)
@@ -208,7 +206,7 @@ impl Task {
         }
         self.failures += 1;
         let pause = self.settings.access.backoff;
-        tracing::warn!(target: LOG_TARGET, "{error}; trying again in {pause:?}");
+        tracing::warn!("{error}; trying again in {pause:?}");
         let (_, until) = self.outage.insert((error.clone(), Instant::now() + pause));
         if self.failures.is_multiple_of(self.settings.access.attempts) {
             Err(explain(error))

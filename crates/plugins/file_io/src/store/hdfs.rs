@@ -17,8 +17,6 @@ use hdfs_native::{
 use std::{collections::BTreeMap, io::Read, net::ToSocketAddrs, ops::Range, path::Path};
 use tokio::runtime::Handle;
 
-const LOG_TARGET: &str = "mainstem_files::store::hdfs";
-
 const PART_SIZE: usize = 4 << 20;
 const KEY_PROVIDER: &str = "hadoop.security.key.provider.path";
 /// In the messages about a move across the border of such a zone, and about a key provider that is
@@ -153,7 +151,6 @@ impl Hdfs {
                 if reason.contains("KMS") && !settings.properties.contains_key(KEY_PROVIDER) =>
             {
                 tracing::warn!(
-                    target: LOG_TARGET,
                     reason,
                     "cannot use {KEY_PROVIDER}, so encryption zones cannot be read or written"
                 );

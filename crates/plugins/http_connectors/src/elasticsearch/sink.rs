@@ -29,8 +29,6 @@ use connector_support::service::{
 use std::{collections::HashMap, sync::Arc, time::Instant};
 use web::{Method, Response, StatusCode, Url, percent_encode};
 
-const LOG_TARGET: &str = "mainstem_connectors::elasticsearch::sink";
-
 const SERVICE: &str = "the search cluster";
 const MAX_WARNINGS: usize = 10;
 
@@ -178,7 +176,7 @@ impl Task {
                     service::describe(&response)
                 );
                 if !was_shown {
-                    tracing::warn!(target: LOG_TARGET, "{warning}");
+                    tracing::warn!("{warning}");
                 }
                 self.show(warning);
                 self.watch.postpone(&index, Instant::now());
@@ -194,7 +192,7 @@ impl Task {
                     "the index {index} was deleted or restored, and may lack documents; reset \
                      the connector's offsets to write them again"
                 );
-                tracing::warn!(target: LOG_TARGET, "{warning}");
+                tracing::warn!("{warning}");
                 self.show(warning);
             }
         }
@@ -273,7 +271,6 @@ impl Task {
             if !response.status.is_success() {
                 let reason = service::describe(&response);
                 tracing::warn!(
-                    target: LOG_TARGET,
                     index,
                     topic,
                     reason,
@@ -403,7 +400,7 @@ impl Task {
                  restart, but if keys have moved to another partition or Kafka was restored from \
                  a backup, write to a new index"
             };
-            tracing::warn!(target: LOG_TARGET, records = superseded.len(), partition = %first.at, offset = first.offset, "{message}");
+            tracing::warn!(records = superseded.len(), partition = %first.at, offset = first.offset, "{message}");
             self.show(format!(
                 "records of {} were not written: {message}",
                 first.at.topic
@@ -479,7 +476,7 @@ impl SinkTask for Task {
                         "the placeholder for an unchanged value replaces the field `{field}`; \
                          set write.method=upsert"
                     );
-                    tracing::warn!(target: LOG_TARGET, partition = %record.at, offset = record.offset, "{warning}");
+                    tracing::warn!(partition = %record.at, offset = record.offset, "{warning}");
                     self.has_seen_placeholder = true;
                     self.show(warning);
                 }

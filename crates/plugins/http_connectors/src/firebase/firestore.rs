@@ -28,8 +28,6 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use web::{Method, Response, StatusCode, Url, percent_encode};
 
-const LOG_TARGET: &str = "mainstem_connectors::firebase::firestore";
-
 const SCOPE: &str = "https://www.googleapis.com/auth/datastore";
 /// Maximum number of records in a commit.
 const MAX_WRITES: usize = 400;
@@ -153,7 +151,7 @@ impl Task {
             if error.is_retriable() {
                 return Err(error);
             }
-            tracing::warn!(target: LOG_TARGET, partition = %at, %error, "cannot read a position document");
+            tracing::warn!(partition = %at, %error, "cannot read a position document");
             self.warn(
                 "a restore of Firestore may go unnoticed; give the account the right to read \
                  firestore.positions.collection",
@@ -191,7 +189,7 @@ impl Task {
     }
 
     fn warn(&mut self, warning: &str) {
-        tracing::warn!(target: LOG_TARGET, "{warning}");
+        tracing::warn!("{warning}");
         if !self.progress.warnings.iter().any(|known| known == warning) {
             self.progress.warnings.push(warning.to_owned());
         }

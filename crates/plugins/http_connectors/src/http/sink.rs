@@ -18,8 +18,6 @@ use connector_support::service::{
 };
 use web::{Method, Response, StatusCode};
 
-const LOG_TARGET: &str = "mainstem_connectors::http::sink";
-
 /// A request takes no further record beyond this size.
 const MAX_BODY_BYTES: usize = 8 << 20;
 /// The status 500 blames so many records in a row. If it lasts, it is an outage.
@@ -141,7 +139,7 @@ impl Task {
                 ));
             }
             "log" => {
-                tracing::info!(target: LOG_TARGET, partition = %at, offset, "a tombstone is skipped");
+                tracing::info!(partition = %at, offset, "a tombstone is skipped");
             }
             _ => {}
         }

@@ -37,8 +37,6 @@ use std::{
 };
 use web::{Response, StatusCode};
 
-const LOG_TARGET: &str = "mainstem_connectors::http::source";
-
 /// Maximum time that a poll waits for the next request.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 /// The time between two pages of a backlog, unless a setting gives one.
@@ -121,7 +119,7 @@ impl Entity {
 
     fn warn(&mut self, text: &'static str) {
         if self.warnings.iter().all(|(known, _)| *known != text) {
-            tracing::warn!(target: LOG_TARGET, "{}, {text}", self.place());
+            tracing::warn!("{}, {text}", self.place());
             self.warnings.push((text, self.place()));
         }
     }

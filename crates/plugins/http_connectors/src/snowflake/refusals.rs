@@ -4,8 +4,6 @@
 use super::{api::ChannelStatus, channel::Channel, names, table::Table};
 use connect_api::{Error, Result, loss::AcceptedLosses};
 
-const LOG_TARGET: &str = "mainstem_connectors::snowflake::refusals";
-
 #[derive(Default)]
 pub(super) struct Refusals {
     /// Whether `errors.tolerance` is `all`.
@@ -44,7 +42,7 @@ impl Refusals {
                  to offset {known}"
             ),
         };
-        tracing::warn!(target: LOG_TARGET, "{message}");
+        tracing::warn!("{message}");
         self.last = Some(message);
         Ok(())
     }
@@ -86,7 +84,7 @@ impl Refusals {
                 ));
             }
 
-            tracing::warn!(target: LOG_TARGET, "{message}");
+            tracing::warn!("{message}");
             self.count += if channel.refused_rows.is_some() {
                 count
             } else {

@@ -33,8 +33,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-const LOG_TARGET: &str = "mainstem_connectors::snowflake::sink";
-
 /// How often the status is read while rows wait for their commit.
 const STATUS_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the columns of a table are read again while rows are checked against them.
@@ -162,7 +160,7 @@ impl Task {
                     .await?;
                 let table = self.api.describe_table(name).await?;
                 if !table.has_error_logging {
-                    tracing::warn!(target: LOG_TARGET, "{}", without_error_logging(name));
+                    tracing::warn!("{}", without_error_logging(name));
                 }
                 self.known.insert(name.clone(), table);
             }
@@ -238,7 +236,6 @@ impl Task {
             if let Some(last) = committed.filter(|last| *last >= channel.next_offset()) {
                 let (channel, from) = (&channel.name, channel.next_offset());
                 tracing::warn!(
-                    target: LOG_TARGET,
                     channel,
                     from,
                     last,
@@ -318,7 +315,6 @@ impl Task {
                     status.map_or(Some("it is gone"), |status| status.fault.as_deref())
                 {
                     tracing::warn!(
-                        target: LOG_TARGET,
                         channel = channel.name,
                         table,
                         fault,

@@ -11,8 +11,6 @@ use std::{
 };
 use tokio::{sync::watch, task::JoinSet, time::sleep};
 
-const LOG_TARGET: &str = "mainstem_connectors::mirror::source::monitor";
-
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);
 
 /// What the clusters have said.
@@ -48,7 +46,7 @@ impl Monitor {
                 sleep(INTERVAL).await;
                 match self.snapshot().await {
                     Ok(snapshot) => drop(snapshots.send_replace(snapshot)),
-                    Err(error) => tracing::warn!(target: LOG_TARGET, error = error.trace(), "cannot measure the lag"),
+                    Err(error) => tracing::warn!(error = error.trace(), "cannot measure the lag"),
                 }
             }
         }));

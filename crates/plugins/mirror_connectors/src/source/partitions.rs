@@ -20,8 +20,6 @@ use connect_api::{
 use crc_fast::{CrcAlgorithm::Crc64Nvme, checksum};
 use std::{collections::BTreeMap, sync::Arc};
 
-const LOG_TARGET: &str = "mainstem_connectors::mirror::source::partitions";
-
 /// How many gaps an error describes. The log has all.
 const MAX_DESCRIBED: usize = 5;
 
@@ -105,7 +103,7 @@ pub(super) fn pass_gaps(
         };
 
         let description = gap.describe(at, position.next, log);
-        tracing::warn!(target: LOG_TARGET, "{description}");
+        tracing::warn!("{description}");
         if gap == Gap::Deleted {
             deleted += log.start.abs_diff(position.next);
         }

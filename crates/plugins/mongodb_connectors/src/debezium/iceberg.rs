@@ -17,8 +17,6 @@ use database_connectors::cdc::names::Adjustment;
 use schema::data::{Data, Schema, Value};
 use std::sync::Arc;
 
-const LOG_TARGET: &str = "mainstem_connectors::mongodb::debezium::iceberg";
-
 pub(super) fn plugin() -> Plugin<dyn Transformation> {
     let key = choice(
         "array_handling_mode",
@@ -79,7 +77,6 @@ impl EventExpansion {
         // That also happens if the document was deleted before the source looked it up.
         if before.is_none() && !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(
-                target: LOG_TARGET,
                 "an update has no whole document, so its row has only the changed fields; check \
                  the source's capture.mode"
             );

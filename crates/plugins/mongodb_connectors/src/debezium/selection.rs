@@ -9,8 +9,6 @@ use crate::{
 use connect_api::{Error, Result, config_def::Config};
 use database_connectors::cdc::names::{Filter, Patterns};
 
-const LOG_TARGET: &str = "mainstem_connectors::mongodb::debezium::selection";
-
 /// What a snapshot reads.
 struct Snapshot {
     /// Without any, all captured collections.
@@ -196,7 +194,7 @@ pub(super) fn effect(kind: &str, data: String) -> Effect {
             Effect::Dropped(format!("a signal for a snapshot is invalid: {error}"))
         }
         ("log", _) => {
-            tracing::info!(target: LOG_TARGET, "signal: {data}");
+            tracing::info!("signal: {data}");
             Effect::None
         }
         (other, _) => Effect::Dropped(format!("the signal `{other}` is not supported")),

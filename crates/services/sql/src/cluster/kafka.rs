@@ -21,8 +21,6 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-const LOG_TARGET: &str = "mainstem_sql::server::kafka";
-
 /// Brokers of Apache Kafka learn of a topic some time after it was created.
 const NEW_TOPIC_TIMEOUT: Duration = Duration::from_secs(60);
 const NEW_TOPIC_BACKOFF: Duration = Duration::from_millis(500);
@@ -80,7 +78,7 @@ pub(crate) async fn await_brokers(cluster: &dyn Cluster, topic: &NewTopic, deadl
         && error.code() == Some(ErrorCode::INVALID_REPLICATION_FACTOR)
         && Instant::now() < deadline
     {
-        tracing::warn!(target: LOG_TARGET, %error, "waiting for more brokers");
+        tracing::warn!(%error, "waiting for more brokers");
         sleep(Duration::from_secs(1)).await;
     }
 }
@@ -103,7 +101,6 @@ async fn warn_about_missing_replicas(admin: &Admin, topic: &NewTopic) {
 
     if replicas < usize::from(configured.unsigned_abs()) {
         tracing::warn!(
-            target: LOG_TARGET,
             topic = name,
             replicas,
             configured,
@@ -294,10 +291,7 @@ impl KafkaCluster {
                 {
                     return Err(error);
                 }
-                tracing::warn!(
-                    target: LOG_TARGET,
-                    topic, "waiting for the brokers to know the topic"
-                );
+                tracing::warn!(topic, "waiting for the brokers to know the topic");
                 sleep(NEW_TOPIC_BACKOFF).await;
             }
         }

@@ -13,8 +13,6 @@ use crate::{
 use std::sync::Arc;
 use streams::InputRecord;
 
-const LOG_TARGET: &str = "mainstem_sql::server::commands";
-
 /// Applies the commands of all servers to this one.
 pub(crate) struct CommandFollower {
     pub engine: Arc<SharedEngine>,
@@ -33,7 +31,7 @@ impl CommandFollower {
             .change(|engine| engine.can_rebuild = has_cluster);
 
         let reason = match tokio::spawn(Arc::clone(&self).follow_commands(reader)).await {
-            Ok(Ok(())) => return tracing::warn!(target: LOG_TARGET, "this service was terminated"),
+            Ok(Ok(())) => return tracing::warn!("this service was terminated"),
             Ok(Err(error)) => error.0,
             Err(error) if error.is_cancelled() => return,
             Err(panic) => panic.to_string(),
@@ -41,7 +39,7 @@ impl CommandFollower {
         let message = format!(
             "This server no longer reads its command topic, and must be restarted: {reason}"
         );
-        tracing::error!(target: LOG_TARGET, "{message}");
+        tracing::error!("{message}");
         self.commands.mark_reader_failed(message);
     }
 
@@ -71,7 +69,7 @@ impl CommandFollower {
                     self.commands.mark_applied(end);
                 }
                 Err(problem) => {
-                    tracing::error!(target: LOG_TARGET, "cannot read the command topic: {problem}");
+                    tracing::error!("cannot read the command topic: {problem}");
                     last_error = problem;
                 }
             }
@@ -207,7 +205,7 @@ impl CommandFollower {
             if let Some(error) = error.as_ref().filter(|_| !is_known) {
                 let observer = self.queries.observer(&id);
                 let error = observer.map_or(error.as_str(), |observer| observer.loggable(error));
-                tracing::error!(target: LOG_TARGET, "query {id} does not run: {error}");
+                tracing::error!("query {id} does not run: {error}");
             }
             self.engine
                 .change(|engine| engine.query_changed(&id, error));

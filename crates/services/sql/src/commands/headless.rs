@@ -26,8 +26,6 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use windows::ignore_window_signs;
 
-const LOG_TARGET: &str = "mainstem_sql::server::commands";
-
 /// Builds the catalog from a script at each start.
 pub(crate) struct HeadlessScript {
     pub environment: Arc<Environment>,
@@ -90,7 +88,7 @@ impl HeadlessScript {
         let mut write = match outcome.map_err(|error| failed(&error.into()))? {
             Outcome::Write(write) => write,
             Outcome::Response(Response::Warning(warning)) => {
-                tracing::warn!(target: LOG_TARGET, "{warning}");
+                tracing::warn!("{warning}");
                 return Ok(());
             }
             _ => return Ok(()),
@@ -121,7 +119,7 @@ impl HeadlessScript {
         if let Some(client) = cluster.client() {
             Box::pin(protect_results(client, &mut write)).await?;
             if let Some(risk) = Box::pin(expiry_risk(client, &write)).await {
-                tracing::warn!(target: LOG_TARGET, "{}: {risk}", write.id);
+                tracing::warn!("{}: {risk}", write.id);
             }
         }
         if let Some(identity) = identity {
@@ -130,10 +128,10 @@ impl HeadlessScript {
         if let Some(client) = cluster.client()
             && let Some(risk) = Box::pin(growth_risk(client, &write)).await
         {
-            tracing::warn!(target: LOG_TARGET, "{}: {risk}", write.id);
+            tracing::warn!("{}: {risk}", write.id);
         }
         for warning in engine.warnings(&write) {
-            tracing::warn!(target: LOG_TARGET, "{}: {warning}", write.id);
+            tracing::warn!("{}: {warning}", write.id);
         }
 
         if let Some(topic) = &write.creates {

@@ -24,8 +24,6 @@ use tokio::{
     time::timeout,
 };
 
-const LOG_TARGET: &str = "mainstem_sql::server::statements";
-
 /// How long a request waits for its command to be applied.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -276,8 +274,8 @@ impl CommandLog {
         let work = move || delete_subjects(&topic, &*registry);
         match self.environment.with_registry(work).await {
             Ok(Ok(())) => {}
-            Ok(Err(refusal)) => tracing::warn!(target: LOG_TARGET, "{}", refusal.message),
-            Err(failure) => tracing::warn!(target: LOG_TARGET, "{}", failure.message),
+            Ok(Err(refusal)) => tracing::warn!("{}", refusal.message),
+            Err(failure) => tracing::warn!("{}", failure.message),
         }
         Ok(())
     }

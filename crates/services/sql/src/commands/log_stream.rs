@@ -10,8 +10,6 @@ use crate::{
 };
 use std::sync::Arc;
 
-const LOG_TARGET: &str = "mainstem_sql::server::processing_log";
-
 const COLUMNS: &str = "logger VARCHAR, level VARCHAR, time BIGINT, message STRUCT<type INT, \
     deserializationError STRUCT<target VARCHAR, errorMessage VARCHAR, recordB64 VARCHAR, cause \
     ARRAY<VARCHAR>, `topic` VARCHAR>, recordProcessingError STRUCT<errorMessage VARCHAR, record \
@@ -55,11 +53,7 @@ impl LogStream {
         }
 
         if let Err(failure) = outcome {
-            tracing::warn!(
-                target: LOG_TARGET,
-                "the processing log was not set up: {}",
-                failure.message
-            );
+            tracing::warn!("the processing log was not set up: {}", failure.message);
         }
     }
 

@@ -27,7 +27,6 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use streams::GroupProgress;
 use tokio::time::sleep;
 
-const LOG_TARGET: &str = "mainstem_sql::server::rebuilds";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const INITIAL_BACKOFF: Duration = Duration::from_secs(2);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
@@ -65,7 +64,7 @@ impl Rebuilder {
                 continue;
             };
 
-            tracing::warn!(target: LOG_TARGET, "the rebuild of {} waits: {reason}", rebuild.old.query_id);
+            tracing::warn!("the rebuild of {} waits: {reason}", rebuild.old.query_id);
             self.note(|rebuild| rebuild.obstacle = Some(reason));
             let _ = tokio::time::timeout(backoff, self.until_step_ends(&rebuild)).await;
             // Servers fence each other during a swap, until one pause is long enough for it.
@@ -100,7 +99,7 @@ impl Rebuilder {
         let phase = self
             .current()
             .map_or("over", |rebuild| rebuild.phase.name());
-        tracing::info!(target: LOG_TARGET, "the rebuild of {} is {phase}", rebuild.old.query_id);
+        tracing::info!("the rebuild of {} is {phase}", rebuild.old.query_id);
         Ok(())
     }
 

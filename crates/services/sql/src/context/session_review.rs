@@ -5,8 +5,6 @@ use config::policy::Notice;
 use parking_lot::Mutex;
 use std::{collections::BTreeSet, sync::Arc};
 
-const LOG_TARGET: &str = "mainstem_sql::server";
-
 /// Maximum number of settings that the server remembers as logged. Clients choose their names.
 const MAX_LOGGED_SETTINGS: usize = 100;
 
@@ -43,5 +41,5 @@ impl SessionReview {
 }
 
 pub(crate) fn log_notice(notice: &Notice) {
-    tracing::warn!(target: LOG_TARGET, "{notice}");
+    tracing::warn!("{notice}");
 }

@@ -41,8 +41,6 @@ use tokio::{
     time::timeout,
 };
 
-const LOG_TARGET: &str = "mainstem_sql::server::applications";
-
 /// How long a server waits for queries that stop. Their commits have a shorter limit of their own.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -338,7 +336,7 @@ async fn remove_old_windows(shared: Weak<Shared>) {
             continue;
         }
         if let Err(error) = retention::remove_closed(&Admin::new(&shared.cluster), queries).await {
-            tracing::info!(target: LOG_TARGET, "old windows were not removed: {error}");
+            tracing::info!("old windows were not removed: {error}");
         }
     }
 }
@@ -371,10 +369,7 @@ impl Shared {
         let topics = match admin.list_topics().await {
             Ok(topics) => topics,
             Err(error) => {
-                return tracing::warn!(
-                    target: LOG_TARGET,
-                    "the topics of query {id} are still there: {error}"
-                );
+                return tracing::warn!("the topics of query {id} are still there: {error}");
             }
         };
         let others = self.query_ids.lock().clone();
@@ -386,12 +381,12 @@ impl Shared {
         for topic in topics.iter().filter(|topic| is_own(&topic.name)) {
             // Another server may have been faster.
             if let Err(error) = admin.delete_topic(&topic.name).await {
-                tracing::info!(target: LOG_TARGET, "topic {} was not deleted: {error}", topic.name);
+                tracing::info!("topic {} was not deleted: {error}", topic.name);
             }
             if let Some(registry) = &self.host.registry
                 && let Err(error) = blocking(|| delete_subjects(&topic.name, &**registry))
             {
-                tracing::info!(target: LOG_TARGET, "{error}");
+                tracing::info!("{error}");
             }
         }
     }

@@ -13,8 +13,6 @@ use crate::{
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::time::Instant;
 
-const LOG_TARGET: &str = "mainstem_sql::server::guarantee";
-
 const KEY: &str = "processing.guarantee";
 const EXACTLY_ONCE: &str = "exactly_once_v2";
 
@@ -164,7 +162,6 @@ impl Guarantees {
             }
         };
         tracing::warn!(
-            target: LOG_TARGET,
             "query {id} runs at least once, and can count records twice after a crash: {obstacle}"
         );
         Ok(false)

@@ -25,7 +25,6 @@ use client::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-const LOG_TARGET: &str = "mainstem_sql::server::retention";
 const RETENTION: &str = "retention.ms";
 /// A thousand years. It is not -1, because whoever sets that wants to keep all results.
 const LEFT_TO_QUERY: &str = "31536000000000";
@@ -88,7 +87,6 @@ fn retention_ms(topic: &str, settings: &BTreeMap<String, String>) -> Option<i64>
     let retention = settings.get(RETENTION).and_then(|it| it.parse().ok());
     if retention.is_none() {
         tracing::warn!(
-            target: LOG_TARGET,
             "the cluster does not tell the retention of {topic}, so that of a new stream which reads or \
              writes this topic is guessed; RETENTION_MS in its statement chooses one"
         );
@@ -223,7 +221,7 @@ impl ResultRetention {
                 Err(reason) => Err(ClusterError(reason)),
             };
             if let Err(error) = checked {
-                tracing::warn!(target: LOG_TARGET, "old results in {} were not removed: {error}", self.sink);
+                tracing::warn!("old results in {} were not removed: {error}", self.sink);
             }
         }
     }

@@ -27,8 +27,6 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::Topology;
 use web::Operation::{AlterConfigs, Create, Delete};
 
-const LOG_TARGET: &str = "mainstem_sql::server::retention";
-
 /// How often old windows are removed. Kafka's brokers look as often.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// A table keeps its windows for at least as long as Kafka keeps other records.
@@ -174,7 +172,7 @@ async fn lift_limits(admin: &Admin, topics: &BTreeMap<String, Duration>, applica
 
     for (topic, changed) in admin.alter_configs(&changes, false).await {
         if let Err(error) = changed {
-            tracing::warn!(target: LOG_TARGET, "{topic} may lose windows of old events: {error}");
+            tracing::warn!("{topic} may lose windows of old events: {error}");
         }
     }
 }
@@ -218,7 +216,7 @@ pub(crate) async fn remove_closed(admin: &Admin, queries: Vec<WindowTopics>) -> 
         if let Some(sink) = &query.sink
             && let Err(reason) = query.check_trimming(sink).await
         {
-            tracing::info!(target: LOG_TARGET, "old windows in {sink} were not removed: {reason}");
+            tracing::info!("old windows in {sink} were not removed: {reason}");
             query.topics.remove(sink);
         }
         watermarks.extend(streams::changelog_watermarks(admin, &query.application_id).await?);
@@ -245,7 +243,7 @@ async fn remove_old(
         .collect_map();
     for (at, removed) in admin.delete_records(&before).await {
         if let Err(error) = removed {
-            tracing::info!(target: LOG_TARGET, "old windows in {at} were not removed: {error}");
+            tracing::info!("old windows in {at} were not removed: {error}");
         }
     }
     Ok(())
@@ -306,7 +304,7 @@ async fn oldest_times_to_keep(
         let latest = time_of_records(admin, &at, offset)
             .await
             .unwrap_or_else(|error| {
-                tracing::info!(target: LOG_TARGET, "old windows in {at} were not removed: {error}");
+                tracing::info!("old windows in {at} were not removed: {error}");
                 None
             });
         let latest = latest.min(watermarks.get(&at).copied().or(latest));

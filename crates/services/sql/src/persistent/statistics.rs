@@ -24,8 +24,6 @@ use client::{
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 
-const LOG_TARGET: &str = "mainstem_sql::server::statistics";
-
 /// A description does not wait longer for the offsets of a query.
 const OFFSETS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -59,18 +57,10 @@ impl Statistics {
                 match timeout(OFFSETS_TIMEOUT, Box::pin(self.offsets_of(&query.id))).await {
                     Ok(Ok(offsets)) => description.offsets.extend(offsets),
                     Ok(Err(error)) => {
-                        tracing::warn!(
-                            target: LOG_TARGET,
-                            "the offsets of query {} are not known: {error}",
-                            query.id
-                        );
+                        tracing::warn!("the offsets of query {} are not known: {error}", query.id);
                     }
                     Err(_) => {
-                        tracing::warn!(
-                            target: LOG_TARGET,
-                            "the offsets of query {} have not come in time",
-                            query.id
-                        );
+                        tracing::warn!("the offsets of query {} have not come in time", query.id);
                     }
                 }
             }

@@ -21,8 +21,6 @@ use tokio::{
 };
 use web::BlockingConnection;
 
-const LOG_TARGET: &str = "mainstem_sql::server::postgres";
-
 /// The name of the port in the audit log.
 const PORT: &str = "PostgreSQL";
 /// A client that takes no bytes for so long loses its connection.
@@ -74,7 +72,7 @@ async fn accept_connections(server: &Server, listener: TcpListener, clients: &Ar
         if let Err(error) =
             accepted.and_then(|(stream, _)| start_connection(server, stream, clients))
         {
-            tracing::warn!(target: LOG_TARGET, "cannot accept a PostgreSQL connection: {error}");
+            tracing::warn!("cannot accept a PostgreSQL connection: {error}");
             sleep(ACCEPT_BACKOFF).await;
         }
     }

@@ -13,8 +13,6 @@ use std::{collections::BTreeMap, sync::Arc};
 use streams::{Watermark, WatermarkTracker};
 use tokio::sync::mpsc;
 
-const LOG_TARGET: &str = "mainstem_sql::server::watermarks";
-
 /// The source of a transient query's watermarks.
 pub(crate) struct TransientWatermarks {
     tracker: WatermarkTracker,
@@ -75,10 +73,7 @@ impl TransientWatermarks {
                 match self.tracker.look_up(self.is_retimed).await {
                     Ok(Some(watermark)) => room.send(Arc::new(watermark)),
                     Err(error) if !std::mem::replace(&mut has_warned, true) => {
-                        tracing::warn!(
-                            target: LOG_TARGET,
-                            "the windows of a push query stay open: {error}"
-                        );
+                        tracing::warn!("the windows of a push query stay open: {error}");
                     }
                     Ok(None) | Err(_) => {}
                 }

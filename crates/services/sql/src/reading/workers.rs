@@ -6,8 +6,6 @@ use std::{
 };
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 
-const LOG_TARGET: &str = "mainstem_sql::server::select::workers";
-
 const TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// Returns the runtime for such a query. A program that has chosen to have one thread gets no more.
@@ -19,10 +17,7 @@ pub(super) fn runtime() -> Handle {
             .build();
         runtime
             .inspect_err(|error| {
-                tracing::warn!(
-                    target: LOG_TARGET,
-                    "queries share the threads of the HTTP port: {error}"
-                );
+                tracing::warn!("queries share the threads of the HTTP port: {error}");
             })
             .ok()
     });

@@ -22,8 +22,6 @@ use std::{
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-const LOG_TARGET: &str = "mainstem_sql::server::processing_log";
-
 /// Maximum size of the entries that wait for the brokers.
 const MAX_QUEUED_BYTES: usize = 16 << 20;
 /// Texts are cut to this length, and larger records are left out, so that every entry fits into a
@@ -259,7 +257,6 @@ impl Writer {
 
             if let Some(error) = error {
                 tracing::warn!(
-                    target: LOG_TARGET,
                     "{lost} entries have not reached the processing log {}: {error}",
                     self.topic.name
                 );

@@ -17,8 +17,6 @@ use std::{
 };
 use streams::State;
 
-const LOG_TARGET: &str = "mainstem_sql::server::storage";
-
 /// Maximum number of servers of one service that share a directory.
 const MAX_SERVERS: usize = 64;
 
@@ -132,11 +130,7 @@ impl Storage {
             let new_name = self.unique_name();
             match state.rename_namespace(&name, &new_name) {
                 Ok(exists) => discarded.extend(exists.then_some(new_name)),
-                Err(error) => tracing::warn!(
-                    target: LOG_TARGET,
-                    "unused state stays on the disk: {}",
-                    explain(&error)
-                ),
+                Err(error) => tracing::warn!("unused state stays on the disk: {}", explain(&error)),
             }
         }
 
@@ -152,11 +146,7 @@ impl Storage {
                 .iter()
                 .try_for_each(|name| state.remove_namespace(name))
             {
-                tracing::warn!(
-                    target: LOG_TARGET,
-                    "unused state stays on the disk: {}",
-                    explain(&error)
-                );
+                tracing::warn!("unused state stays on the disk: {}", explain(&error));
             }
         });
     }
@@ -183,7 +173,6 @@ impl Storage {
                 .and_then(|it| self.open_in(&it))
                 .unwrap_or_else(|reason| {
                     tracing::warn!(
-                        target: LOG_TARGET,
                         "state is kept in memory, without a limit: {reason}; set \
                          ksql.streams.state.dir"
                     );
@@ -208,11 +197,7 @@ impl Storage {
                 Err(streams::Error::State(cause)) if cause.downcast_ref().is_some_and(is_busy) => {}
                 Err(error) => return Err(explain(&error)),
                 Ok(state) => {
-                    tracing::info!(
-                        target: LOG_TARGET,
-                        "the state of queries is in {}",
-                        folder.display()
-                    );
+                    tracing::info!("the state of queries is in {}", folder.display());
                     return Ok(state);
                 }
             }

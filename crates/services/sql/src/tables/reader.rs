@@ -28,8 +28,6 @@ use std::{
 use streams::{InputRecord, QueryError, QueryStore, Scan, Status, StoreEntry};
 use tokio::time::{sleep, timeout};
 
-const LOG_TARGET: &str = "mainstem_sql::server::tables";
-
 /// Rows that are read at a time.
 const BATCH: usize = 500;
 const BACKOFF: Duration = Duration::from_millis(20);
@@ -130,7 +128,6 @@ impl TableReader {
             if has_stand_in || (is_settled && began.elapsed() >= STAND_IN_AFTER) {
                 if !has_stand_in {
                     tracing::warn!(
-                        target: LOG_TARGET,
                         "pull queries read the topic of {} for now, because {reason}",
                         source.name
                     );

@@ -288,7 +288,10 @@ impl RegistryCodec {
             (Records::Registry { codec, .. }, Some(id)) => match codec.schema(id) {
                 Ok(reader) => Some(reader),
                 Err(error @ (Error::NotFound(_) | Error::Schema(_) | Error::Data(_))) => {
-                    tracing::warn!(target: crate::LOG_TARGET, "the fields of {} are found only by their names: {error}", self.topic);
+                    tracing::warn!(
+                        "the fields of {} are found only by their names: {error}",
+                        self.topic
+                    );
                     None
                 }
                 Err(error) => return Err(error),

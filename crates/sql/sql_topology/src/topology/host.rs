@@ -1,5 +1,5 @@
 //! What queries get from the machine that runs them.
-use crate::{LOG_TARGET, eval::LogEntry, format::Topic, text::Error};
+use crate::{eval::LogEntry, format::Topic, text::Error};
 use parking_lot::Mutex;
 use schema::registry::{self, Registry};
 use std::{
@@ -92,11 +92,11 @@ impl LogLimit {
         *count = count.saturating_add(1);
         match *count {
             ..MAX_ENTRIES if message.contains(cause.as_str()) => {
-                tracing::warn!(target: LOG_TARGET, "{message}");
+                tracing::warn!("{message}");
             }
-            ..MAX_ENTRIES => tracing::warn!(target: LOG_TARGET, "{message}: {cause}"),
+            ..MAX_ENTRIES => tracing::warn!("{message}: {cause}"),
             MAX_ENTRIES => {
-                tracing::warn!(target: LOG_TARGET, "more rows fail; the processing log has them");
+                tracing::warn!("more rows fail; the processing log has them");
             }
             _ => {}
         }

@@ -10,7 +10,6 @@ use super::{
     states::{Conversion, StoredColumn},
 };
 use crate::{
-    LOG_TARGET,
     catalogue::{Feature, Format, FormatInfo, Schema},
     format::{Codec, Topic, from_json, json::Json},
     text::{ColumnRole, Field, SqlType},
@@ -254,7 +253,6 @@ impl Serde<Row> for InternalCodec {
                 Ok(None) => {}
                 Err(error) => {
                     tracing::info!(
-                        target: LOG_TARGET,
                         "rows of {topic} are written as JSON, and not as {}: {error}",
                         self.format
                     );
@@ -377,7 +375,7 @@ impl<T: 'static> Serde<T> for InEachSubject<T> {
                 topic
             };
             if let Err(error) = (self.for_topic)(topic).serialize(topic, value) {
-                tracing::info!(target: LOG_TARGET, "no schema is registered for {topic}: {error}");
+                tracing::info!("no schema is registered for {topic}: {error}");
             }
         }
         self.first.serialize(topic, value)

@@ -33,8 +33,6 @@ use std::{
     sync::Arc,
 };
 
-const LOG_TARGET: &str = "mainstem_connectors::cdc::postgres::connection";
-
 /// The forms of values that the conversion expects, and no limit that would end a snapshot or hide
 /// rows from it.
 const SESSION: &str = "SELECT pg_catalog.set_config(name, value, false) FROM pg_catalog.pg_settings JOIN (VALUES \
@@ -164,7 +162,6 @@ impl Postgres {
             "EXPORT_SNAPSHOT"
         };
         tracing::info!(
-            target: LOG_TARGET,
             connector = self.settings.name,
             "creating the slot {slot}, which waits for open transactions"
         );

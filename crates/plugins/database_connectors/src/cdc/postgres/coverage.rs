@@ -16,8 +16,6 @@ use super::{
 use connect_api::{Error, Result, connector::Finding, record::Document};
 use std::collections::HashMap;
 
-const LOG_TARGET: &str = "mainstem_connectors::cdc::postgres::coverage";
-
 const SQL: Flavor = Flavor::Postgres;
 const KEY: &str = "mainstem_published";
 
@@ -183,7 +181,7 @@ impl Postgres {
             );
             match rows(self, &sql).await {
                 Ok(_) => {
-                    tracing::info!(target: LOG_TARGET, connector = self.settings.name, "{sql}");
+                    tracing::info!(connector = self.settings.name, "{sql}");
                 }
                 Err(error) if error.is_retriable() => return Err(error),
                 Err(error) => self.settings.report.warn(format!(

@@ -12,8 +12,6 @@ use super::{
 };
 use connect_api::{Result, connector::Finding};
 
-const LOG_TARGET: &str = "mainstem_connectors::cdc::postgres::setup";
-
 const SQL: Flavor = Flavor::Postgres;
 /// A finding has at most so many statements.
 const MAX_STATEMENTS: usize = 20;
@@ -162,7 +160,7 @@ impl Postgres {
             .filter_map(set_identity)
             .chain(statement)
         {
-            tracing::info!(target: LOG_TARGET, connector = self.settings.name, "{sql}");
+            tracing::info!(connector = self.settings.name, "{sql}");
 
             rows(self, &sql).await?;
         }

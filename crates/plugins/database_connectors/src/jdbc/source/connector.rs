@@ -23,8 +23,6 @@ use connect_api::{
 };
 use tokio::time::sleep;
 
-const LOG_TARGET: &str = "mainstem_connectors::jdbc::source::connector";
-
 /// Divides tables among tasks.
 pub(crate) struct SourceConnector {
     settings: Source,
@@ -127,14 +125,13 @@ impl Connector for SourceConnector {
             }
             if tables.is_empty() {
                 tracing::warn!(
-                    target: LOG_TARGET,
                     "no table fits the settings of this source, so it has no tasks until one is \
                      created"
                 );
             }
 
             for Finding { key, message } in self.absent.iter().map(MissingTable::finding) {
-                tracing::warn!(target: LOG_TARGET, "{key}: {message}");
+                tracing::warn!("{key}: {message}");
             }
             let per_task = tables.len().div_ceil(max_tasks.max(1)).max(1);
             let task = |tables: &[TableName]| {
@@ -190,7 +187,7 @@ impl Connector for SourceConnector {
                         return Ok(());
                     }
                     Err(error) => {
-                        tracing::warn!(target: LOG_TARGET, "the list of tables cannot be read: {error}");
+                        tracing::warn!("the list of tables cannot be read: {error}");
                     }
                 }
             }

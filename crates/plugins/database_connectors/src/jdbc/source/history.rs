@@ -22,8 +22,6 @@ use crate::{
 use connect_api::{loss::AcceptedLosses, record::SourceOffset};
 use std::time::{Duration, Instant};
 
-const LOG_TARGET: &str = "mainstem_connectors::jdbc::source::history";
-
 /// After a comparison that takes this long, the next one waits [`PAUSE_FACTOR`] times as long, or
 /// for a new epoch.
 const SLOW_COMPARISON: Duration = Duration::from_millis(500);
@@ -150,7 +148,7 @@ impl History {
 
     fn warn(&mut self, warning: String) {
         if self.warning.as_ref() != Some(&warning) {
-            tracing::warn!(target: LOG_TARGET, "{warning}");
+            tracing::warn!("{warning}");
             self.warning = Some(warning);
         }
     }

@@ -33,8 +33,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-const LOG_TARGET: &str = "mainstem_connectors::jdbc::source::reader";
-
 /// What a task knows of one table or query.
 pub(super) struct Reader {
     pub(super) name: String,
@@ -222,7 +220,7 @@ impl Reader {
     pub(super) fn failed(&mut self, reason: String, is_permanent: bool, settings: &Source) {
         let before = self.retry.take();
         if before.as_ref().is_none_or(|before| before.reason != reason) {
-            tracing::error!(target: LOG_TARGET, "{} cannot be read: {reason}", self.name);
+            tracing::error!("{} cannot be read: {reason}", self.name);
         }
 
         let failures = before.map_or(0, |before| before.failures);
@@ -297,7 +295,7 @@ impl Reader {
             Rows::Table(_) if settings.mode == Mode::Bulk => Order::default(),
             Rows::Table(table) => {
                 let Some(about) = database.describe(table).await? else {
-                    tracing::warn!(target: LOG_TARGET, "{} is gone", self.name);
+                    tracing::warn!("{} is gone", self.name);
                     return Ok(None);
                 };
 
@@ -416,7 +414,7 @@ impl Reader {
             now.latest.saturating_add(settings.ahead) - if newest.is_day() { DAY } else { 0 };
         let awaited = awaited(&self.name, &newest, instant.saturating_sub(limit));
         if let (Some(awaited), None) = (&awaited, &self.ahead) {
-            tracing::warn!(target: LOG_TARGET, "rows wait for {awaited}");
+            tracing::warn!("rows wait for {awaited}");
         }
 
         self.ahead = awaited;
@@ -471,7 +469,6 @@ impl Reader {
                 self.name
             ));
             tracing::warn!(
-                target: LOG_TARGET,
                 "new rows of {} have waited for {} s, as transactions are open that may add \
                  earlier ones: {transactions}",
                 self.name,
@@ -513,7 +510,7 @@ impl Reader {
                 let schema = Arc::new(schema.map_err(|error| Stop::Unreadable(error.to_string()))?);
                 self.schema = Some((stream.columns.clone(), Arc::clone(&schema)));
                 if let Some(warning) = self.omission_warning() {
-                    tracing::warn!(target: LOG_TARGET, "{warning}");
+                    tracing::warn!("{warning}");
                 }
                 schema
             }

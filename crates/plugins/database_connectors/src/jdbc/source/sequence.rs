@@ -5,8 +5,6 @@ use crate::database::{
     driver::{Database, Error, Statement},
 };
 
-const LOG_TARGET: &str = "mainstem_connectors::jdbc::source::sequence";
-
 const CACHE: &str = "\
 SELECT seqrelid::regclass::text, seqcache FROM pg_catalog.pg_sequence \
 WHERE seqcache > 1 AND seqrelid = pg_catalog.pg_get_serial_sequence($1, $2)::regclass";
@@ -32,6 +30,6 @@ pub(super) async fn disorder(
         "`ALTER SEQUENCE {sequence} CACHE 1`: with CACHE {cache}, rows of {table} get their \
          numbers out of order, and some are missed"
     );
-    tracing::warn!(target: LOG_TARGET, "this source needs {advice}");
+    tracing::warn!("this source needs {advice}");
     Ok(Some(advice))
 }

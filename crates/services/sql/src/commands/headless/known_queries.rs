@@ -9,7 +9,6 @@ mod rights;
 
 pub(crate) use rebuilds::transition_topic;
 
-use super::LOG_TARGET;
 use crate::{
     cluster::{interface::ClusterError, kafka::await_brokers},
     context::environment::Environment,
@@ -273,7 +272,6 @@ impl KnownQueries {
                 Ok(plan) => query.physical_plan = plan,
                 // Only a source, a filter or a time has changed, or the check is off.
                 Err(error) => tracing::warn!(
-                    target: LOG_TARGET,
                     "query {} goes on with the state of another plan: {}",
                     query.query_id,
                     error.message
@@ -305,7 +303,6 @@ impl KnownQueries {
             // A service of 0.1.0 may have no right to create, write or read this topic.
             Err(error) if self.stored.is_empty() => {
                 tracing::warn!(
-                    target: LOG_TARGET,
                     "edits of the file cannot be checked without the topic {topic}: {error}"
                 );
                 self.mark_choices(environment).await;

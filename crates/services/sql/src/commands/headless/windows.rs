@@ -16,8 +16,6 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
-const LOG_TARGET: &str = "mainstem_sql::server::headless_windows";
-
 impl HeadlessScript {
     /// Gives a query the earlier rules if it has run with them. Returns the topic to create if it
     /// is new.
@@ -72,7 +70,6 @@ impl HeadlessScript {
 
         if let Some(window) = without_grace {
             tracing::warn!(
-                target: LOG_TARGET,
                 "query {} has state from before, so its final results wait for a day; GRACE \
                  PERIOD changes that",
                 query.query_id
@@ -138,7 +135,6 @@ pub(crate) fn ignore_window_signs(statement: &mut Statement) {
         .filter(|span| span.count < 0)
     {
         tracing::warn!(
-            target: LOG_TARGET,
             "a grace period or gap of {} ms counts as positive; remove its sign",
             span.milliseconds()
         );

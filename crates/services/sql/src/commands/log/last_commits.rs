@@ -2,7 +2,7 @@
 //!
 //! A last commit would create such a topic again, with the broker's defaults. An application leaves
 //! its group after that commit, so the brokers know whether any server still runs it.
-use super::{CommandLog, LOG_TARGET};
+use super::CommandLog;
 use crate::{
     engine::definition::ViewRole,
     materialized::context::application_id,
@@ -37,7 +37,6 @@ impl CommandLog {
         };
         if timeout(LEAVE_TIMEOUT, left).await.is_err() {
             tracing::warn!(
-                target: LOG_TARGET,
                 "a server may still run a query that has ended, and create its topic again"
             );
         }

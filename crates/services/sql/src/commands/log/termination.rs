@@ -8,8 +8,6 @@ use crate::{
 };
 use java::regex::AnchoredPattern;
 
-const LOG_TARGET: &str = "mainstem_sql::server::termination";
-
 impl CommandLog {
     /// Ends the service, and deletes its topics. Those that queries have written stay, unless one
     /// of the patterns matches their whole name. A server that starts with the same id later begins
@@ -71,7 +69,7 @@ impl CommandLog {
         for topic in topics {
             // Two sources may have had it.
             if let Err(problem) = self.environment.cluster.delete_topic(&topic).await {
-                tracing::warn!(target: LOG_TARGET, "topic {topic} was not deleted: {problem}");
+                tracing::warn!("topic {topic} was not deleted: {problem}");
             }
         }
         Ok(response)

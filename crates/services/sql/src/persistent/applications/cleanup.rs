@@ -1,5 +1,5 @@
 //! Deletes what an ended query or a completed rebuild has left in the cluster.
-use super::{LOG_TARGET, Shared, staging_topic};
+use super::{Shared, staging_topic};
 use crate::{engine::is_generated_id, persistent::takeover::REBUILT};
 use client::{Admin, ErrorCode};
 use std::time::Duration;
@@ -31,7 +31,7 @@ impl Shared {
     pub(super) async fn clean_up_rebuild(&self, id: &str, replaced: &str) {
         let staging = staging_topic(&self.prefix, id);
         if let Err(error) = Admin::new(&self.cluster).delete_topic(&staging).await {
-            tracing::debug!(target: LOG_TARGET, "topic {staging} was not deleted: {error}");
+            tracing::debug!("topic {staging} was not deleted: {error}");
         }
         self.discard(replaced).await;
     }
@@ -44,7 +44,7 @@ async fn delete_group(admin: Admin, group: String) {
             Some(ErrorCode::GROUP_ID_NOT_FOUND) => return,
             Some(ErrorCode::NON_EMPTY_GROUP) if attempts < GROUP_ATTEMPTS => {}
             _ => {
-                return tracing::warn!(target: LOG_TARGET, "group {group} was not deleted: {error}");
+                return tracing::warn!("group {group} was not deleted: {error}");
             }
         }
         tokio::time::sleep(FIRST_BACKOFF * 2_u32.pow(attempts)).await;

@@ -44,8 +44,6 @@ use std::{
 use streams::{Application, Handle, Status, Subtopology};
 use tokio::{sync::watch, task::JoinHandle};
 
-const LOG_TARGET: &str = "mainstem_sql::server::applications::running";
-
 const FUTURE_LIMIT: &str = "mainstem.timestamp.after.max.ms";
 const INITIAL_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
@@ -218,21 +216,13 @@ impl RunningQuery {
             let Err(error) = outcome else { continue };
             let logged = self.observer.loggable(&error);
             if is_wanted && changed.is_some_and(|changed| changed.elapsed() < CHANGEOVER_TIME) {
-                tracing::info!(
-                    target: LOG_TARGET,
-                    "query {} starts again: {logged}",
-                    self.plan.query_id
-                );
+                tracing::info!("query {} starts again: {logged}", self.plan.query_id);
                 tokio::time::sleep(CHANGEOVER_BACKOFF).await;
                 continue;
             }
 
             if targets.has_changed().is_err() {
-                tracing::warn!(
-                    target: LOG_TARGET,
-                    "query {} has not ended well: {logged}",
-                    self.plan.query_id
-                );
+                tracing::warn!("query {} has not ended well: {logged}", self.plan.query_id);
                 continue;
             }
 
@@ -444,7 +434,7 @@ impl RunningQuery {
             WindowTopics::new(plan, &topology, &application_id, Arc::clone(&self.rights));
         notices.extend(Box::pin(windows.prepare(&admin, Ownership::of(&self.settings).sink)).await);
         for notice in &notices {
-            tracing::warn!(target: LOG_TARGET, "query {query_id}: {notice}");
+            tracing::warn!("query {query_id}: {notice}");
         }
         if self.role.owns_sink() {
             shared.windows().insert(query_id.clone(), windows);

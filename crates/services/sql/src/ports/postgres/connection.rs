@@ -27,8 +27,6 @@ use std::{
 };
 use web::{BlockingConnection, Credentials};
 
-const LOG_TARGET: &str = "mainstem_sql::server::postgres::connection";
-
 const READ_BYTES: usize = 16 << 10;
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -75,7 +73,7 @@ impl ServerBackend {
         let mut connection = Connection::default();
         let outcome = self.exchange(&mut connection);
         if let Err(error) = outcome {
-            tracing::debug!(target: LOG_TARGET, "a PostgreSQL connection has ended: {error}");
+            tracing::debug!("a PostgreSQL connection has ended: {error}");
             if let Err(reason) = self.control.check_not_stopped() {
                 connection.abort(&reason, &mut self);
             }

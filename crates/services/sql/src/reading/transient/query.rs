@@ -46,8 +46,6 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use streams::{InputRecord, TaskOptions, TopicPartition, Topology};
 use tokio::sync::mpsc;
 
-const LOG_TARGET: &str = "mainstem_sql::server::select::transient";
-
 /// How often a push query sends what its caches hold, unless `commit.interval.ms` is set.
 const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a pull query waits for the schema registry.
@@ -343,8 +341,8 @@ impl TransientQueries {
                 && (is_open || waited < limit)
         };
         RegistryWait::new(may_wait, move |reason| match reason {
-            Some(reason) => tracing::warn!(target: LOG_TARGET, "query {query} is {reason}"),
-            None => tracing::info!(target: LOG_TARGET, "query {query} goes on"),
+            Some(reason) => tracing::warn!("query {query} is {reason}"),
+            None => tracing::info!("query {query} goes on"),
         })
     }
 

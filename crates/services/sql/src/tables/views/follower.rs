@@ -37,8 +37,6 @@ use streams::{
     backend::{Order, WriteBatch},
 };
 
-const LOG_TARGET: &str = "mainstem_sql::server::views::follower";
-
 /// How often the id, the partitions and the log start offsets of the topic are looked up, at most.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often rows are deleted that the topic no longer has, at most. Until then they are hidden.
@@ -268,7 +266,6 @@ impl Follower {
 
         if checkpoint.is_none() && stored.is_some() {
             tracing::info!(
-                target: LOG_TARGET,
                 "the view of the table {} no longer fits its topic, and is built anew",
                 table.source.name
             );

@@ -3,7 +3,7 @@
 //! Such a server can still create the internal topics of a query. So each choice becomes the name
 //! of an empty one: `APPLICATION-CHOICE-VALUE`. Otherwise, the next start would take the query for
 //! one of 0.1.0.
-use super::{KnownQueries, LASTING_CHOICES, LOG_TARGET, internal_replicas};
+use super::{KnownQueries, LASTING_CHOICES, internal_replicas};
 use crate::{
     context::environment::Environment,
     engine::{NewTopic, Topics},
@@ -40,7 +40,6 @@ impl KnownQueries {
                     && let Err(error) = environment.cluster.create_topic(&marker).await
                 {
                     tracing::warn!(
-                        target: LOG_TARGET,
                         "query {id} may get the rules of 0.1.0 at the next start, unless the topic \
                          {} exists by then: {error}",
                         marker.name

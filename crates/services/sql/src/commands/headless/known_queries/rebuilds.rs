@@ -2,7 +2,7 @@
 //!
 //! Such a query is stored with its predecessor. Each start begins that rebuild anew in the engine,
 //! and then replays the commands that have ended its phases, which a topic of their own keeps.
-use super::{Identity, KnownQueries, KnownQuery, LASTING_CHOICES, LOG_TARGET, encoded};
+use super::{Identity, KnownQueries, KnownQuery, LASTING_CHOICES, encoded};
 use crate::{
     cluster::interface::ClusterError,
     commands::rebuilds::find_obstacle,
@@ -157,7 +157,11 @@ impl KnownQueries {
         let hash =
             BuildHasherDefault::<DefaultHasher>::default().hash_one((&identity.id, full_text));
         identity.id = rebuilt_id(&identity.planned_id, FIRST_NUMBER + hash % FIRST_NUMBER);
-        tracing::info!(target: LOG_TARGET, "the edited query {} is rebuilt as {}", request.replaces, identity.id);
+        tracing::info!(
+            "the edited query {} is rebuilt as {}",
+            request.replaces,
+            identity.id
+        );
 
         let command = &mut write.command;
         if let Some(query) = command.plan.as_mut().and_then(|it| it.query_plan.as_mut()) {
