@@ -4,6 +4,7 @@
 mod crashes;
 mod disruptions;
 mod firestore;
+mod google_login;
 mod http;
 mod http_source;
 mod manual;

@@ -1,4 +1,4 @@
-//! Runs the credential providers of the library `reqsign`.
+//! Runs AWS's credential providers of the library `reqsign`.
 //!
 //! A provider gets our HTTP client, but no variables and no commands. So it uses only the addresses
 //! and files that it was given, which [`Usage`](crate::Usage) has declared.
@@ -11,31 +11,23 @@ use crate::{
 };
 use bytes::Bytes;
 use http::StatusCode;
-use reqsign_core::{Context, FileRead, HttpSend, ProvideCredential, crypto::CryptoProvider};
+use reqsign_core::{Context, FileRead, HttpSend, ProvideCredential};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use transport::{
-    http::{Client, Method},
-    jwt::SigningKey,
-    oauth::now_ms,
-};
+use transport::http::Client;
 
 /// What a provider can use during one login.
 #[derive(Clone, Debug)]
 pub(crate) struct ProviderHost {
-    /// For the exchange of a token, which is always a POST.
-    remote: Client,
-    /// For all other requests, which go to services of this machine.
-    local: Client,
+    client: Client,
     /// Why the last request or read has failed. The library's errors leave out the service's
     /// reason, and not all of them tell an outage from a refusal.
     failure: Arc<Mutex<Option<Error>>>,
 }
 
 impl ProviderHost {
-    pub(crate) fn new(remote: &Client, local: Client) -> Self {
+    pub(crate) fn new(client: Client) -> Self {
         Self {
-            remote: remote.clone(),
-            local,
+            client,
             failure: Arc::default(),
         }
     }
@@ -43,8 +35,7 @@ impl ProviderHost {
     pub(crate) async fn run<P: ProvideCredential>(self, provider: P) -> Result<P::Credential> {
         let context = Context::new()
             .with_http_send(self.clone())
-            .with_file_read(self.clone())
-            .with_crypto(RsaSignatures);
+            .with_file_read(self.clone());
 
         let reason = match Box::pin(provider.provide_credential(&context)).await {
             Ok(Some(credential)) => return Ok(credential),
@@ -67,12 +58,7 @@ impl ProviderHost {
 
     async fn relay(&self, original: http::Request<Bytes>) -> Result<http::Response<Bytes>> {
         let (head, body) = original.into_parts();
-        let client = if head.method == Method::POST {
-            &self.remote
-        } else {
-            &self.local
-        };
-        let mut outgoing = request(client, head.method, &head.uri.to_string())?;
+        let mut outgoing = request(&self.client, head.method, &head.uri.to_string())?;
         for (name, value) in &head.headers {
             outgoing = outgoing.header(name.as_str(), value.to_str().unwrap_or_default());
         }
@@ -81,10 +67,7 @@ impl ProviderHost {
         let outcome = body_of(&response);
         let path = head.uri.path();
         let (status, body) = match &outcome {
-            Ok(body) => (
-                StatusCode::OK,
-                responses::in_usual_form(path, body, now_ms()),
-            ),
+            Ok(body) => (StatusCode::OK, responses::in_usual_form(path, body)),
             // With this status, the library tries version 1 of AWS's metadata service.
             Err(error)
                 if error.kind == ErrorKind::Refused && path.ends_with("/latest/api/token") =>
@@ -118,42 +101,4 @@ impl FileRead for ProviderHost {
             .map(String::into_bytes)
             .map_err(|error| self.note_failure(error))
     }
-}
-
-/// The only cryptography that these providers need.
-#[derive(Debug)]
-struct RsaSignatures;
-
-impl CryptoProvider for RsaSignatures {
-    fn rsa_pkcs1v15_sha256_sign(
-        &self,
-        pem: &[u8],
-        message: &[u8],
-    ) -> reqsign_core::Result<Vec<u8>> {
-        SigningKey::parse(&String::from_utf8_lossy(pem), None)
-            .and_then(|key| key.sign_bytes(message))
-            .map_err(|error| reqsign_core::Error::config_invalid(format!("the key {error}")))
-    }
-
-    fn sha1(&self, _: &[u8]) -> reqsign_core::Result<[u8; 20]> {
-        unsupported("SHA-1")
-    }
-
-    fn sha256(&self, _: &[u8]) -> reqsign_core::Result<[u8; 32]> {
-        unsupported("SHA-256")
-    }
-
-    fn hmac_sha1(&self, _: &[u8], _: &[u8]) -> reqsign_core::Result<[u8; 20]> {
-        unsupported("HMAC")
-    }
-
-    fn hmac_sha256(&self, _: &[u8], _: &[u8]) -> reqsign_core::Result<[u8; 32]> {
-        unsupported("HMAC")
-    }
-}
-
-fn unsupported<T>(algorithm: &str) -> reqsign_core::Result<T> {
-    Err(reqsign_core::Error::config_invalid(format!(
-        "a login that needs {algorithm} is not supported"
-    )))
 }

@@ -152,7 +152,7 @@ impl Login {
         provider: impl ProvideCredential<Credential = reqsign_aws_v4::Credential>,
         failure: &str,
     ) -> Result<Credentials> {
-        let host = ProviderHost::new(&self.client, local_client());
+        let host = ProviderHost::new(local_client());
         let found = host
             .run(provider)
             .await

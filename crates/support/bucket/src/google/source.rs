@@ -4,26 +4,24 @@
 
 use crate::{
     Error, ErrorKind, Pending, Result,
-    login::{expiry_ms, header_text, json, local_client, request, send},
-    providers::ProviderHost,
-};
-use reqsign_google::{
-    ServiceAccount, ServiceAccountTokenCredentialProvider, StaticCredentialProvider,
-    VmMetadataCredentialProvider,
+    login::{expiry_ms, header_text, json, local_client, read_file, request, send},
 };
 use serde_json::Value;
+use std::time::Duration;
 use transport::{
-    http::{Client, Method, url::percent_encode},
-    jwt::SigningKey,
+    http::{Client, Method, Request, url::percent_encode},
+    jwt::{KeyError, SigningKey},
     oauth::{AccessToken, now_ms},
 };
 
+/// Google allows one hour, by its own clock. The rest is for a clock here that is ahead.
+const ASSERTION_LIFETIME: Duration = Duration::from_secs(55 * 60);
 const IMPERSONATION_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 
 pub(super) enum Source {
     ServiceAccount {
         email: String,
-        key: String,
+        key: Box<SigningKey>,
         token_url: String,
     },
     User {
@@ -62,7 +60,7 @@ impl Source {
 
         let source = match file["type"].as_str().unwrap_or("service_account") {
             "service_account" => Self::ServiceAccount {
-                key: checked_key(field("private_key")?)?,
+                key: Box::new(SigningKey::parse(&field("private_key")?, None).map_err(bad_key)?),
                 email: field("client_email")?,
                 token_url: field("token_uri")?,
             },
@@ -152,99 +150,94 @@ impl Source {
         scopes: &'a str,
     ) -> Pending<'a, Result<AccessToken>> {
         Box::pin(async move {
-            let Self::Impersonation {
-                caller,
-                delegates,
-                url,
-            } = self
-            else {
-                let token = self.own_token(client, scopes).await;
-                return token.map_err(|error| self.explain(error));
-            };
-
-            // The library's files of this type can have only a user as their caller.
-            let token = caller.fetch(client, IMPERSONATION_SCOPE).await?.value;
-            let scopes: Vec<_> = scopes.split(' ').collect();
-            let body =
-                serde_json::json!({"delegates": delegates, "scope": scopes, "lifetime": "3600s"});
-            let request = request(client, Method::POST, url)?
-                .header("Authorization", &format!("Bearer {token}"))
-                .json(body.to_string());
-
+            let request = self.token_request(client, scopes).await?;
             let body = json(&send(request).await.map_err(|error| self.explain(error))?);
-            Ok(AccessToken::until(
-                header_text("accessToken", body["accessToken"].as_str())?,
-                expiry_ms(body["expireTime"].as_str())?,
-            ))
+
+            if let Self::Impersonation { .. } = self {
+                return Ok(AccessToken::until(
+                    header_text("accessToken", body["accessToken"].as_str())?,
+                    expiry_ms(body["expireTime"].as_str())?,
+                ));
+            }
+
+            let token = AccessToken::read(&body, "access_token", now_ms())
+                .map_err(|error| Error::refused(error.to_string()))?;
+            header_text("access_token", Some(&token.value))?;
+            Ok(token)
         })
     }
 
-    /// Logs in without an impersonation.
-    async fn own_token(&self, client: &Client, scopes: &str) -> Result<AccessToken> {
-        let host = |local| ProviderHost::new(client, local);
-        let credential = match self {
+    async fn token_request(&self, client: &Client, scopes: &str) -> Result<Request> {
+        let post = |url: &str| request(client, Method::POST, url);
+        Ok(match self {
             Self::ServiceAccount {
                 email,
                 key,
                 token_url,
             } => {
-                let account = ServiceAccount {
-                    private_key: key.clone(),
-                    client_email: email.clone(),
-                };
-                let provider = ServiceAccountTokenCredentialProvider::new(account)
-                    .with_scope(scopes)
-                    .with_token_uri(token_url)
-                    .map_err(|error| Error::refused(error.to_string()))?;
-                host(local_client()).run(provider).await?
+                let claims = serde_json::json!({"iss": email, "scope": scopes, "aud": token_url});
+                let assertion = key.sign(claims, ASSERTION_LIFETIME).map_err(bad_key)?;
+                post(token_url)?.form(&[
+                    ("grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer"),
+                    ("assertion", &assertion),
+                ])
             }
+            Self::User {
+                client_id,
+                client_secret,
+                refresh_token,
+                token_url,
+            } => post(token_url)?.form(&[
+                ("grant_type", "refresh_token"),
+                ("client_id", client_id),
+                ("client_secret", client_secret),
+                ("refresh_token", refresh_token),
+            ]),
             Self::Federation {
                 audience,
                 token_type,
                 subject,
                 token_url,
             } => {
-                let file = serde_json::json!({
-                    "type": "external_account",
-                    "audience": audience,
-                    "subject_token_type": token_type,
-                    "credential_source": effective_subject(subject),
-                    "token_url": token_url,
-                });
-                let provider = StaticCredentialProvider::new(file.to_string()).with_scope(scopes);
-                host(local_client().with_proxy()).run(provider).await?
+                let token = subject_token(subject)
+                    .await
+                    .map_err(|error| self.explain(error))?;
+                post(token_url)?.form(&[
+                    (
+                        "grant_type",
+                        "urn:ietf:params:oauth:grant-type:token-exchange",
+                    ),
+                    ("audience", audience),
+                    ("scope", scopes),
+                    (
+                        "requested_token_type",
+                        "urn:ietf:params:oauth:token-type:access_token",
+                    ),
+                    ("subject_token", &token),
+                    ("subject_token_type", token_type),
+                ])
             }
-            Self::Metadata { host: endpoint } => {
-                let provider = VmMetadataCredentialProvider::new()
-                    .with_endpoint(endpoint)
-                    .with_scope(percent_encode(&scopes.replace(' ', ",")));
-                host(local_client()).run(provider).await?
-            }
-            // The library sends JSON, where OAuth demands a form.
-            Self::User {
-                client_id,
-                client_secret,
-                refresh_token,
-                token_url,
+            Self::Impersonation {
+                caller,
+                delegates,
+                url,
             } => {
-                let request = request(client, Method::POST, token_url)?.form(&[
-                    ("grant_type", "refresh_token"),
-                    ("client_id", client_id),
-                    ("client_secret", client_secret),
-                    ("refresh_token", refresh_token),
-                ]);
-                return AccessToken::read(&json(&send(request).await?), "access_token", now_ms())
-                    .map_err(|error| Error::refused(error.to_string()));
+                let token = caller.fetch(client, IMPERSONATION_SCOPE).await?.value;
+                let scopes: Vec<_> = scopes.split(' ').collect();
+                let body = serde_json::json!({"delegates": delegates, "scope": scopes, "lifetime": "3600s"});
+                post(url)?
+                    .header("Authorization", &format!("Bearer {token}"))
+                    .json(body.to_string())
             }
-            Self::Impersonation { .. } => unreachable!("`fetch` impersonates"),
-        };
-
-        let token = credential.token.unwrap_or_default();
-        let expires_ms = token.expires_at.map(|time| time.as_second() * 1000);
-        Ok(AccessToken::until(
-            header_text("access_token", Some(&token.access_token))?,
-            expires_ms.unwrap_or_else(now_ms),
-        ))
+            Self::Metadata { host } => {
+                let scopes = percent_encode(&scopes.replace(' ', ","));
+                let url = format!(
+                    "http://{host}/computeMetadata/v1/instance/service-accounts/\
+                     default/token?scopes={scopes}"
+                );
+                request(&local_client(), Method::GET, &url)?.header("Metadata-Flavor", "Google")
+            }
+        })
     }
 
     fn explain(&self, error: Error) -> Error {
@@ -265,24 +258,30 @@ impl Source {
     }
 }
 
-/// Returns the members of a `credential_source` that count. The library would prefer an empty `url`
-/// to a `file`, and refuse an empty `format`.
-fn effective_subject(subject: &Value) -> Value {
-    let mut effective = if subject["file"].is_string() {
-        serde_json::json!({"file": subject["file"]})
+/// Reads the other issuer's token. The URL and the headers are sent as they are written.
+async fn subject_token(subject: &Value) -> Result<String> {
+    let text = if let Some(path) = subject["file"].as_str() {
+        read_file(path)?
     } else {
-        serde_json::json!({"url": subject["url"], "headers": subject["headers"]})
+        let mut request = request(
+            &local_client().with_proxy(),
+            Method::GET,
+            subject["url"].as_str().unwrap_or_default(),
+        )?;
+        for (name, value) in subject["headers"].as_object().into_iter().flatten() {
+            request = request.header(name, value.as_str().unwrap_or_default());
+        }
+        send(request).await?
     };
 
-    let format = &subject["format"];
-    if format["type"] == "json" && format["subject_token_field_name"].is_string() {
-        effective["format"] = format.clone();
+    match subject["format"]["subject_token_field_name"].as_str() {
+        Some(name) if subject["format"]["type"] == "json" => {
+            header_text(name, json(&text)[name].as_str())
+        }
+        _ => Ok(text.trim().to_owned()),
     }
-    effective
 }
 
-fn checked_key(pem: String) -> Result<String> {
-    SigningKey::parse(&pem, None)
-        .map_err(|error| Error::refused(format!("it has a `private_key` that {error}")))?;
-    Ok(pem)
+fn bad_key(error: KeyError) -> Error {
+    Error::refused(format!("it has a `private_key` that {error}"))
 }
