@@ -175,28 +175,9 @@ fn nth_available(turn: usize, count: usize, load: impl Fn(usize) -> Load) -> usi
 
 /// CRC-32 as in zlib.
 fn crc32(data: &[u8]) -> u32 {
-    const TABLE: [u32; 256] = crc32_table();
-    !data.iter().fold(!0u32, |crc, byte| {
-        (crc >> 8) ^ TABLE[(crc as u8 ^ byte) as usize]
-    })
-}
-
-/// The remainder for each byte.
-const fn crc32_table() -> [u32; 256] {
-    const POLYNOMIAL: u32 = 0xedb8_8320;
-    let mut table = [0; 256];
-    let mut byte = 0;
-    while byte < table.len() {
-        let mut crc = byte as u32;
-        let mut bit = 0;
-        while bit < 8 {
-            crc = (crc >> 1) ^ (POLYNOMIAL & (crc & 1).wrapping_neg());
-            bit += 1;
-        }
-        table[byte] = crc;
-        byte += 1;
-    }
-    table
+    let mut crc = flate2::Crc::new();
+    crc.update(data);
+    crc.sum()
 }
 
 /// 32-bit FNV-1a, made positive as in Sarama and librdkafka.

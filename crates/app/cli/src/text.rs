@@ -1,5 +1,21 @@
 //! Converts between bytes and the notations for them on command lines.
 
+use base64::{
+    Engine, alphabet,
+    engine::{
+        DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig,
+        general_purpose::{STANDARD, STANDARD_NO_PAD},
+    },
+};
+
+/// Takes what other programs write: padding is optional, and unused bits may be set.
+const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
+    &alphabet::STANDARD,
+    GeneralPurposeConfig::new()
+        .with_decode_allow_trailing_bits(true)
+        .with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
+
 /// Reads the escapes of kcat and rpk: `\n`, `\r`, `\t`, `\0`, `\\`, `\xNN`.
 pub(crate) fn unescape(text: &str) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::with_capacity(text.len());
@@ -72,55 +88,26 @@ pub(crate) fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
 
 /// Writes base64 in the usual alphabet, with or without padding.
 pub(crate) fn base64(out: &mut Vec<u8>, bytes: &[u8], padded: bool) {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    for group in bytes.chunks(3) {
-        let bits = group
-            .iter()
-            .fold(0u32, |bits, byte| bits << 8 | u32::from(*byte))
-            << (8 * (3 - group.len()));
-        for digit in 0..4 {
-            let sextet = (bits >> (18 - 6 * digit)) & 0x3f;
-            if digit <= group.len() {
-                out.push(ALPHABET[sextet as usize]);
-            } else if padded {
-                out.push(b'=');
-            }
-        }
-    }
+    let engine = if padded { &STANDARD } else { &STANDARD_NO_PAD };
+    out.extend_from_slice(engine.encode(bytes).as_bytes());
 }
 
 /// Reads base64 in the usual or the URL-safe alphabet, with or without padding. Returns `None` for
 /// anything else.
 pub(crate) fn from_base64(text: &[u8]) -> Option<Vec<u8>> {
-    let end = text
-        .iter()
-        .rposition(|byte| *byte != b'=')
-        .map_or(0, |last| last + 1);
-    let (digits, padding) = text.split_at(end);
-    if digits.len() % 4 == 1
-        || !(padding.is_empty() || (text.len().is_multiple_of(4) && padding.len() <= 2))
-    {
+    let is_cut_off = text.ends_with(b"=") && !text.len().is_multiple_of(4);
+    if is_cut_off {
         return None;
     }
 
-    let mut bytes = Vec::with_capacity(digits.len() * 3 / 4);
-    for group in digits.chunks(4) {
-        let mut bits = 0u32;
-        for byte in group {
-            let sextet = match byte {
-                b'A'..=b'Z' => byte - b'A',
-                b'a'..=b'z' => byte - b'a' + 26,
-                b'0'..=b'9' => byte - b'0' + 52,
-                b'+' | b'-' => 62,
-                b'/' | b'_' => 63,
-                _ => return None,
-            };
-            bits = bits << 6 | u32::from(sextet);
-        }
-        bits <<= 6 * (4 - group.len());
-        bytes.extend_from_slice(&bits.to_be_bytes()[1..group.len()]);
-    }
-    Some(bytes)
+    let in_usual_alphabet = text.iter().map(|byte| match byte {
+        b'-' => b'+',
+        b'_' => b'/',
+        other => *other,
+    });
+    LENIENT_BASE64
+        .decode(Vec::from_iter(in_usual_alphabet))
+        .ok()
 }
 
 /// Breaks the text between words into lines of at most `width` characters. A longer word has a line
@@ -141,21 +128,7 @@ pub(crate) fn wrapped(text: &str, width: usize) -> Vec<String> {
 
 /// Writes decimal digits. This is faster than `fmt`.
 pub(crate) fn decimal(out: &mut Vec<u8>, number: i64) {
-    let mut digits = [0; 20];
-    let mut at = digits.len();
-    let mut left = number.unsigned_abs();
-    loop {
-        at -= 1;
-        digits[at] = b'0' + (left % 10) as u8;
-        left /= 10;
-        if left == 0 {
-            break;
-        }
-    }
-    if number < 0 {
-        out.push(b'-');
-    }
-    out.extend_from_slice(&digits[at..]);
+    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
 }
 
 /// Reads `KEY=VALUE`, as `--config` and `--override` take it.
@@ -212,6 +185,7 @@ mod tests {
             }
         }
 
+        assert_eq!(from_base64(b"-/_+Zh").unwrap(), b"\xfb\xff\xfef");
         for wrong in ["Z", "Zg=", "Zg===", "Z g=", "====", "Zm9v=", "Zm9v===="] {
             assert_eq!(from_base64(wrong.as_bytes()), None, "{wrong}");
         }
