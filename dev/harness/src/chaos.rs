@@ -54,7 +54,8 @@ use std::{
 
 pub(crate) const NEEDS: &[Need] = &[Need::Hosts, Need::Librdkafka];
 const ROUND: u64 = 10;
-const RESULTS: &str = "interop/chaos/results.txt";
+/// The file in the target directory that gets a line for each round.
+const RESULTS: &str = "chaos-results.txt";
 /// What a round found is on the line of its output that begins so.
 const FOUND: &str = "found ";
 const ROUND_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -116,8 +117,12 @@ impl Options {
 /// Runs `cargo xtask chaos` with these arguments.
 pub fn run(arguments: &[String]) -> Result<()> {
     let options = Options::parse(arguments)?;
-    let results = workspace::root().join(RESULTS);
+    let results = workspace::target().join(RESULTS);
     if options.table {
+        ensure!(
+            results.exists(),
+            "no run is recorded yet; name a row to run it"
+        );
         let names: Vec<&str> = ROWS.iter().map(|row| row.name).collect();
         print!("{}", results::table(&fs::read_to_string(results)?, &names)?);
         return Ok(());
