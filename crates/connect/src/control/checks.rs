@@ -175,7 +175,8 @@ impl Connect {
 
         for key in secrets::unknown(definition.as_ref(), &resolved) {
             let error = "the password is `[hidden]`, which stands for a known one, but no connector of \
-                 this name has one; write the password";
+                 this name has one; write the password, or export it from a worker that has this \
+                 setting in `rest.hide.passwords.except`";
             infos.add_error(key, error.to_owned());
         }
 

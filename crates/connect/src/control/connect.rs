@@ -367,7 +367,9 @@ impl Connect {
         if !self.shared.config.boolean("rest.hide.passwords") {
             return settings;
         }
-        secrets::hide(definition, &settings)
+
+        let exceptions = self.shared.config.list("rest.hide.passwords.except");
+        secrets::hide_except(definition, &settings, exceptions)
     }
 
     /// Returns when a task made its last step on this worker, in milliseconds since 1970.

@@ -105,6 +105,26 @@ pub(crate) fn hide(definition: Option<&ConfigDef>, settings: &Settings) -> Setti
     settings.iter().map(shown).collect_map()
 }
 
+/// Like [`hide`], but shows the settings that `exceptions` name. Those can end with `*`.
+pub(crate) fn hide_except(
+    definition: Option<&ConfigDef>,
+    settings: &Settings,
+    exceptions: &[String],
+) -> Settings {
+    let is_excepted = |key: &str| {
+        exceptions.iter().any(|name| match name.strip_suffix('*') {
+            Some(prefix) => key.starts_with(prefix),
+            None => key == name,
+        })
+    };
+
+    let mut shown = hide(definition, settings);
+    for (key, value) in settings.iter().filter(|(key, _)| is_excepted(key)) {
+        shown.insert(key.clone(), value.clone());
+    }
+    shown
+}
+
 /// Puts the passwords of `known` where `settings` have `[hidden]`.
 pub(crate) fn restore(settings: &mut Settings, known: &Settings) {
     for (key, value) in settings

@@ -118,6 +118,12 @@ fn standalone() -> ConfigDef {
             "Whether configurations in responses have `[hidden]` for passwords. With `false` \
              they are as written, as in Kafka Connect.",
         ),
+        keys::list(
+            "rest.hide.passwords.except",
+            "",
+            "Settings of connectors that responses show as written, such as \
+             `http.request.parameters`. A `*` at the end stands for any text.",
+        ),
         keys::flag(
             "topic.creation.enable",
             true,

@@ -203,3 +203,29 @@ async fn settings_without_effect_reach_the_log() {
         assert!(is_named(stray));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_exported_connector_can_be_created_again_if_its_hidden_settings_are_excepted() {
+    let mut place = Fixture::new();
+    place.settings.extend(settings(&[(
+        "rest.hide.passwords.except",
+        "password, iceberg.catalog.header.*",
+    )]));
+    place.restart().await;
+
+    let config = settings(&[
+        ("connector.class", "Numbers"),
+        ("topic", "t"),
+        ("count", "1"),
+        ("password", "_next=${offset}"),
+        ("iceberg.catalog.header.X-Tenant", "shop"),
+    ]);
+    let exported = place.connect.shown(&config);
+    assert_eq!(exported, config);
+    place.connect.put("copy", exported).await.unwrap();
+
+    let other = place
+        .connect
+        .shown(&settings(&[("password.old", "secret-1")]));
+    assert_eq!(other["password.old"], "[hidden]");
+}
