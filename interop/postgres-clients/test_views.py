@@ -133,6 +133,22 @@ class Views(Case):
         for script in [PLAIN, BOTH_DIALECTS, TRANSACTIONS]:
             self.same(play, script)
 
+    def test_a_view_that_the_dialects_read_differently_warns_or_is_ksqldbs(self) -> None:
+        self.dev.create("STREAM", "drinks", "name STRING", 1)
+        self.execute("INSERT INTO drinks VALUES ('tea')")
+        query = "SELECT SUBSTRING(name, -2) AS ending FROM drinks"
+        warnings: list[str] = []
+        with self.dev.connect() as connection:
+            connection.add_notice_handler(lambda it: warnings.append(it.message_primary or ""))
+            connection.execute(f"CREATE VIEW of_both AS {query}")
+            self.assertIn("They differ in substring()", " ".join(warnings))
+            connection.execute("SET mainstem.sql.views.prefer.ksql = true")
+            connection.execute(f"CREATE VIEW of_ksqldb AS {query}")
+
+        self.assertEqual(self.dev.query("TABLE of_both"), [("tea",)])
+        self.assertEqual(self.dev.query("TABLE of_ksqldb"), [("ea",)])
+        self.execute("DROP VIEW of_both; DROP VIEW of_ksqldb")
+
     def test_the_second_of_two_conflicting_transactions_fails(self) -> None:
         self.execute("CREATE VIEW public.raced AS SELECT 1 AS n")
         self.execute("BEGIN; CREATE OR REPLACE VIEW raced AS SELECT 2 AS n")

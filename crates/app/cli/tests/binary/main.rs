@@ -14,6 +14,7 @@ mod container;
 mod coordinators;
 mod crash;
 mod dev;
+mod earlier_behaviour;
 mod fake;
 mod groups;
 mod hostile;

@@ -164,6 +164,8 @@ settings! {
         "Number of long ad-hoc queries that compute at a time. If empty, half of the processors.";
     File "mainstem.sql.adhoc.timeout.ms": Type::Integer(1, i64::MAX as u64), "300000",
         "Maximum time of an ad-hoc query, or of one FETCH from its cursor.";
+    Session "mainstem.sql.catalog.pseudocolumns": Type::Boolean, "false",
+        "Whether PostgreSQL's catalog lists `rowtime`, `rowpartition` and `rowoffset` as columns of streams. `*` still leaves them out.";
     Session "mainstem.sql.check.edits": Type::Boolean, "true", "Whether a headless server rebuilds an edited query that does not fit its state. With `false`, it warns and keeps the state.";
     File "mainstem.sql.connect.checks.rights": Type::Boolean, "false",
         "Whether Connect has the cluster's users and ACLs, so that CREATE CONNECTOR needs no right on the cluster here.";
@@ -181,6 +183,8 @@ settings! {
         "How long OVER, window table functions, and joins without WITHIN wait for rows that are out of order. If empty, they do not.";
     Session "mainstem.sql.pull.max.staleness.ms": Type::Integer(0, 60_000), "0",
         "How old the rows may be that a pull query reads from a table's topic. With 0, each query first asks the brokers for new records.";
+    Session "mainstem.sql.pull.null.groups": Type::Boolean, "",
+        "Whether GROUP BY without a window makes a group of NULL in a pull query of ksqlDB's dialect. If empty, only with the dialect `auto`.";
     File "mainstem.sql.protect.names": Type::Boolean, "false",
         "Whether a stream, table or view that has the name of another topic needs Write on that topic. Otherwise it gets a warning.";
     File "mainstem.sql.protect.queries": Type::Boolean, "false",
@@ -208,6 +212,8 @@ settings! {
         "Maximum number of concurrent push queries of one user.";
     File "mainstem.sql.user.max.stream.threads": Type::Integer(1, i32::MAX as u64), "",
         "The `num.stream.threads` that a user's new query gets if its session asks for more. If empty, 16 or two for each processor, whichever is more.";
+    Session "mainstem.sql.views.prefer.ksql": Type::Boolean, "false",
+        "Whether a CREATE VIEW on the PostgreSQL port that ksqlDB's dialect accepts has only that dialect, as at the prompt.";
     File "mainstem.teams.own.work": Type::Boolean, "false",
         "Whether a new query, schema or view belongs to its creator's group, if that has Alter on its topic.";
     File "state.dir": Type::Text, "",

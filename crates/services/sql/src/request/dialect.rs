@@ -91,7 +91,8 @@ pub(crate) fn reads_records(query: &str, is_declared: impl Fn(&str) -> bool) -> 
     has_table
 }
 
-fn differing_constructs(query: &str) -> Vec<String> {
+/// Names the parts of a query whose results can depend on the dialect.
+pub(crate) fn differing_constructs(query: &str) -> Vec<String> {
     let mut found = Vec::new();
     for pair in words_of(query).windows(2) {
         let construct = match (pair[0].as_str(), pair[1].as_str()) {

@@ -183,9 +183,13 @@ impl TransientQueries {
         let memory = self.services.row_memory.of_caller(access).await?;
 
         let dialect = Dialect::chosen(engine, session).or(options.dialect);
+        let wants_null_groups = match engine.setting(session, "mainstem.sql.pull.null.groups") {
+            None | Some("") => dialect == Some(Dialect::Auto),
+            Some(choice) => choice.eq_ignore_ascii_case("true"),
+        };
         let planned = PlannedQuery {
             keeps_null_groups: query.emit.is_none()
-                && dialect == Some(Dialect::Auto)
+                && wants_null_groups
                 && options.inline.is_none(),
             engine,
             session,

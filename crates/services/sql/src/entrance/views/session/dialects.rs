@@ -12,12 +12,15 @@ use crate::{
         editor::Editor,
         routing::{ViewRequest, needs_postgres},
     },
+    request::dialect::differing_constructs,
     text::{ParsedStatement, ViewStatement},
 };
 use query::{
     Column, Error, Result, SqlState, Type,
     definition::{Change, CreateView},
 };
+
+const PREFER_KSQL: &str = "mainstem.sql.views.prefer.ksql";
 
 impl ViewSession<'_> {
     /// Returns `None` if the view is ksqlDB's alone, or if that dialect explains its mistake better.
@@ -37,10 +40,15 @@ impl ViewSession<'_> {
             return self.change(&request.text, &in_postgres).map(Some);
         }
 
+        let gets_both = request.dialect.is_none() && !engine.is_enabled(&session, PREFER_KSQL);
         match engine.prepare(parsed, &mut session, &Topics::new(), 0) {
-            Ok(Outcome::Write(_)) if request.dialect.is_none() => {
+            Ok(Outcome::Write(_)) if gets_both => {
                 match self.postgres_reading(&engine, create, parsed) {
-                    Ok(view) => self.create_in_both(view, parsed).map(Some),
+                    Ok(view) => {
+                        let response = self.create_in_both(view, parsed)?;
+                        self.warn_of_differences(create);
+                        Ok(Some(response))
+                    }
                     Err(reason) => {
                         if reason.code() == SqlState::QUERY_CANCELED {
                             return Err(reason);
@@ -63,6 +71,22 @@ impl ViewSession<'_> {
                 outcome => outcome.map(Some),
             },
         }
+    }
+
+    /// Warns if the rows of a view with both dialects can depend on who reads it.
+    fn warn_of_differences(&self, create: &CreateView) {
+        let constructs = differing_constructs(&create.query);
+        if constructs.is_empty() {
+            return;
+        }
+
+        self.client.warn(format!(
+            "this port reads the view by PostgreSQL's rules, and ksqlDB's statements by their own. \
+             They differ in {}. For PostgreSQL's rules alone, name it public.{}; for ksqlDB's, \
+             SET {PREFER_KSQL} = true before you create it",
+            constructs.join(", "),
+            create.name
+        ));
     }
 
     /// Returns the view in PostgreSQL's dialect, if its readers get the same names and types.
