@@ -117,6 +117,48 @@ class Materialized(Case):
         sql(replace.format("WITH (accept_loss = true)"))
         self.assertEqual(flushed("clicked"), [(1,)])
 
+    def test_a_tool_that_repeats_its_statements_never_discards_a_history(self) -> None:
+        def deploy(staging: str, model: str = "sum(n)", settings: str = "") -> None:
+            sql("DROP VIEW IF EXISTS public.staged CASCADE")
+            sql(f"CREATE VIEW public.staged AS SELECT *, rowoffset AS place FROM fees {staging}")
+            query = f"SELECT {model} FROM staged WHERE place >= 0"
+            sql(f"{settings} CREATE MATERIALIZED VIEW earned AS {query}")
+
+        stream("fees")
+        deploy("")
+        command("topic", "empty", "fees")
+        sql("ALTER STREAM fees ADD COLUMN note VARCHAR")
+        sql("INSERT INTO fees VALUES (10, 'new')")
+        deploy("")
+        self.assertEqual(flushed("earned"), [(15,)])
+
+        protection = "SET mainstem.sql.views.protect.history = {};"
+        self.fails("55000", "cannot resume", deploy, "WHERE n > 0")
+        self.fails("55000", "cannot resume", deploy, "", "max(n)", protection.format("true"))
+        deploy("")
+        self.assertEqual(flushed("earned"), [(15,)])
+
+        deploy("WHERE n > 0", settings=protection.format("false"))
+        self.assertEqual(flushed("earned"), [(10,)])
+
+        # Another statement after a DROP asks for other rows.
+        command("topic", "empty", "fees")
+        deploy("", "count(*)")
+        self.assertEqual(flushed("earned"), [(0,)])
+
+    def test_a_view_of_a_topic_resumes_although_new_records_have_further_fields(self) -> None:
+        command("topic", "create", "tips")
+        produce("tips", ['a|{"n": 1}'])
+        create = "CREATE MATERIALIZED VIEW tipped AS SELECT sum(n) FROM topics.tips"
+        sql(create)
+        command("topic", "empty", "tips")
+        produce("tips", ['a|{"giver": "Ada", "n": 2}'])
+        self.assertEqual(sql("SELECT giver FROM topics.tips"), [("Ada",)])
+
+        sql("DROP MATERIALIZED VIEW tipped")
+        sql(create)
+        self.assertEqual(flushed("tipped"), [(3,)])
+
     def test_a_loss_stops_a_view_until_it_is_accepted(self) -> None:
         stream("lossy")
         sql("CREATE MATERIALIZED VIEW lost AS SELECT count(*) FROM lossy")

@@ -13,6 +13,7 @@ mod generation;
 mod horizon;
 mod launch;
 mod losses;
+mod meaning;
 mod metrics;
 pub(crate) mod options;
 mod progress;

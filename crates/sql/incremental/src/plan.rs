@@ -3,6 +3,7 @@
 //! [`VERSION`] covers the JSON, the layout of state, the routing of rows and the results of
 //! functions. A release that changes one of them must still run the plans of earlier versions as
 //! they ran before, because a retraction must match the row that was inserted.
+mod comparison;
 mod explain;
 mod placement;
 

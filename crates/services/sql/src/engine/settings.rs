@@ -214,6 +214,8 @@ settings! {
         "The `num.stream.threads` that a user's new query gets if its session asks for more. If empty, 16 or two for each processor, whichever is more.";
     Session "mainstem.sql.views.prefer.ksql": Type::Boolean, "false",
         "Whether a CREATE VIEW on the PostgreSQL port that ksqlDB's dialect accepts has only that dialect, as at the prompt.";
+    Session "mainstem.sql.views.protect.history": Type::Boolean, "",
+        "Whether a materialized view needs `accept_loss` to discard the history of a dropped one. If empty, only while it repeats the statement of a view that could still resume.";
     File "mainstem.teams.own.work": Type::Boolean, "false",
         "Whether a new query, schema or view belongs to its creator's group, if that has Alter on its topic.";
     File "state.dir": Type::Text, "",

@@ -4,6 +4,7 @@ use super::{
     context::{MAX_RECORD_BYTES, SUSPENSION_MS},
     copy::TOMBSTONE_RETENTION_MS,
     losses,
+    meaning::{Difference, Meaning, difference},
     options::ViewOptions,
     views::MaterializedViews,
 };
@@ -29,6 +30,8 @@ const NEW_TOPIC_TIMEOUT: Duration = Duration::from_secs(30);
 /// A reader of the result log that is less far behind sees every record of an epoch.
 const COMPACTION_LAG_MS: i64 = 600_000;
 
+pub(crate) const PROTECT_HISTORY: &str = "mainstem.sql.views.protect.history";
+
 /// What a statement asks for.
 pub(crate) struct NewView {
     pub plan: ViewPlan,
@@ -41,6 +44,10 @@ pub(crate) struct NewView {
     pub previous: Option<Arc<Definition>>,
     /// When that was dropped.
     pub dropped_at_ms: Option<i64>,
+    /// Whether that had the same query text and options.
+    pub repeats_statement: bool,
+    /// The value of [`PROTECT_HISTORY`].
+    pub protects_history: Option<bool>,
 }
 
 impl MaterializedViews {
@@ -67,11 +74,7 @@ impl MaterializedViews {
         }
 
         if let Some(loss) = loss {
-            if !new.options.accepts_loss && new.dropped_at_ms.is_none() {
-                let hint =
-                    "To build it from the records that are left, add WITH (accept_loss = true).";
-                return Err(Error::new(NOT_READY, loss).with_hint(hint));
-            }
+            Box::pin(self.check_loss_is_wanted(&new, &loss)).await?;
             warnings.push(loss);
         }
         Ok((
@@ -103,14 +106,62 @@ impl MaterializedViews {
     /// Repeating the statement of a view that has failed rebuilds it. That is not meant by a new
     /// limit, or by a tool that drops and creates a view whose history would be lost.
     fn should_resume(&self, previous: &Definition, new: &NewView, would_lose: bool) -> bool {
-        let now = self.context.environment.now();
-        let has_state = new
-            .dropped_at_ms
-            .is_none_or(|time| now - time < RESUMPTION_MS);
+        let meaning = Meaning {
+            plan: &new.plan,
+            sources: &new.sources,
+            options: &new.options,
+            is_frozen: new.is_frozen,
+        };
+        let fits = match difference(previous, &meaning) {
+            Difference::None => true,
+            // A rebuild takes the present declarations, so it is better unless it loses something.
+            Difference::UnreadColumns => would_lose && !new.options.accepts_loss,
+            Difference::Meaning => false,
+        };
         let wants_state = self.known(previous).is_some_and(|it| it.check().is_ok())
             || previous.max_state_bytes != new.options.max_state_bytes
             || (would_lose && new.dropped_at_ms.is_some() && !new.options.accepts_loss);
-        has_state && wants_state && has_same_meaning(previous, new)
+        self.has_state(new) && wants_state && fits
+    }
+
+    fn has_state(&self, new: &NewView) -> bool {
+        let now = self.context.environment.now();
+        new.dropped_at_ms
+            .is_none_or(|time| now - time < RESUMPTION_MS)
+    }
+
+    /// Refuses to discard a history unless somebody has asked for that.
+    async fn check_loss_is_wanted(&self, new: &NewView, loss: &str) -> Result<()> {
+        const ACCEPT: &str =
+            "To build it from the records that are left, add WITH (accept_loss = true)";
+
+        let Some(previous) = new.previous.as_ref().filter(|_| !new.options.accepts_loss) else {
+            return Ok(());
+        };
+        if new.dropped_at_ms.is_none() {
+            return Err(Error::new(NOT_READY, loss).with_hint(format!("{ACCEPT}.")));
+        }
+
+        // Whoever drops a view and writes another statement wants other rows. A tool that repeats
+        // the statement expects the same ones.
+        let can_resume = self.has_state(new) && self.is_intact(previous).await?;
+        if !new
+            .protects_history
+            .unwrap_or(new.repeats_statement && can_resume)
+        {
+            return Ok(());
+        }
+
+        let mut hint = format!("{ACCEPT}, or SET {PROTECT_HISTORY} = false.");
+        if can_resume {
+            hint += &format!(
+                " To keep its history, undo the change of the view or of what it reads, and \
+                 create it within {} hours of the DROP.",
+                RESUMPTION_MS / 3_600_000
+            );
+        }
+        let message = format!("the dropped view cannot resume, and {loss}");
+        Err(Error::new(NOT_READY, message).with_hint(hint))
     }
 
     async fn is_intact(&self, previous: &Definition) -> Result<bool> {
@@ -279,28 +330,6 @@ impl MaterializedViews {
             topic.name
         )))
     }
-}
-
-fn has_same_meaning(previous: &Definition, new: &NewView) -> bool {
-    let is_same = |pair: (&ViewSource, &ViewSource)| match pair {
-        (
-            ViewSource::View { id, layout, .. },
-            ViewSource::View {
-                id: new_id,
-                layout: new_layout,
-                ..
-            },
-        ) => (id, layout) == (new_id, new_layout),
-        // The stored form lacks the places of columns in their statement.
-        (old, new) => serde_json::to_string(old).ok() == serde_json::to_string(new).ok(),
-    };
-
-    let options = &new.options;
-    !(previous.is_frozen || new.is_frozen)
-        && previous.plan.to_stored() == new.plan.to_stored()
-        && previous.sources.iter().zip(&new.sources).all(is_same)
-        && previous.formats == options.formats()
-        && previous.skips_errors == options.skips_errors
 }
 
 fn has_same_layout(previous: &Definition, new: &Definition) -> bool {

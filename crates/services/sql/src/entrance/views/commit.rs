@@ -12,7 +12,10 @@ use crate::{
         object_changes::Edit,
         objects::{Objects, Replacement, View, ViewQuery},
     },
-    materialized::{creation::NewView, views::Goal},
+    materialized::{
+        creation::{NewView, PROTECT_HISTORY},
+        views::Goal,
+    },
     rights::read_only::check_topic,
 };
 use postgres_wire::{PUBLIC, codes, table_oid};
@@ -120,7 +123,16 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
     };
 
     let previous = claim_topic(scope, &topic)?;
+    let protection = scope
+        .engine()
+        .setting(&scope.client.session, PROTECT_HISTORY);
     let new = NewView {
+        repeats_statement: previous.is_some_and(|it| {
+            it.kind == view.kind
+                && it.query.text == view.query.text
+                && it.query.options == view.query.options
+        }),
+        protects_history: protection.and_then(|it| it.to_ascii_lowercase().parse().ok()),
         plan: compiled.plan,
         sources: compiled.sources,
         options,
