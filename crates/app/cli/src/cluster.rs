@@ -3,6 +3,9 @@
 //! Client properties come from the profile, the environment, `-X` and `--bootstrap-server`. A later
 //! source wins over an earlier one.
 pub(crate) mod http_login;
+mod service;
+
+pub(crate) use service::Service;
 
 use crate::{
     failure::{Exit, Failure, connection},
@@ -10,7 +13,6 @@ use crate::{
     profiles::Profiles,
     text::key_value,
 };
-use base::CollectOrdered;
 use clap::Args;
 use clap_complete::engine::ArgValueCompleter;
 use client::{
@@ -38,6 +40,24 @@ pub(crate) struct ClusterArguments {
     /// users of this machine can see it, so put passwords into a profile.
     #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = key_value, add = ArgValueCompleter::new(crate::candidates::client_properties))]
     properties: Vec<(String, String)>,
+}
+
+// The choice of a cluster, for a command that calls only one of its HTTP servers.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ProfileArgument {
+    /// Profile with the server's address and the login. Default: `$MAINSTEM_PROFILE`, then the
+    /// profile that `mainstem profile use` chose.
+    #[arg(long, value_name = "NAME", add = ArgValueCompleter::new(crate::candidates::profiles))]
+    profile: Option<String>,
+}
+
+impl From<ProfileArgument> for ClusterArguments {
+    fn from(ProfileArgument { profile }: ProfileArgument) -> Self {
+        Self {
+            profile,
+            ..Self::default()
+        }
+    }
 }
 
 // The arguments of a verb that lists something of a cluster, and has no filter.
@@ -107,20 +127,26 @@ impl ClusterArguments {
     }
 
     /// Returns the properties for the schema registry.
-    ///
-    /// Those of the default profile do not count for another cluster, whose schema ids mean other
-    /// schemas.
     pub(crate) fn registry_properties(&self) -> Result<Properties, Failure> {
+        let mut properties = self.server_properties()?;
+        properties.retain(|key, _| is_registry_property(key));
+        Ok(properties)
+    }
+
+    /// Returns the address of a service from `-X` or the profile.
+    pub(crate) fn service_url(&self, service: Service) -> Result<Option<String>, Failure> {
+        Ok(self.server_properties()?.remove(service.property))
+    }
+
+    /// Returns the properties that count for the servers around the cluster. Those of the default
+    /// profile do not count for another cluster, which has other schemas, streams and connectors.
+    fn server_properties(&self) -> Result<Properties, Failure> {
         let mut sources = self.sources()?;
         if self.profile.is_none() && sources.profile.get(BOOTSTRAP) != self.merged()?.get(BOOTSTRAP)
         {
             sources.profile.clear();
         }
-        Ok(sources
-            .merged()
-            .into_iter()
-            .filter(|(key, _)| is_registry_property(key))
-            .collect_map())
+        Ok(sources.merged())
     }
 
     /// Whether the cluster is the one that commands use if no source names another.
@@ -138,23 +164,20 @@ impl ClusterArguments {
         Ok(config)
     }
 
-    fn sources(&self) -> Result<Sources<'_>, Failure> {
-        let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
-        let profiles = Profiles::of_user();
-        let chosen = match self
+    /// Returns the name of the profile in use.
+    pub(crate) fn profile_name(&self) -> Result<Option<String>, Failure> {
+        let named = self
             .profile
             .clone()
-            .or_else(|| variable("MAINSTEM_PROFILE"))
-        {
-            Some(name) => Some(name),
-            None => profiles
-                .as_ref()
-                .map(Profiles::current)
-                .transpose()?
-                .flatten(),
-        };
+            .or_else(|| variable("MAINSTEM_PROFILE"));
+        match (named, Profiles::of_user()) {
+            (None, Some(profiles)) => profiles.current(),
+            (named, _) => Ok(named),
+        }
+    }
 
-        let profile = match (chosen, profiles) {
+    fn sources(&self) -> Result<Sources<'_>, Failure> {
+        let profile = match (self.profile_name()?, Profiles::of_user()) {
             (Some(name), Some(profiles)) => profiles.get(&name)?,
             (Some(name), None) => {
                 return Err(Failure::new(
@@ -272,6 +295,19 @@ impl ClusterArguments {
     }
 }
 
+fn variable(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// Returns the settings for the cluster that commands use if nothing names another.
+pub(crate) fn default_config() -> Result<Config, Failure> {
+    let mut config = interactive_config();
+    client_properties(Sources::default().merged())
+        .apply(&mut config)
+        .map_err(|error| unusable(&error))?;
+    Ok(config)
+}
+
 /// Short timeouts, because somebody waits for the command.
 fn interactive_config() -> Config {
     Config {
@@ -303,7 +339,7 @@ fn client_properties(properties: Properties) -> client::Properties {
     let mut all = client::Properties::default();
     properties
         .into_iter()
-        .filter(|(key, _)| !is_registry_property(key))
+        .filter(|(key, _)| !is_registry_property(key) && !Service::is_property(key))
         .for_each(|(key, value)| all.set(key, value));
     all
 }

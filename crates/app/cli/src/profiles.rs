@@ -81,6 +81,11 @@ impl Profiles {
         self.write(&path, &to_text(properties))
     }
 
+    /// Writes a profile anew.
+    pub(crate) fn replace(&self, name: &str, properties: &Properties) -> Result<(), Failure> {
+        self.write(&self.path(name)?, &to_text(properties))
+    }
+
     pub(crate) fn delete(&self, name: &str) -> Result<(), Failure> {
         let path = self.path(name)?;
         match fs::remove_file(&path) {

@@ -100,9 +100,11 @@ pub(crate) enum Command {
 #[derive(Debug, Args)]
 pub(crate) struct WorkerArguments {
     /// URL of the worker's REST API, with http:// or https://. Default: `$MAINSTEM_CONNECT_URL`,
-    /// then `http://localhost:8083`.
+    /// then the profile, then `http://localhost:8083`.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
+    #[command(flatten)]
+    profile: crate::cluster::ProfileArgument,
     #[command(flatten)]
     login: super::rest::LoginArguments,
 }

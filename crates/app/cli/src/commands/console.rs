@@ -1,7 +1,7 @@
 //! `mainstem console`: serves the console for any cluster.
 use super::roles;
 use crate::{
-    cluster::{ClusterArguments, is_registry_property},
+    cluster::{ClusterArguments, Service, is_registry_property},
     failure::{Exit, Failure},
     profiles::Profiles,
     schema_registry,
@@ -39,10 +39,11 @@ pub(crate) struct Arguments {
     /// Schema registry. Default: `schema.registry.url` of the profile.
     #[arg(long, value_name = "URL")]
     registry: Option<String>,
-    /// REST API of a Connect cluster. Repeatable, with a name for each.
+    /// REST API of a Connect cluster. Repeatable, with a name for each. Default: that of the
+    /// profile.
     #[arg(long, value_name = "[NAME=]URL")]
     connect: Vec<String>,
-    /// Mainstem's server for SQL.
+    /// Mainstem's server for SQL. Default: that of the profile.
     #[arg(long, value_name = "URL")]
     sql: Option<String>,
     /// A further cluster: a profile, or a name with bootstrap servers. Repeatable.
@@ -152,9 +153,34 @@ fn properties(arguments: &Arguments) -> Result<Properties, Failure> {
         }
     }
 
+    if arguments.file.is_none() {
+        // The servers of the default profile do not count if `-b` names another cluster.
+        for service in Service::ALL {
+            if arguments.cluster.service_url(service)?.is_none() {
+                properties.remove(service.property);
+            }
+        }
+    }
+    adopt_services(&mut properties);
+
     add_rules(arguments, &mut properties);
     add_clusters(arguments, &mut properties)?;
     Ok(properties)
+}
+
+/// Turns the addresses of a profile into settings of the console, unless that has its own.
+fn adopt_services(properties: &mut Properties) {
+    for (service, setting, suffix) in [
+        (Service::SQL, "mainstem.console.sql.url", ""),
+        (Service::CONNECT, "mainstem.console.connect.url", ".default"),
+    ] {
+        let has_own = properties.keys().any(|key| key.starts_with(setting));
+        if let Some(url) = properties.remove(service.property)
+            && !has_own
+        {
+            properties.insert(format!("{setting}{suffix}"), url);
+        }
+    }
 }
 
 fn add_rules(arguments: &Arguments, properties: &mut Properties) {
@@ -195,7 +221,7 @@ fn add_clusters(arguments: &Arguments, properties: &mut Properties) -> Result<()
         let wrong = |what: String| {
             Failure::new(Exit::Usage, what).next_step("write --cluster NAME=HOST:PORT")
         };
-        let (name, own) = match (text.split_once('='), Profiles::of_user()) {
+        let (name, mut own) = match (text.split_once('='), Profiles::of_user()) {
             (Some((name, servers)), _) => (
                 name,
                 Properties::from([("bootstrap.servers".to_owned(), servers.to_owned())]),
@@ -208,6 +234,7 @@ fn add_clusters(arguments: &Arguments, properties: &mut Properties) -> Result<()
         if properties.contains_key(&format!("{prefix}bootstrap.servers")) {
             return Err(wrong(format!("two clusters have the name `{name}`")));
         }
+        adopt_services(&mut own);
         for (key, value) in own {
             properties.entry(format!("{prefix}{key}")).or_insert(value);
         }

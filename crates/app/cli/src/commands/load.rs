@@ -7,6 +7,7 @@ pub(crate) use arguments::Arguments;
 
 use super::rest;
 use crate::{
+    cluster::Service,
     failure::{Exit, Failure},
     output,
 };
@@ -35,16 +36,22 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         .enable_all()
         .build()
         .map_err(Error::Io)?;
-    let url = rest::url(
-        arguments.sql_url.clone(),
-        "MAINSTEM_SQL_URL",
-        node::sql::DEFAULT_PORT,
-    )?;
-    let server = rest::Server::with_cluster_settings(
-        url,
-        arguments.login.clone(),
-        arguments.cluster.merged()?,
-    )?;
+    let mut target = Target {
+        runtime: runtime.handle().clone(),
+        cluster: runtime.block_on(arguments.cluster.connect())?,
+        sql: None,
+    };
+    if arguments.no_stream {
+        return load_files(arguments, options, Some(&target));
+    }
+
+    let lookup = rest::Lookup {
+        service: Service::SQL,
+        url: arguments.sql_url.clone(),
+        login: arguments.login.clone(),
+        cluster: &arguments.cluster,
+    };
+    let server = lookup.find_beside_brokers()?;
     let sql: SqlServer<'_> = &|body| {
         let request = server.request(web::Method::POST, "/ksql").json(body);
         match runtime.block_on(request.send()) {
@@ -55,11 +62,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         }
     };
 
-    let target = Target {
-        runtime: runtime.handle().clone(),
-        cluster: runtime.block_on(arguments.cluster.connect())?,
-        sql: (!arguments.no_stream).then_some(sql),
-    };
+    target.sql = Some(sql);
     load_files(arguments, options, Some(&target))
 }
 

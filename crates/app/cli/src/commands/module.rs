@@ -2,6 +2,7 @@
 //! Connect worker.
 use super::rest;
 use crate::{
+    cluster::Service,
     failure::{Exit, Failure},
     output::{self, Column, OutputArguments, Row, or_dash},
 };
@@ -61,9 +62,11 @@ pub(crate) enum Command {
 #[derive(Debug, Args)]
 pub(crate) struct ServerArguments {
     /// URL of a SQL server or a Connect worker. Default: `$MAINSTEM_SQL_URL`, then
-    /// `http://localhost:8088`.
+    /// the profile, then `http://localhost:8088`.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
+    #[command(flatten)]
+    profile: crate::cluster::ProfileArgument,
     #[command(flatten)]
     login: rest::LoginArguments,
 }
@@ -137,8 +140,13 @@ pub(super) fn read(path: &Path) -> Result<(String, Vec<u8>), Failure> {
 
 impl ServerArguments {
     fn send(self, method: Method, path: &str, body: Vec<u8>) -> Result<Vec<Version>, Failure> {
-        let url = rest::url(self.url, "MAINSTEM_SQL_URL", node::sql::DEFAULT_PORT)?;
-        let mut server = rest::Server::with_profile(url, self.login)?;
+        let lookup = rest::Lookup {
+            service: Service::SQL,
+            url: self.url,
+            login: self.login,
+            cluster: &self.profile.into(),
+        };
+        let mut server = lookup.find()?;
         server.client.timeout = Some(Duration::from_secs(90));
         let request = server
             .request(method, path)

@@ -1,7 +1,7 @@
 //! Finds the servers around a cluster, for the commands that show the health of all parts.
 use super::rest::{self, LoginArguments};
 use crate::{
-    cluster::ClusterArguments,
+    cluster::{ClusterArguments, Service},
     failure::{Failure, description_of},
     schema_registry,
 };
@@ -23,10 +23,11 @@ const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 #[command(next_help_heading = "Other parts")]
 pub(crate) struct PlatformArguments {
     /// REST API of a Connect cluster. Repeatable. Default: `$MAINSTEM_CONNECT_URL`, then the
-    /// workers that the cluster knows.
+    /// profile, then the workers that the cluster knows.
     #[arg(long, value_name = "URL")]
     connect: Vec<String>,
-    /// SQL server. Repeatable. Default: `$MAINSTEM_SQL_URL`, then that of `mainstem dev`.
+    /// SQL server. Repeatable. Default: `$MAINSTEM_SQL_URL`, then the profile, then that of
+    /// `mainstem dev`.
     #[arg(long, value_name = "URL")]
     sql: Vec<String>,
     /// Schema registry. Repeatable. Default: `$MAINSTEM_REGISTRY_URL`, then the profile, then the
@@ -109,9 +110,14 @@ impl PlatformArguments {
             let named = [typed.join(","), env::var(variable).unwrap_or_default()]
                 .into_iter()
                 .find(|urls| !urls.trim().is_empty());
-            let of_profile = profile
-                .get(schema_registry::URL)
-                .filter(|_| part == Part::Registry && named.is_none());
+            let (property, of_profile) = match Service::of(part) {
+                Some(service) => (service.property, arguments.service_url(service)?),
+                None => (
+                    schema_registry::URL,
+                    profile.get(schema_registry::URL).cloned(),
+                ),
+            };
+            let of_profile = of_profile.as_ref().filter(|_| named.is_none());
 
             let Some(urls) = named.as_ref().or(of_profile) else {
                 let groups = groups
@@ -129,6 +135,7 @@ impl PlatformArguments {
 
             for url in urls.split(',') {
                 let defaults = of_profile
+                    .filter(|_| part == Part::Registry)
                     .map(|_| client_settings(&profile))
                     .unwrap_or_default();
                 let url = rest::url(Some(url.to_owned()), variable, port);
@@ -145,9 +152,7 @@ impl PlatformArguments {
                     // A setting that was meant for other commands must not prevent the check of the
                     // brokers.
                     Err(failure) if typed.is_empty() => {
-                        let name = of_profile
-                            .map_or(variable, |_| schema_registry::URL)
-                            .to_owned();
+                        let name = of_profile.map_or(variable, |_| property).to_owned();
                         Server::new(
                             part,
                             name,

@@ -1,4 +1,6 @@
+use super::rest;
 use crate::{
+    cluster::Service,
     failure::{Exit, Failure},
     output::{self, Column, Document, Format, Grid, OutputArguments, Row, Section},
     profiles::Profiles,
@@ -12,7 +14,7 @@ use serde::Serialize;
 use std::{fs, path::PathBuf};
 use terminal::is_secret;
 
-/// Save the bootstrap servers and the authentication settings of clusters under a name.
+/// Save the addresses and the authentication settings of clusters under a name.
 #[derive(Debug, Subcommand)]
 #[command(before_help = "Examples:
   mainstem profile create staging -b broker-1:9092,broker-2:9092
@@ -24,12 +26,19 @@ pub(crate) enum Command {
     #[command(before_help = "Examples:
   mainstem profile create staging -b broker-1:9092,broker-2:9092 --use
   mainstem profile create prod -f client.properties
-  mainstem profile create lab -b lab:9092 -X schema.registry.url=lab:8081
+  mainstem profile create lab -b lab:9092 --sql lab:8088 --registry lab:8081
   mainstem profile create cloud -b kafka.example.com:9092 -f client.properties
 
 Put passwords into the file, not on the command line. Other users of this
 machine can see the arguments of a command.")]
     Create(Create),
+    /// Set the addresses of SQL, Connect and the registry in a profile.
+    ///
+    /// An empty address removes the one that the profile has.
+    #[command(before_help = "Examples:
+  mainstem profile set prod --sql https://sql.example.com:8088
+  mainstem profile set lab --connect lab:8083 --registry lab:8081")]
+    Set(Set),
     /// Make a profile the default of all commands.
     #[command(before_help = "Examples:
   mainstem profile use staging")]
@@ -66,6 +75,64 @@ pub(crate) struct Create {
     /// Also make it the default profile.
     #[arg(long = "use")]
     is_used: bool,
+    #[command(flatten)]
+    servers: Servers,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Set {
+    /// Profile to change.
+    #[arg(add = ArgValueCompleter::new(crate::candidates::profiles))]
+    name: String,
+    #[command(flatten)]
+    servers: Servers,
+}
+
+#[derive(Debug, Default, PartialEq, Args)]
+struct Servers {
+    /// SQL server of the cluster.
+    #[arg(long, value_name = "URL")]
+    sql: Option<String>,
+    /// REST API of a Connect worker of the cluster.
+    #[arg(long, value_name = "URL")]
+    connect: Option<String>,
+    /// Schema registry of the cluster.
+    #[arg(long, value_name = "URL")]
+    registry: Option<String>,
+}
+
+impl Servers {
+    fn write_to(self, properties: &mut Properties) -> Result<(), Failure> {
+        for (address, key, port) in [
+            (self.sql, Service::SQL.property, Service::SQL.default_port),
+            (
+                self.connect,
+                Service::CONNECT.property,
+                Service::CONNECT.default_port,
+            ),
+            (
+                self.registry,
+                crate::schema_registry::URL,
+                node::registry::DEFAULT_PORT,
+            ),
+        ] {
+            let Some(address) = address else { continue };
+            if address.is_empty() {
+                properties.remove(key);
+                continue;
+            }
+
+            // The console needs the scheme and the port. A parsed URL prints no login.
+            let url = rest::url(Some(address.clone()), "", port)?;
+            let complete = if url.credentials().is_some() {
+                address
+            } else {
+                url.to_string()
+            };
+            properties.insert(key.to_owned(), complete);
+        }
+        Ok(())
+    }
 }
 
 #[derive(Debug, Args)]
@@ -170,6 +237,7 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
     })?;
     match command {
         Command::Create(arguments) => create(&profiles, arguments),
+        Command::Set(arguments) => set(&profiles, arguments),
         Command::Use(arguments) => choose(&profiles, &arguments.name),
         Command::List(arguments) => list(&profiles, arguments.output.format),
         Command::Show(arguments) => show(&profiles, arguments),
@@ -220,6 +288,7 @@ fn create(profiles: &Profiles, arguments: Create) -> Result<(), Failure> {
         .next_step("add --bootstrap-server HOST:PORT"));
     }
 
+    arguments.servers.write_to(&mut properties)?;
     crate::cluster::check(&properties)?;
     profiles.create(&arguments.name, &properties)?;
     output::say(&format!("created profile `{}`", arguments.name))?;
@@ -228,6 +297,18 @@ fn create(profiles: &Profiles, arguments: Create) -> Result<(), Failure> {
     } else {
         Ok(())
     }
+}
+
+fn set(profiles: &Profiles, Set { name, servers }: Set) -> Result<(), Failure> {
+    if servers == Servers::default() {
+        return Err(Failure::new(Exit::Usage, "there is nothing to set")
+            .next_step("add --sql, --connect or --registry"));
+    }
+
+    let mut properties = profiles.get(&name)?;
+    servers.write_to(&mut properties)?;
+    profiles.replace(&name, &properties)?;
+    output::say(&format!("changed profile `{name}`"))
 }
 
 fn list(profiles: &Profiles, format: Format) -> Result<(), Failure> {
@@ -261,7 +342,7 @@ fn show(profiles: &Profiles, arguments: Show) -> Result<(), Failure> {
 
 fn profile_document(properties: Properties, profile: String) -> ProfileDocument {
     let visible = |(key, value): (String, String)| {
-        if key == crate::schema_registry::URL {
+        if key == crate::schema_registry::URL || Service::is_property(&key) {
             return (
                 key,
                 output::joined(value.split(',').map(web::without_credentials)),

@@ -1,6 +1,9 @@
 //! What the commands that call a REST API share: the choice of its URL, the login, the
 //! certificates, and the exit codes of failed requests.
+mod lookup;
 mod token;
+
+pub(super) use lookup::Lookup;
 
 use crate::{
     cluster::http_login::{self, credentials_of, password_of},
@@ -141,15 +144,7 @@ impl Server {
     }
 
     /// Like [`Self::new`], with the trust store and the login of the profile where it
-    /// [applies](http_login::applies).
-    pub(super) fn with_profile(url: Url, login: LoginArguments) -> Result<Self, Failure> {
-        let profile = url
-            .is_https()
-            .then(|| crate::cluster::ClusterArguments::default().merged().ok());
-        Self::with_cluster_settings(url, login, profile.flatten().unwrap_or_default())
-    }
-
-    /// The same for a profile that the caller has read. It can block.
+    /// [applies](http_login::applies). It can block.
     pub(super) fn with_cluster_settings(
         url: Url,
         login: LoginArguments,

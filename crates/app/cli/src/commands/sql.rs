@@ -71,9 +71,11 @@ pub(crate) struct ClientArguments {
     #[arg(long, value_name = "DIALECT", value_parser = dialect::NAMES)]
     dialect: Option<String>,
     /// URL of the server, with http:// or https://. Default: `$MAINSTEM_SQL_URL`, then
-    /// `http://localhost:8088`.
+    /// the profile, then `http://localhost:8088`.
     #[arg(long, value_name = "URL")]
     url: Option<String>,
+    #[command(flatten)]
+    profile: crate::cluster::ProfileArgument,
     #[command(flatten)]
     login: super::rest::LoginArguments,
 }
@@ -102,6 +104,7 @@ fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
         define,
         dialect,
         url,
+        profile,
         login,
     } = arguments;
 
@@ -111,7 +114,7 @@ fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
         None if !io::stdin().is_terminal() => Some(read_input()?),
         None => None,
     };
-    let mut session = Session::new(Api::new(url, login)?, format, define);
+    let mut session = Session::new(Api::new(url, profile, login)?, format, define);
     session.choose_dialect(dialect.or_else(|| statements.is_none().then(dialect::remembered)?));
     match statements {
         Some(statements) => crate::runtime::block_on(session.run_all(&statements, file.as_deref())),

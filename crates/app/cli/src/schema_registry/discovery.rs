@@ -5,7 +5,10 @@
 //! cluster, whose ids mean other schemas. That registry joins the group with its first schema.
 //! Until then, a file in its data directory has the address. Connect and SQL of `mainstem dev` have
 //! such a file too.
-use crate::failure::{Exit, Failure};
+use crate::{
+    cluster::Service,
+    failure::{Exit, Failure},
+};
 use client::{Admin, Cluster, Config};
 use inspect::health::{Part, ServerGroup};
 use protocol::DescribeGroupsRequest;
@@ -154,14 +157,9 @@ pub(crate) async fn announced(cluster: &Cluster, part: Part) -> Option<String> {
 /// Returns the usual address of a part if the server there belongs to this cluster. The files of a
 /// container cannot be read from outside, but its ports are often published unchanged.
 async fn published(cluster: &Cluster, part: Part) -> Option<String> {
-    let (port, path, pointer) = match part {
-        Part::Connectors => (node::connect::DEFAULT_PORT, "/", "/kafka_cluster_id"),
-        Part::Queries => (
-            node::sql::DEFAULT_PORT,
-            "/info",
-            "/KsqlServerInfo/kafkaClusterId",
-        ),
-        _ => (
+    let (port, path, pointer) = match Service::of(part) {
+        Some(service) => (service.default_port, service.id_path, service.id_pointer),
+        None => (
             node::registry::DEFAULT_PORT,
             REGISTRY_ID_PATH,
             REGISTRY_ID_POINTER,

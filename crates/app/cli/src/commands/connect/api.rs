@@ -1,6 +1,7 @@
 //! Calls the REST API of a worker.
 use super::WorkerArguments;
 use crate::{
+    cluster::Service,
     commands::rest,
     failure::{Exit, Failure},
     output,
@@ -21,12 +22,14 @@ pub(super) fn connector_path(name: &str) -> String {
 }
 
 impl Api {
-    /// Takes the address from the command line, or else from the environment.
-    pub(super) fn new(WorkerArguments { url, login }: WorkerArguments) -> Result<Self, Failure> {
-        let mut server = rest::Server::with_profile(
-            rest::url(url, "MAINSTEM_CONNECT_URL", node::connect::DEFAULT_PORT)?,
-            login,
-        )?;
+    pub(super) fn new(worker: WorkerArguments) -> Result<Self, Failure> {
+        let lookup = rest::Lookup {
+            service: Service::CONNECT,
+            url: worker.url,
+            login: worker.login,
+            cluster: &worker.profile.into(),
+        };
+        let mut server = lookup.find()?;
         server.client.timeout = Some(REQUEST_TIMEOUT);
         Ok(Self(server))
     }

@@ -85,7 +85,8 @@ pub(crate) struct Arguments {
     /// Write only the topic, which needs no SQL server.
     #[arg(long)]
     pub(super) no_stream: bool,
-    /// URL of the SQL server. Default: `$MAINSTEM_SQL_URL`, then `http://localhost:8088`.
+    /// URL of the SQL server. Default: `$MAINSTEM_SQL_URL`, then the profile, then
+    /// `http://localhost:8088`.
     #[arg(long, value_name = "URL")]
     pub(super) sql_url: Option<String>,
     #[command(flatten)]

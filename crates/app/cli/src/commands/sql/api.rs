@@ -1,5 +1,6 @@
 //! Calls the REST API of a SQL server.
 use crate::{
+    cluster::{ProfileArgument, Service},
     commands::rest,
     failure::{Exit, Failure},
 };
@@ -15,12 +16,18 @@ pub(super) struct Api(rest::Server);
 pub(super) struct Response(StreamingResponse);
 
 impl Api {
-    /// Takes the address from the command line, or else from the environment.
-    pub(super) fn new(url: Option<String>, login: rest::LoginArguments) -> Result<Self, Failure> {
-        let mut server = rest::Server::with_profile(
-            rest::url(url, "MAINSTEM_SQL_URL", node::sql::DEFAULT_PORT)?,
+    pub(super) fn new(
+        url: Option<String>,
+        profile: ProfileArgument,
+        login: rest::LoginArguments,
+    ) -> Result<Self, Failure> {
+        let lookup = rest::Lookup {
+            service: Service::SQL,
+            url,
             login,
-        )?;
+            cluster: &profile.into(),
+        };
+        let mut server = lookup.find()?;
         // A statement can take any time, and Ctrl-C ends it.
         server.client.timeout = None;
         Ok(Self(server))
