@@ -5,6 +5,7 @@ import gzip
 import json
 import os
 import pty
+import re
 import signal
 import subprocess
 from decimal import Decimal
@@ -119,6 +120,48 @@ class Load(Case):
         self.assertIn("--decimal comma", load(FILES / "marks.xlsx", code=2))
         load(FILES / "marks.xlsx", "--decimal=comma")
         self.assertEqual(dev().query("SELECT price, weight FROM marks"), [(1.5, 1.125)])
+
+    def test_different_texts_of_a_workbook_stay_different(self) -> None:
+        book = openpyxl.Workbook()
+        for row in [
+            ["Items"],
+            [],
+            [None, "price", "item", "weight"],
+            [None, "1.5", "1.1", "1.5"],
+            [None, "2.50", "1.10", "1.50"],
+            [None, "7", "2.1", 9],
+        ]:
+            book.active.append(row)
+        book.save(FILES / "items.xlsx")
+        load(FILES / "items.xlsx")
+        self.assertEqual(
+            dev().query("SELECT item, price, weight FROM items ORDER BY 1"),
+            [("1.1", 1.5, 1.5), ("1.10", 2.5, 1.5), ("2.1", 7, 9)],
+        )
+
+    def test_an_odd_cell_need_not_cost_its_row(self) -> None:
+        path = write("staff.csv", "boss,pay\nxx,900\n" + "1,10\n" * 25)
+        self.assertRegex(load(path, "--odd-cells=null"), 'line 2: "xx".*so it is NULL')
+        self.assertEqual(dev().query("SELECT count(boss), sum(pay) FROM staff"), [(25, 1150)])
+        for options in [[], ["--odd-cells=null", "--key=boss"]]:
+            self.assertIn("1 row would be rejected", load(path, "--dry-run", *options))
+
+    def test_unusual_layouts_are_read_or_named(self) -> None:
+        ragged = write("ragged.csv", "a;b;c\nx;1;2\n" + "y;1\n" * 9)
+        self.assertIn("--short-rows pad", load(ragged, "--dry-run", code=2))
+        self.assertIn('{"a":"y","b":1,"c":null}', load(ragged, "--dry-run", "--short-rows=pad"))
+
+        rotated = write("access.log.1", "GET /a\nGET /b,c\n")
+        self.assertIn('{"line":"GET /a"}\n{"line":"GET /b,c"}', load(rotated, "--dry-run"))
+        self.assertIn('{"a":"x","n":1}', load(write("table.log.1", "a,n\nx,1\n"), "--dry-run"))
+
+        preamble = "".join(f"label {n},text\n" for n in range(24))
+        export = write("export.csv", preamble + "a,b,c\n" + "x,1,2\n" * 5)
+        self.assertIn("--skip-lines 24", load(export, "--dry-run"))
+        self.assertIn('{"a":"x","b":1,"c":2}', load(export, "--dry-run", "--skip-lines=24"))
+
+        seconds = write("seconds.csv", "at\n1767225600\n")
+        self.assertIn("looks like seconds", load(seconds, "--dry-run", "--time=at"))
 
     def test_a_stray_line_costs_only_itself(self) -> None:
         lines = [json.dumps({"ms": 10, "at": "2026-01-01T08:00:00+02:00"})] * 1500
@@ -247,6 +290,47 @@ class Load(Case):
         self.assertIn(
             "no load has written", load(FILES / "again.csv", "--existing=replace", code=2)
         )
+
+    def test_a_corrected_file_is_not_added_to_its_earlier_version(self) -> None:
+        first = write("01.csv", "n\n10\n")
+        for name, rows, options, code, total in [
+            ("02.csv", "300\n", [], 0, 310),
+            ("02.csv", "30\n", [], 2, 310),
+            ("02.csv", "30\n", ["--existing=replace"], 0, 40),
+            ("02.csv", "30\n1\n", [], 0, 41),
+            ("03.csv", "2\n", [], 0, 43),
+            ("03.csv", "4\n", ["--existing=append"], 0, 47),
+        ]:
+            load(first, write(name, "n\n" + rows), "--name=exports", *options, code=code)
+            self.assertEqual(dev().query("SELECT sum(n) FROM exports"), [(total,)], rows)
+
+        (FILES / "other").mkdir()
+        load(first, write("other/01.csv", "n\n5\n"), "--name=namesakes")
+        self.assertEqual(dev().query("SELECT sum(n) FROM namesakes"), [(15,)])
+        (FILES / "third").mkdir()
+        self.assertIn("may have", load(first, write("third/01.csv", "n\n1\n"), "--name=namesakes"))
+        self.assertEqual(dev().query("SELECT sum(n) FROM namesakes"), [(16,)])
+
+    def test_a_later_file_is_read_with_the_columns_of_the_stream(self) -> None:
+        load(write("monthly.csv", "code,ratio\nA,1.5e-7\n"))
+        later = [write("monthly.csv", "code,ratio,vat\n1.10,2.5,0.25\n"), "--existing=append"]
+        advice = re.search("ALTER STREAM.*?;", load(*later, code=2))
+        assert advice
+        dev().query(advice[0])
+        load(*later)
+        self.assertEqual(
+            dev().query("SELECT * FROM monthly ORDER BY 1"),
+            [("1.10", 2.5, 0.25), ("A", 1.5e-7, None)],
+        )
+
+        too_fine = write("monthly.csv", "code,ratio\nB,9007199254740993\n")
+        self.assertIn("has ratio as DOUBLE", load(too_fine, "--existing=append", code=2))
+
+    def test_a_topic_that_deletes_rows_is_named(self) -> None:
+        dev().command("topic", "create", "fleeting")
+        path = write("fleeting.csv", "n\n1\n")
+        self.assertIn("will delete old rows (retention.ms=", load(path))
+        self.assertNotIn("will delete", load(path, "--existing=replace") + load(path))
 
     def test_a_growing_file_is_followed(self) -> None:
         path = write("growing.csv", "a,n\nx,10\ny,1")

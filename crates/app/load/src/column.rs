@@ -33,6 +33,8 @@ pub struct Column {
     /// Whether a person has chosen the type.
     pub(crate) is_named: bool,
     pub(crate) has_values: bool,
+    /// What its numbers need, unless the file declares the type.
+    pub(crate) digits: Option<Numbers>,
     units: Vec<&'static str>,
     /// Whether the file declares the type, so that its JSON needs no conversion.
     is_declared: bool,
@@ -59,6 +61,7 @@ impl Column {
             notation: Notation::default(),
             is_named: false,
             has_values: true,
+            digits: None,
             units: Vec::new(),
             is_declared: false,
         }
@@ -85,6 +88,7 @@ impl Column {
     /// Notes how the cells are read with the column's type.
     pub(crate) fn describe(&mut self, cells: &ColumnSurvey) {
         self.has_values = cells.values + cells.placeholders > 0;
+        self.digits = Some(cells.numbers(self.notation.mark.unwrap_or(DecimalMark::Point)));
         self.units.clone_from(&cells.units);
 
         let is_text = self.kind == SqlType::String;

@@ -7,10 +7,12 @@ use client::{
     consumer::{Config, End, Start},
 };
 use std::{collections::BTreeMap, fmt, time::Duration};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Its value is a [`Mark`].
 pub(crate) const HEADER: &str = "mainstem.load";
+/// The first record of a file has this too. Its value is a [`FileName`].
+pub(crate) const NAME_HEADER: &str = "mainstem.load.name";
 const PREFETCH_BYTES: usize = 4 << 20;
 /// The records of further files count as those of another program.
 const MAX_FILES: usize = 100_000;
@@ -58,6 +60,45 @@ impl fmt::Display for Mark {
     }
 }
 
+/// Checksums of a file's name and path, which the topic's readers need not see.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct FileName {
+    name: u64,
+    path: u64,
+}
+
+impl FileName {
+    pub(crate) fn of(plan: &Plan) -> Self {
+        Self {
+            name: xxh3_64(plan.source.name.as_bytes()),
+            path: xxh3_64(plan.path.as_os_str().as_encoded_bytes()),
+        }
+    }
+
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        let (name, path) = str::from_utf8(bytes).ok()?.split_once(':')?;
+        Some(Self {
+            name: u64::from_str_radix(name, 16).ok()?,
+            path: u64::from_str_radix(path, 16).ok()?,
+        })
+    }
+}
+
+impl fmt::Display for FileName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:x}:{:x}", self.name, self.path)
+    }
+}
+
+/// Whether a topic has other rows from a file of the same name.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Namesake {
+    Absent,
+    /// That file was in another folder, or its name was not stored.
+    Possible,
+    Present,
+}
+
 /// What a topic has.
 #[derive(Default)]
 pub(crate) struct History {
@@ -66,6 +107,7 @@ pub(crate) struct History {
     pub foreign_records: u64,
     /// The last mark of each file, and the number of its records.
     files: BTreeMap<u64, (Mark, u64)>,
+    names: BTreeMap<u64, FileName>,
 }
 
 impl History {
@@ -86,28 +128,43 @@ impl History {
                 continue;
             };
             for record in batch.into_records() {
-                let header = record?
-                    .headers
-                    .into_iter()
-                    .find(|header| header.key[..] == *HEADER.as_bytes());
-                history.add(header.and_then(|header| Mark::parse(&header.value?)));
+                let headers = record?.headers;
+                let value_of = |key: &str| {
+                    let header = headers.iter().find(|it| it.key[..] == *key.as_bytes())?;
+                    header.value.as_deref()
+                };
+                let name = value_of(NAME_HEADER).and_then(FileName::parse);
+                history.add(value_of(HEADER).and_then(Mark::parse), name);
             }
         }
         Ok(history)
     }
 
-    fn add(&mut self, mark: Option<Mark>) {
+    fn add(&mut self, mark: Option<Mark>, name: Option<FileName>) {
         self.records += 1;
         let Some(mark) = mark.filter(|_| self.files.len() < MAX_FILES) else {
             self.foreign_records += 1;
             return;
         };
 
+        self.names.extend(name.map(|name| (mark.file_id, name)));
         let (last, count) = self.files.entry(mark.file_id).or_insert((mark, 0));
         *count += 1;
         if mark.number > last.number {
             *last = mark;
         }
+    }
+
+    /// Looks for an earlier version of a file, among the files that its command has not yet named.
+    pub(crate) fn namesake(&self, plan: &Plan) -> Namesake {
+        let own = FileName::of(plan);
+        let others = self.files.keys().filter(|id| !plan.companions.contains(id));
+        let verdicts = others.map(|id| match self.names.get(id) {
+            Some(other) if *other == own && plan.path.is_absolute() => Namesake::Present,
+            Some(other) if other.name != own.name => Namesake::Absent,
+            _ => Namesake::Possible,
+        });
+        verdicts.max().unwrap_or(Namesake::Absent)
     }
 
     /// Whether another load has written the rows up to this mark, too.

@@ -43,6 +43,7 @@ pub trait Observer {
     /// Takes the number of rows so far, and the position in the file if that is known.
     fn advance(&mut self, rows: u64, position: Option<u64>);
 
-    /// Takes the reason why a row or a field is not loaded. It begins with the line.
+    /// Takes the reason why a row or a field is not loaded, which begins with the line, or
+    /// another warning about the rows.
     fn reject(&mut self, reason: &str);
 }

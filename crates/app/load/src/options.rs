@@ -47,6 +47,7 @@ pub struct Options {
     /// The line of a total that is skipped although it has no label.
     pub(crate) total_line: Option<u64>,
     pub(crate) pads_short_rows: Option<bool>,
+    pub(crate) empties_odd_cells: Option<bool>,
     pub(crate) null_texts: Vec<String>,
     pub(crate) notation: Notation,
     pub(crate) types: Vec<(String, NamedType)>,
@@ -95,6 +96,9 @@ impl Options {
             "header" => self.has_header = one_of(value, &[("yes", true), ("no", false)])?,
             "short-rows" => {
                 self.pads_short_rows = one_of(value, &[("pad", true), ("reject", false)])?;
+            }
+            "odd-cells" => {
+                self.empties_odd_cells = one_of(value, &[("null", true), ("reject", false)])?;
             }
             "totals" => self.keeps_totals = one_of(value, &[("keep", true), ("skip", false)])?,
             "existing" => {

@@ -12,6 +12,7 @@ use crate::{
 use file_io::format::excerpt;
 use schema::infer::WrittenTime;
 use sql_plan::{json::write_text, text::SqlType};
+use std::path::PathBuf;
 
 /// What brokers take by default, less the room for a batch's and a record's headers.
 const MAX_RECORD_BYTES: usize = 1_000_000;
@@ -27,11 +28,15 @@ pub struct Plan {
     pub rows: u64,
     /// What was detected about the whole file.
     pub notes: Vec<String>,
+    /// Where the file is, if the caller knows. It tells files of the same name apart.
+    pub path: PathBuf,
     pub(crate) source: Source,
     pub(crate) options: Options,
     /// Indexes into `columns`.
     pub(crate) key: Option<usize>,
     pub(crate) time: Option<usize>,
+    /// The ids of the files that the same command has loaded into the topic.
+    pub(crate) companions: Vec<u64>,
 }
 
 #[derive(Default)]
@@ -40,21 +45,41 @@ pub(crate) struct Record {
     pub value: String,
     /// Says that the row has a field which the stream lacks.
     pub warning: Option<String>,
+    /// The cells that are NULL because they do not fit their columns.
+    pub odd_cells: Vec<Rejection>,
+}
+
+impl Record {
+    pub(crate) fn report_odd_cells(&self, observer: &mut dyn Observer) {
+        for cell in &self.odd_cells {
+            observer.reject(&format!("{cell}, so it is NULL"));
+        }
+    }
 }
 
 impl Plan {
     /// Reads the whole file, and writes nothing.
     pub fn new(source: &Source, options: &Options, observer: &mut dyn Observer) -> Result<Self> {
-        let source = source.unpacked(options)?;
+        let mut source = source.unpacked(options)?;
         let mut options = options.clone();
         let mut survey = Survey::read(Rows::open(&source, &options)?, observer)?;
+        if let Some(separator) = survey.missed_separator()
+            && options.separator.is_none()
+            && !source.is_sheet
+        {
+            options.separator = Some(separator.to_string().into());
+            survey = Survey::read(Rows::open(&source, &options)?, observer)?;
+            source.notes.push(format!(
+                "the separator {separator:?} was detected (--separator)"
+            ));
+        }
         if let (Some(line), Some(false)) = (survey.summing_line(), options.keeps_totals) {
             // The cells of that row must not decide on types.
             options.total_line = Some(line);
             survey = Survey::read(Rows::open(&source, &options)?, observer)?;
         }
 
-        let mut columns = survey.columns(&options)?;
+        let mut columns = survey.columns(&options, &source.code_columns)?;
         let key = options
             .key
             .as_ref()
@@ -70,7 +95,7 @@ impl Plan {
             let column = &mut columns[index];
             match &column.kind {
                 SqlType::Date | SqlType::Timestamp => column.kind = SqlType::Timestamp,
-                SqlType::Bigint => column.notes.push("milliseconds since 1970".to_owned()),
+                SqlType::Bigint => column.notes.push(epoch_note(column).to_owned()),
                 kind => {
                     return Err(Error::Invalid(format!(
                         "--time needs times or milliseconds, but {} is {kind}",
@@ -93,6 +118,8 @@ impl Plan {
             options,
             key,
             time,
+            path: PathBuf::new(),
+            companions: Vec::new(),
         };
         plan.check_any_row_fits()?;
         Ok(plan)
@@ -114,9 +141,12 @@ impl Plan {
         )))
     }
 
-    /// Lets the rows be added to those that the topic has, whatever the options said.
-    pub fn append(&mut self) {
-        self.options.existing = Some(Existing::Append);
+    /// Lets the rows be added to those of the command's earlier files, which it never replaces.
+    pub fn add_to(&mut self, file_ids: &[u64]) {
+        self.companions = file_ids.to_vec();
+        if self.options.existing == Some(Existing::Replace) {
+            self.options.existing = Some(Existing::Append);
+        }
     }
 
     /// Returns the values of the first records, as JSON.
@@ -139,9 +169,12 @@ impl Plan {
         let mut rows = Rows::open(&self.source, &self.options)?;
         let mut rejected = 0;
         while let Some(row) = rows.next_row()? {
-            if let Err(reason) = row.and_then(|row| self.record(&row)) {
-                rejected += 1;
-                observer.reject(&reason.to_string());
+            match row.and_then(|row| self.record(&row)) {
+                Ok(record) => record.report_odd_cells(observer),
+                Err(reason) => {
+                    rejected += 1;
+                    observer.reject(&reason.to_string());
+                }
             }
             observer.advance(rows.count, rows.bookmark().map(|it| it.position));
         }
@@ -183,14 +216,21 @@ impl Plan {
             };
 
             let start = out.len();
-            column.write(cell, out).ok_or_else(|| {
+            if column.write(cell, out).is_none() {
                 let reason = Reason::OtherType {
                     excerpt: excerpt(cell.text()),
                     column: name.to_string(),
                     kind: column.kind.to_string(),
                 };
-                Rejection::Row(line, reason)
-            })?;
+                let rejection = Rejection::Row(line, reason);
+                let is_essential = index == self.key || index == self.time;
+                if is_essential || self.options.empties_odd_cells != Some(true) {
+                    return Err(rejection);
+                }
+                record.odd_cells.push(rejection);
+                out.push_str("null");
+            }
+
             let json = &out[start..];
             has_time |= index == self.time && is_record_time(json, &column.kind);
             if index == self.key && json != "null" {
@@ -215,6 +255,20 @@ impl Plan {
         } else {
             Ok(record)
         }
+    }
+}
+
+fn epoch_note(column: &Column) -> &'static str {
+    /// The digits of a present time in seconds.
+    const SECONDS_DIGITS: i32 = 10;
+
+    if column
+        .digits
+        .is_some_and(|it| it.whole_digits == SECONDS_DIGITS)
+    {
+        "looks like seconds, but --time takes milliseconds, so all rows are in 1970"
+    } else {
+        "milliseconds since 1970"
     }
 }
 

@@ -11,6 +11,7 @@ use file_io::{
 };
 use schema::{data::Schema, infer::Shape};
 use std::{
+    collections::BTreeSet,
     fs::File,
     io::{self, Read},
     ops::Range,
@@ -32,9 +33,11 @@ pub struct Source {
     /// What is appended later belongs to no pass, so that all passes see the same rows.
     pub(crate) size: u64,
     /// Whether it is the CSV that was made of a workbook's sheet.
-    is_sheet: bool,
+    pub(crate) is_sheet: bool,
     /// What that CSV does not show of the sheet.
     pub(crate) notes: Vec<String>,
+    /// The indexes of the sheet's columns that must stay text.
+    pub(crate) code_columns: BTreeSet<usize>,
 }
 
 impl Source {
@@ -50,6 +53,7 @@ impl Source {
             size: metadata.len(),
             is_sheet: false,
             notes: Vec::new(),
+            code_columns: BTreeSet::new(),
         })
     }
 
@@ -75,11 +79,12 @@ impl Source {
             ));
         }
 
-        let (csv, notes) = workbook::to_csv(self.file.try_clone()?, options)?;
+        let sheet = workbook::to_csv(self.file.try_clone()?, options)?;
         Ok(Self {
             is_sheet: true,
-            notes,
-            ..Self::new(csv, &self.name)?
+            notes: sheet.notes,
+            code_columns: sheet.code_columns,
+            ..Self::new(sheet.csv, &self.name)?
         })
     }
 
@@ -105,6 +110,15 @@ impl Source {
         name.rsplit_once('.').unwrap_or((name, ""))
     }
 
+    /// Whether it has a name such as `access.log.1` or `access.log-20260131`.
+    fn is_rotated_log(&self) -> bool {
+        let (name, _) = split_ending(&self.name);
+        let unnumbered = name.trim_end_matches(|it: char| it.is_ascii_digit() || ".-".contains(it));
+        unnumbered
+            .rsplit_once('.')
+            .is_some_and(|(_, ending)| ending.eq_ignore_ascii_case("log"))
+    }
+
     pub(crate) fn format(&self, input: &Input, options: &Options) -> Result<ReadFormat> {
         match Container::detect(input)? {
             Some(Container::Avro) => return Ok(ReadFormat::Avro),
@@ -128,6 +142,7 @@ impl Source {
             "json" | "jsonl" | "ndjson" => TextFormat::Json,
             _ if has_lines || is_array || text.trim_start().starts_with('{') => TextFormat::Json,
             "log" => TextFormat::Lines,
+            _ if self.is_rotated_log() && !may_be_table(&text, options) => TextFormat::Lines,
             _ => TextFormat::Csv,
         };
 
@@ -187,6 +202,23 @@ impl RangeReader for Source {
             .map(Bytes::from)
             .map_err(|error| store::Error::new(ErrorKind::Unavailable, error.to_string()))
     }
+}
+
+/// Whether an option for CSV is set, or the first line and most others have the same separator.
+fn may_be_table(text: &str, options: &Options) -> bool {
+    let divides_lines = |separator: char| {
+        let counts = Vec::from_iter(text.lines().map(|line| line.matches(separator).count()));
+        let Some(first @ 1..) = counts.first().copied() else {
+            return false;
+        };
+        // A quoted cell can have further ones.
+        2 * counts.iter().filter(|count| **count >= first).count() > counts.len()
+    };
+
+    options.separator.is_some()
+        || options.has_header.is_some()
+        || options.skipped_lines.is_some()
+        || [',', ';', '\t', '|'].into_iter().any(divides_lines)
 }
 
 /// Asks for the character set if text that begins in this line is not UTF-8.

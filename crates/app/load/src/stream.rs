@@ -62,6 +62,18 @@ impl Plan {
         }
     }
 
+    /// Keeps the cells of a column as they are if the stream has it as text, even if this file
+    /// happens to have only numbers there.
+    pub(crate) fn adopt_text_columns(&mut self, description: &Value) {
+        for column in &mut self.columns {
+            let is_guessed = !column.is_named && column.kind != SqlType::String;
+            if is_guessed && described_type(description, column) == Some(SqlType::String) {
+                column.kind = SqlType::String;
+                column.notes = vec!["text, as in the stream".to_owned()];
+            }
+        }
+    }
+
     /// Says why the stream of this description would misread the rows, if it would.
     pub(crate) fn conflict_with(&self, description: &Value) -> Option<String> {
         let parsed =
@@ -91,24 +103,75 @@ impl Plan {
             .iter()
             .filter(|column| column.has_values)
             .find_map(|column| {
-                match stream
+                // The statement lacks the columns that ALTER STREAM has added since.
+                let declared = stream
                     .columns
                     .iter()
-                    .find(|it| it.name.eq_ignore_ascii_case(&column.member))
-                {
-                    None => Some(format!("lacks the column {}", column.field)),
-                    Some(found) if holds(&found.kind, &column.kind) => None,
+                    .find(|it| it.name.eq_ignore_ascii_case(&column.member));
+                let kind = declared
+                    .map(|it| it.kind.clone())
+                    .or_else(|| described_type(description, column));
+                match kind {
+                    None => Some(format!(
+                        "lacks the column {} (ALTER STREAM {} ADD COLUMN {} {}; adds it)",
+                        column.field,
+                        quoted(&self.stream_name()),
+                        quoted(&column.declared_name()),
+                        column.kind
+                    )),
+                    Some(found) if holds(&found, column) => None,
                     Some(found) => Some(format!(
                         "has {} as {}, and the file needs {}",
-                        column.field, found.kind, column.kind
+                        column.field, found, column.kind
                     )),
                 }
             })
     }
 }
 
-fn holds(declared: &SqlType, needed: &SqlType) -> bool {
+/// Returns the type that a described stream has for a column.
+fn described_type(description: &Value, column: &Column) -> Option<SqlType> {
+    let has_name = |field: &&Value| {
+        field["name"]
+            .as_str()
+            .is_some_and(|name| name.eq_ignore_ascii_case(&column.member))
+    };
+    let field = description["fields"].as_array()?.iter().find(has_name)?;
+    type_of(&field["schema"])
+}
+
+/// Reads a type as DESCRIBE gives it.
+fn type_of(schema: &Value) -> Option<SqlType> {
+    let member = || type_of(&schema["memberSchema"]);
+    let parameter = |name: &str| schema["parameters"][name].as_u64()?.try_into().ok();
+    let field = |field: &Value| {
+        Some(text::Field {
+            name: field["name"].as_str()?.to_owned(),
+            kind: type_of(&field["schema"])?,
+        })
+    };
+
+    Some(match schema["type"].as_str()? {
+        "ARRAY" => SqlType::array(member()?),
+        "MAP" => SqlType::Map(SqlType::String.into(), member()?.into()),
+        "STRUCT" => {
+            let fields = schema["fields"].as_array()?.iter().map(field);
+            SqlType::Struct(fields.collect::<Option<_>>()?)
+        }
+        "DECIMAL" => SqlType::Decimal {
+            precision: parameter("precision")?,
+            scale: parameter("scale")?,
+        },
+        name => text::parse_columns(&format!("C {name}")).ok()?.pop()?.kind,
+    })
+}
+
+fn holds(declared: &SqlType, column: &Column) -> bool {
+    let needed = &column.kind;
     match (declared, needed) {
+        (SqlType::Double, SqlType::Bigint | SqlType::Decimal { .. }) => {
+            column.digits.is_some_and(|digits| digits.are_doubles)
+        }
         (SqlType::Decimal { scale, .. }, SqlType::Decimal { scale: needed, .. }) => scale >= needed,
         (SqlType::Decimal { .. }, SqlType::Bigint) | (SqlType::Timestamp, SqlType::Date) => true,
         _ => declared == needed,

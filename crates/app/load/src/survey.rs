@@ -3,6 +3,7 @@
 use crate::{
     Column, Error, Observer, Options, Result,
     options::NamedType,
+    rejection::Rejection,
     rows::{Row, Rows},
 };
 use schema::{
@@ -16,7 +17,10 @@ use sql_plan::{
     inferred::{Coverage, number_type, sql_type},
     text::SqlType,
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
+
+/// Fewer unreadable rows at the end of a table are taken for a footer.
+const MIN_ROWS_OF_SECOND_TABLE: u64 = 3;
 
 #[derive(Default)]
 pub(crate) struct Survey {
@@ -28,6 +32,8 @@ pub(crate) struct Survey {
     possible_total: Option<u64>,
     /// Only CSV has one.
     separator: Option<Vec<u8>>,
+    /// The rows of a single column that have the separator which is in its name.
+    unsplit_rows: u64,
     declared: Option<Arc<Schema>>,
 }
 
@@ -38,10 +44,19 @@ impl Survey {
             ..Self::default()
         };
         let mut first_rejection = None;
+        let mut last_good_line = 0;
+        let mut rejected_since = 0;
         while let Some(row) = rows.next_row()? {
             match row {
-                Ok(row) => survey.observe(&row)?,
-                Err(reason) => first_rejection = first_rejection.or(Some(reason)),
+                Ok(row) => {
+                    survey.observe(&row)?;
+                    last_good_line = row.line;
+                    rejected_since = 0;
+                }
+                Err(reason) => {
+                    rejected_since += u64::from(matches!(reason, Rejection::Malformed { .. }));
+                    first_rejection.get_or_insert(reason);
+                }
             }
             observer.advance(rows.count, rows.bookmark().map(|it| it.position));
         }
@@ -69,6 +84,12 @@ impl Survey {
                 "there is one column; if blanks separate cells, add --separator ' '".to_owned(),
             );
         }
+        if survey.separator.is_some() && rejected_since >= MIN_ROWS_OF_SECOND_TABLE {
+            notes.push(format!(
+                "all {rejected_since} rows after line {last_good_line} are rejected; if the table \
+                 begins there, add --skip-lines {last_good_line}"
+            ));
+        }
         Ok(Self {
             notes,
             declared: rows.declared,
@@ -84,6 +105,15 @@ impl Survey {
 
         if self.separator.is_some() && row.may_be_total() {
             self.possible_total = Some(row.line);
+        }
+
+        if let [(name, content)] = &row.fields[..]
+            && let Some(separator) = separator_in(name)
+            && content
+                .cell()
+                .is_some_and(|cell| cell.text().contains(separator))
+        {
+            self.unsplit_rows += 1;
         }
 
         let mut next = 0;
@@ -111,6 +141,16 @@ impl Survey {
         Ok(())
     }
 
+    /// Returns the separator of a table that was read as one column, because most of its rows are
+    /// shorter than the header.
+    pub(crate) fn missed_separator(&self) -> Option<char> {
+        self.separator.as_ref()?;
+        let [(name, _)] = &self.fields[..] else {
+            return None;
+        };
+        separator_in(name).filter(|_| 2 * self.unsplit_rows > self.rows)
+    }
+
     /// Returns the line of a table whose number is the sum of all above it, whatever its label is.
     pub(crate) fn summing_line(&self) -> Option<u64> {
         self.separator.as_ref()?;
@@ -135,7 +175,11 @@ impl Survey {
             })
     }
 
-    pub(crate) fn columns(&self, options: &Options) -> Result<Vec<Column>> {
+    pub(crate) fn columns(
+        &self,
+        options: &Options,
+        code_columns: &BTreeSet<usize>,
+    ) -> Result<Vec<Column>> {
         self.check_layout(options)?;
         let mut named = vec![None; self.fields.len()];
         for (name, kind) in &options.types {
@@ -153,6 +197,10 @@ impl Survey {
                 .filter(|_| named.is_none())
             {
                 Some(declared) => column.declare(&declared.schema),
+                None if named.is_none() && code_columns.contains(&columns.len()) => {
+                    let note = "stays text, because cells such as 1.1 and 1.10 differ (--type)";
+                    column.notes.push(note.to_owned());
+                }
                 None => self
                     .infer(&mut column, (cells, named), likely, options)
                     .map_err(|ambiguity| question(field, ambiguity))?,
@@ -308,6 +356,12 @@ fn mixed_part<'a>(name: &'a str, shape: &'a Shape) -> Option<&'a str> {
             .iter()
             .find_map(|(name, shape)| mixed_part(name.as_str(), shape)),
     }
+}
+
+fn separator_in(header: &str) -> Option<char> {
+    [';', '\t', '|']
+        .into_iter()
+        .find(|separator| header.contains(*separator))
 }
 
 fn agreed<T: Copy + PartialEq>(mut all: impl Iterator<Item = T>) -> Option<T> {

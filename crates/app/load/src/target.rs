@@ -2,12 +2,12 @@
 
 use crate::{
     Error, Observer, Plan, Result,
-    history::{History, Mark},
+    history::{History, Mark, Namesake},
     options::{Existing, is_name},
 };
 use client::{
     Admin, Cluster, ErrorCode, OnUnknownTopic,
-    admin::{CreateOptions, NewTopic},
+    admin::{CreateOptions, DescribeConfigsOptions, NewTopic, Resource},
 };
 use serde_json::{Value, json};
 use sql_plan::text::quoted;
@@ -15,6 +15,7 @@ use std::fmt;
 use terminal::counted;
 use tokio::runtime::Handle;
 
+const APPEND: (&str, &str) = ("append", "add all rows of this file");
 const REPLACE: (&str, &str) = ("replace", "delete what was loaded before");
 
 /// Sends a body to `/ksql` with the person's rights, and returns that of the response.
@@ -64,6 +65,40 @@ impl Target<'_> {
         }
     }
 
+    /// Adapts a plan to the topic and the stream that it will add to, if they exist. A failure is
+    /// left for the start of the load, which asks the same servers.
+    pub fn fit_existing(&self, plan: &mut Plan) {
+        if plan.options.existing == Some(Existing::Replace) {
+            return;
+        }
+
+        plan.notes
+            .extend(self.runtime.block_on(self.retention_note(&plan.name)));
+        if let Ok(Some(description)) = self.describe_stream(plan) {
+            plan.adopt_text_columns(&description);
+        }
+    }
+
+    /// A topic that somebody else has created usually deletes its records after a week.
+    async fn retention_note(&self, topic: &str) -> Option<String> {
+        self.cluster
+            .fresh_topic(topic, OnUnknownTopic::Fail)
+            .await
+            .ok()?;
+        let resource = [Resource::Topic(topic.to_owned())];
+        let described = Admin::new(&self.cluster)
+            .describe_configs(&resource, &DescribeConfigsOptions::default())
+            .await;
+        let settings = described.only().ok()?;
+        let value_of = |name: &str| settings.iter().find(|it| it.name == name)?.value.as_deref();
+
+        value_of("cleanup.policy").filter(|policy| policy.contains("delete"))?;
+        ["retention.ms", "retention.bytes"].into_iter().find_map(|name| {
+            let limit = value_of(name).filter(|limit| !limit.starts_with('-'))?;
+            Some(format!("the topic {topic} will delete old rows ({name}={limit}); to keep them, set it to -1"))
+        })
+    }
+
     pub(crate) fn prepare(&self, plan: &Plan, observer: &mut dyn Observer) -> Result<Contents> {
         let mut stream = self.describe_stream(plan)?;
         let mut history = self.history(&plan.name)?;
@@ -91,17 +126,7 @@ impl Target<'_> {
         if let (Some(history @ History { records: 1.., .. }), None, None) =
             (&history, loaded, plan.options.existing)
         {
-            let mut choices = vec![("append", "add all rows of this file")];
-            choices.extend((history.foreign_records == 0).then_some(REPLACE));
-            return Err(Error::question(
-                format!(
-                    "the topic {} has {} already, and this file does not begin with them",
-                    plan.name,
-                    counted(history.records, "record")
-                ),
-                "existing",
-                &choices,
-            ));
+            check_addition(plan, history, observer)?;
         }
 
         if history.is_none() {
@@ -206,4 +231,33 @@ impl Target<'_> {
             "the SQL server refuses `{statements:.60}`: {reason}"
         )))
     }
+}
+
+/// Asks before a file is added to rows that may be an earlier version of it.
+fn check_addition(plan: &Plan, history: &History, observer: &mut dyn Observer) -> Result<()> {
+    let topic = &plan.name;
+    if plan.companions.is_empty() {
+        let mut choices = vec![APPEND];
+        choices.extend((history.foreign_records == 0).then_some(REPLACE));
+        let records = counted(history.records, "record");
+        let message = format!(
+            "the topic {topic} has {records} already, and this file does not begin with them"
+        );
+        return Err(Error::question(message, "existing", &choices));
+    }
+
+    // Replacing is no answer here, because it would delete the command's earlier files.
+    let advice = "if this file corrects them, load all files again with --existing replace";
+    match history.namesake(plan) {
+        Namesake::Absent => {}
+        Namesake::Possible => observer.reject(&format!(
+            "the topic {topic} may have rows of an earlier version of this file; {advice}"
+        )),
+        Namesake::Present => {
+            let message =
+                format!("the topic {topic} has other rows from a file with this path ({advice})");
+            return Err(Error::question(message, "existing", &[APPEND]));
+        }
+    }
+    Ok(())
 }

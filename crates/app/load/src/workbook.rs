@@ -2,10 +2,14 @@
 //!
 //! Cells are read one at a time. Only the workbook's table of distinct texts is in memory.
 
+mod codes;
+
 use crate::{Error, Options, Result};
 use calamine::{DataRef, ExcelDateTime, Reader as _, Xlsx, XlsxError};
+use codes::CodeFinder;
 use schema::infer::DecimalMark;
 use std::{
+    collections::BTreeSet,
     fs::File,
     io::{BufReader, BufWriter, Seek, Write},
 };
@@ -26,8 +30,15 @@ impl From<XlsxError> for Error {
     }
 }
 
-/// Returns the CSV, and notes on the cells that it cannot show as the sheet does.
-pub(crate) fn to_csv(mut file: File, options: &Options) -> Result<(File, Vec<String>)> {
+pub(crate) struct Sheet {
+    pub csv: File,
+    /// About the cells that the CSV cannot show as the sheet does.
+    pub notes: Vec<String>,
+    /// The indexes of the columns that must stay text.
+    pub code_columns: BTreeSet<usize>,
+}
+
+pub(crate) fn to_csv(mut file: File, options: &Options) -> Result<Sheet> {
     file.rewind()?;
     let mut workbook = Xlsx::new(BufReader::new(file))?;
     let sheet = choose_sheet(&mut workbook, options.sheet.as_deref())?;
@@ -39,6 +50,7 @@ pub(crate) fn to_csv(mut file: File, options: &Options) -> Result<(File, Vec<Str
     let mut previous = (0, first);
     let mut first_uncomputed = None;
     let mut has_durations = false;
+    let mut codes = CodeFinder::default();
 
     while let Some(cell) = cells.next_cell_with_formula_metadata()? {
         let (row, column) = cell.pos;
@@ -49,6 +61,7 @@ pub(crate) fn to_csv(mut file: File, options: &Options) -> Result<(File, Vec<Str
         let Some(mut text) = text_of(&cell.value) else {
             continue;
         };
+        codes.observe((column - first) as usize, &cell.value);
 
         // The chosen mark is that of numbers in text. Real numbers must keep their value with it.
         if options.notation.mark == Some(DecimalMark::Comma)
@@ -88,7 +101,11 @@ pub(crate) fn to_csv(mut file: File, options: &Options) -> Result<(File, Vec<Str
         )
     }));
     notes.extend(has_durations.then(|| "durations are numbers of days".to_owned()));
-    Ok((csv, notes))
+    Ok(Sheet {
+        csv,
+        notes,
+        code_columns: codes.columns(),
+    })
 }
 
 fn choose_sheet(workbook: &mut Workbook, wanted: Option<&str>) -> Result<String> {

@@ -2,7 +2,7 @@
 
 use crate::{
     Error, Observer, Plan, Result, Source, Target,
-    history::{HEADER, History, Mark},
+    history::{FileName, HEADER, History, Mark, NAME_HEADER},
     lock::LoadLock,
     plan::Record,
     rows::Rows,
@@ -94,6 +94,11 @@ impl<'a> Load<'a> {
         })
     }
 
+    /// Returns what identifies the file's records in the topic.
+    pub fn file_id(&self) -> u64 {
+        self.mark.file_id
+    }
+
     /// Writes the file as the plan has seen it.
     pub fn write(&mut self, observer: &mut dyn Observer) -> Result<()> {
         self.write_growth(&self.plan.source, observer)?;
@@ -147,6 +152,7 @@ impl<'a> Load<'a> {
                         self.has_warned = true;
                         observer.reject(warning);
                     }
+                    record.report_odd_cells(observer);
                     self.send(&record).await?;
                 }
                 Err(reason) => {
@@ -167,16 +173,29 @@ impl<'a> Load<'a> {
         }
 
         let mark = self.mark.to_string();
+        let name = (self.mark.number == 1).then(|| FileName::of(self.plan).to_string());
+        let headers = [
+            Header {
+                key: HEADER.as_bytes(),
+                value: Some(mark.as_bytes()),
+            },
+            Header {
+                key: NAME_HEADER.as_bytes(),
+                value: name.as_deref().map(str::as_bytes),
+            },
+        ];
+
         let delivery = self
             .producer
             .send(producer::Record {
                 topic: &self.plan.name,
                 key: record.key.as_deref().map(str::as_bytes),
                 value: Some(record.value.as_bytes()),
-                headers: &[Header {
-                    key: HEADER.as_bytes(),
-                    value: Some(mark.as_bytes()),
-                }],
+                headers: if name.is_some() {
+                    &headers
+                } else {
+                    &headers[..1]
+                },
                 ..producer::Record::default()
             })
             .await?;

@@ -13,7 +13,7 @@ use crate::{
 };
 use dialogue::{Report, ask, shell_word, show_counts, show_plan};
 use load::{Error, Load, Options, Plan, Source, SqlServer, Target};
-use std::{fs::File, io, path::Path, time::Duration};
+use std::{collections::BTreeMap, fs::File, io, path::Path, time::Duration};
 use terminal::{Interrupt, counted};
 
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(250);
@@ -75,7 +75,7 @@ fn load_files(
         arguments,
         options,
         target,
-        loaded_names: Vec::new(),
+        loaded: BTreeMap::new(),
     };
     for path in &arguments.files {
         loader
@@ -90,7 +90,8 @@ struct Loader<'a> {
     options: Options,
     /// `None` in a dry run.
     target: Option<&'a Target<'a>>,
-    loaded_names: Vec<String>,
+    /// The ids of the files so far, by topic.
+    loaded: BTreeMap<String, Vec<u64>>,
 }
 
 impl Loader<'_> {
@@ -110,12 +111,13 @@ impl Loader<'_> {
             };
             report.end_pass();
 
-            // The files of one command never replace each other.
+            plan.path = path.canonicalize().unwrap_or_default();
             if let Some(target) = self.target {
                 target.fit_name(&mut plan);
-            }
-            if self.loaded_names.contains(&plan.name) {
-                plan.append();
+                if let Some(file_ids) = self.loaded.get(&plan.name) {
+                    plan.add_to(file_ids);
+                }
+                target.fit_existing(&mut plan);
             }
             self.review(&plan, &mut report)?;
             let Some(target) = self.target else {
@@ -126,7 +128,8 @@ impl Loader<'_> {
             report.end_pass();
             match started {
                 Ok(load) => {
-                    self.loaded_names.push(plan.name.clone());
+                    let file_ids = self.loaded.entry(plan.name.clone()).or_default();
+                    file_ids.push(load.file_id());
                     return self.write(load, (&plan, path), &mut report);
                 }
                 Err(error) => ask(error, &mut options)?,

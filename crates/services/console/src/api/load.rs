@@ -131,7 +131,7 @@ fn plan_and_write(
     let counts = if request.is_dry_run {
         json!({ "rejected": plan.check(&mut report)? })
     } else {
-        json!(write(access, &plan, &mut report)?)
+        json!(write(access, &mut plan, &mut report)?)
     };
     let columns = plan
         .columns
@@ -150,7 +150,7 @@ fn plan_and_write(
 
 fn write(
     access: &Access,
-    plan: &Plan,
+    plan: &mut Plan,
     report: &mut Report<'_>,
 ) -> Result<load::Counts, load::Error> {
     let runtime = Handle::current();
@@ -171,6 +171,7 @@ fn write(
         sql: sql.as_ref().map(|sql| sql as SqlServer<'_>),
     };
 
+    target.fit_existing(plan);
     let mut load = Load::start(plan, &target, report)?;
     load.write(report)?;
     access.console.sampler.refresh();

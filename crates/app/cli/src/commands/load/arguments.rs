@@ -55,6 +55,10 @@ pub(crate) struct Arguments {
     /// What to do with rows that lack their last cells: `pad` or `reject`. Default: `reject`.
     #[arg(long, value_name = "ACTION")]
     short_rows: Option<String>,
+    /// What to do with a cell that does not fit its column: `null`, or `reject` its row. Default:
+    /// `reject`.
+    #[arg(long, value_name = "ACTION")]
+    odd_cells: Option<String>,
     /// Text between cells, or `tab`. Default: detected.
     #[arg(long, value_name = "TEXT")]
     separator: Option<String>,
@@ -110,6 +114,7 @@ impl Arguments {
             ("header", self.header.as_slice()),
             ("totals", self.totals.as_slice()),
             ("short-rows", self.short_rows.as_slice()),
+            ("odd-cells", self.odd_cells.as_slice()),
             ("separator", self.separator.as_slice()),
             ("quote", self.quote.as_slice()),
             ("escape", self.escape.as_slice()),
