@@ -1,6 +1,7 @@
 //! `mainstem sql`: a prompt for SQL, the server that runs its queries, and tests for files of
 //! statements.
 mod api;
+mod csv;
 mod dialect;
 mod output;
 mod prompt;
@@ -53,7 +54,8 @@ pub(crate) struct ClientArguments {
     /// Run the statements in this file, and end.
     #[arg(short, long, value_name = "FILE", conflicts_with = "execute")]
     file: Option<PathBuf>,
-    /// Output format. `json` prints responses as the server sends them.
+    /// Output format. `json` prints responses as the server sends them. `csv` prints the rows of
+    /// queries, and the responses to other statements on standard error.
     #[arg(
         short = 'o',
         long = "output",
@@ -86,6 +88,7 @@ enum Format {
     #[value(alias = "tabular")]
     Table,
     Json,
+    Csv,
 }
 
 pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {

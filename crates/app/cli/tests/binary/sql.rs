@@ -332,3 +332,26 @@ fn the_default_json_of_connect_is_understood() {
         );
     }
 }
+
+fn on_dev(dev: &Dev, format: &str, statements: &str) -> CommandOutput {
+    let mut command = binary();
+    command.args(["sql", "--url", &dev.sql, "--dialect", "postgres"]);
+    command.args(["-o", format, "-e", statements]);
+    finish(command, b"")
+}
+
+#[test]
+fn rows_are_written_as_csv() {
+    let dev = Dev::ephemeral();
+    let query = r#"SELECT 12345678901234567890.50 AS "a,b", NULL AS n, '' AS e,
+        'x"y' || chr(10) || chr(9) AS t, ARRAY[1, 2] AS l;"#;
+    assert_eq!(
+        on_dev(&dev, "csv", &format!("{ORDERS} {query}")).text(),
+        "\"a,b\",n,e,t,l\n12345678901234567890.50,,\"\",\"x\"\"y\n\t\",\"[1,2]\"\n"
+    );
+
+    let late_error = "SELECT 1 / (5000 - n) FROM generate_series(1, 5000) n;";
+    let cut_off = on_dev(&dev, "csv", late_error);
+    assert_ne!(cut_off.code, Some(0));
+    assert!(cut_off.errors.contains("division by zero"));
+}

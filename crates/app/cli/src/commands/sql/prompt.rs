@@ -2,7 +2,7 @@
 use super::{
     Format,
     api::{Api, Response},
-    dialect,
+    csv, dialect,
     output::{cell, entity},
     table::Table,
 };
@@ -29,6 +29,7 @@ use sql::{
 use std::{
     collections::BTreeMap,
     fs,
+    io::{self, IsTerminal},
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -45,7 +46,7 @@ Statements end with a semicolon and may have several lines.
   PRINT 'topic' FROM BEGINNING;        the records of a topic
   SELECT * FROM orders EMIT CHANGES;   push query: rows as they come; Ctrl-C ends it
   SELECT * FROM totals;                pull query: rows as they are now
-Other commands: help, output table, output json, run script 'FILE', exit
+Other commands: help, output table, output json, output csv, run script 'FILE', exit
 ";
 
 /// The state of one user's session.
@@ -193,7 +194,14 @@ impl Session {
             for message in warnings.filter_map(|warning| warning["message"].as_str()) {
                 note!("warning: {message}");
             }
-            output::print(&terminal::visible_lines(&entity(response, output::width())))?;
+
+            let text = entity(response, output::width());
+            let text = terminal::visible_lines(&text);
+            if self.format != Format::Csv {
+                output::print(&text)?;
+            } else if !text.is_empty() {
+                note!("{}", text.trim_end());
+            }
         }
         Ok(())
     }
@@ -232,6 +240,9 @@ impl Session {
             note!("note: {}", terminal::visible(text));
         }
         let names = header["columnNames"].as_array();
+        if names.is_some() && self.format == Format::Csv {
+            return show_csv(&header["columnNames"], response).await;
+        }
         let (Some(names), Format::Table) = (names, self.format) else {
             // Lines of PRINT, or JSON for a program.
             output::print_line(&terminal::visible_lines(&first))?;
@@ -332,13 +343,35 @@ fn row(line: &str) -> Result<Vec<String>, Failure> {
         return Ok(cells.into_iter().map(text).collect());
     }
 
+    Err(row_error(line))
+}
+
+/// Returns the failure for a line that is no row.
+fn row_error(line: &str) -> Failure {
     match serde_json::from_str(line) {
-        Ok(error) => Err(server_error(&error)),
-        Err(_) => Err(Failure::new(
+        Ok(error) => server_error(&error),
+        Err(_) => Failure::new(
             Exit::Other,
             format!("the SQL server sent a row that is not JSON: {line}"),
-        )),
+        ),
     }
+}
+
+async fn show_csv(names: &Value, response: &mut Response) -> Result<(), Failure> {
+    // A file must get the data unchanged, and a terminal must not obey its control characters.
+    let is_terminal = io::stdout().is_terminal();
+    let mut next = Some(names.to_string());
+
+    while let Some(array) = next {
+        let line = csv::line(&array).ok_or_else(|| row_error(&array))?;
+        if is_terminal {
+            output::print_line(&terminal::visible_lines(&line))?;
+        } else {
+            output::print_line(&line)?;
+        }
+        next = response.line().await?;
+    }
+    Ok(())
 }
 
 fn server_error(response: &Value) -> Failure {
@@ -415,6 +448,7 @@ impl Session {
             "exit" | "quit" => return Ok(false),
             "help" => output::print(HELP)?,
             "output table" | "output tabular" => self.format = Format::Table,
+            "output csv" => self.format = Format::Csv,
             "output json" => self.format = Format::Json,
             _ if lower.starts_with("run script ") => {
                 let path = words[2..].join(" ");
