@@ -355,3 +355,20 @@ fn rows_are_written_as_csv() {
     assert_ne!(cut_off.code, Some(0));
     assert!(cut_off.errors.contains("division by zero"));
 }
+
+#[test]
+fn emptying_a_topic_warns_of_the_views_that_keep_its_records() {
+    let dev = Dev::ephemeral();
+    let create = "CREATE MATERIALIZED VIEW total AS SELECT count(*) AS n FROM orders;";
+    let fill = "INSERT INTO orders VALUES (1, 'Bern', 20);";
+    on_dev(&dev, "table", &format!("{ORDERS} {fill} {create}")).ok();
+
+    let warning = dev.run("topic empty orders").errors;
+    assert!(
+        warning.contains("still count in 1 materialized view"),
+        "{warning}"
+    );
+
+    let remedy = format!("DROP MATERIALIZED VIEW total DELETE TOPIC; {create} TABLE total;");
+    assert_eq!(on_dev(&dev, "csv", &remedy).text(), "n\n0\n");
+}

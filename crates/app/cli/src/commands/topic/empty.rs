@@ -11,14 +11,18 @@ use clap::Args;
 use clap_complete::engine::ArgValueCompleter;
 use client::{
     Admin, Error, TopicPartition,
-    admin::{IsolationLevel, OffsetSpec},
+    admin::{GroupFilter, IsolationLevel, OffsetSpec},
 };
 use inspect::{
     PartitionSelection,
     counts::{Count, Counter},
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 use terminal::counted;
+use tokio::time::timeout;
+
+/// A warning must not hold the command up for long.
+const VIEW_SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Delete the records of a topic, and keep its settings and the offsets of its groups.
 ///
@@ -101,6 +105,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         "record",
     );
     let what = format!("{about}{records} of topic `{name}`");
+
+    if let Ok(Some(views @ 1..)) = timeout(VIEW_SEARCH_TIMEOUT, count_views(&admin, name)).await {
+        note!(
+            "warning: deleted records still count in {} of this topic; to start one anew, drop \
+             it with DELETE TOPIC and create it again",
+            counted(views, "materialized view")
+        );
+    }
     if arguments.dry_run {
         return output::say(&format!("would delete {what}"));
     }
@@ -112,6 +124,20 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 
     inspect::topics::delete_records(&admin, name, &ends).await?;
     output::say(&format!("deleted {what}"))
+}
+
+/// Counts the materialized views that read a topic, as far as the user may see their groups. They
+/// cannot tell this deletion from retention, so they keep their rows.
+async fn count_views(admin: &Admin, topic: &str) -> Option<u64> {
+    let listed = admin.list_groups(&GroupFilter::default()).await.ok()?;
+    let ids = listed.found.iter().map(|group| &group.group_id);
+
+    let mut count = 0;
+    for id in ids.filter(|id| id.starts_with("_confluent-ksql-") && id.contains("query_view.")) {
+        let offsets = admin.group_offsets(id).await.unwrap_or_default();
+        count += u64::from(offsets.keys().any(|at| *at.topic == *topic));
+    }
+    Some(count)
 }
 
 /// A partition without a record at or after a time is left out.
