@@ -1,8 +1,12 @@
-"""Downloads Kafka's test jars, and compiles the adapter against them."""
+"""adapter.py PART CACHE
+
+Downloads Kafka's test jars, and compiles the adapter against them.
+"""
 
 import fcntl
 import hashlib
 import shutil
+import sys
 from pathlib import Path
 
 from suitekit.processes import run
@@ -74,3 +78,7 @@ def dependency(artifact: str) -> str:
     return (
         "<dependency>" + "".join(f"<{tag}>{text}</{tag}>" for tag, text in fields) + "</dependency>"
     )
+
+
+if __name__ == "__main__":
+    class_path(sys.argv[1], Path(sys.argv[2]).resolve())

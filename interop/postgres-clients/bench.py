@@ -10,10 +10,10 @@ from collections.abc import Callable
 
 import duckdb
 from bench_large import measure_large_queries, measure_tpch, measure_wide_records
-from servers import POSTGRES, Dev, Server, folder, start_postgres, until
 
 from suitekit.measurements import cpu_seconds, report
 from suitekit.processes import run
+from suitekit.servers import POSTGRES, Dev, Server, folder, start_postgres, until
 
 KEYS = 10_000
 LOOKUPS = [

@@ -12,10 +12,10 @@ from typing import Any
 
 import duckdb
 import tpch
-from servers import MAINSTEM, Dev, folder
 
 from suitekit.measurements import cpu_seconds, report
 from suitekit.processes import run
+from suitekit.servers import MAINSTEM, Dev, folder
 
 Rows = list[tuple[Any, ...]]
 NO_TIMEOUT = "mainstem.sql.adhoc.timeout.ms=86400000"

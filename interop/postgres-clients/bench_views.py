@@ -10,12 +10,13 @@ import time
 from collections.abc import Sequence
 
 import tpch
-from servers import HERE, Server, SqlServer, folder
+from servers import HERE
 from view_fixtures import Row, Table, command, kafka, produce, statuses
 
 from suitekit.measurements import CpuTimer, report
 from suitekit.ports import free_port
 from suitekit.processes import kill, peak_memory_mib, start, stop
+from suitekit.servers import Server, SqlServer, folder
 
 STATE_BUDGET = 32 << 20
 

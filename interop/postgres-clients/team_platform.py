@@ -10,10 +10,11 @@ from http.client import HTTPSConnection
 from typing import Any
 
 import psycopg
-from servers import MAINSTEM, TIMEOUT, folder, until
+from servers import TIMEOUT
 
 from suitekit.ports import free_port, is_listening
 from suitekit.processes import run, start
+from suitekit.servers import MAINSTEM, folder, until
 
 PASSWORD = "secret"
 DEFAULT_PORTS = {

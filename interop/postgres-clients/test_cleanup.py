@@ -7,10 +7,11 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from servers import Case, SqlServer, until
+from servers import Case
 from view_fixtures import Table, kafka, statuses
 
 from suitekit.processes import kill, stop
+from suitekit.servers import SqlServer, until
 from suitekit.web import fetch
 
 # Each of two workers needs more than one chunk to forget them.

@@ -11,9 +11,10 @@ import asyncpg
 import pandas as pd
 import sqlalchemy
 from psycopg.types.json import Jsonb
-from servers import HERE, PACKAGES, Case, Server, folder
+from servers import HERE, PACKAGES, Case
 
 from suitekit.processes import run
+from suitekit.servers import Server, folder
 
 PARAMETERS = [
     True,

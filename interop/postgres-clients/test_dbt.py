@@ -6,7 +6,9 @@ import os
 import sys
 from pathlib import Path
 
-from servers import PACKAGES, Case, Server, folder, pair
+from servers import PACKAGES, Case, pair
+
+from suitekit.servers import Server, folder
 
 # dbt takes seconds to import, so all its commands run in this process.
 sys.path.insert(0, str(PACKAGES.parent / "dbt"))

@@ -7,10 +7,11 @@ from http.server import HTTPServer, SimpleHTTPRequestHandler
 
 import duckdb
 import psycopg
-from servers import MAINSTEM, Case, folder, start_postgres, until
+from servers import Case
 from test_results import dev, post, topic
 
 from suitekit.processes import run
+from suitekit.servers import MAINSTEM, folder, start_postgres, until
 from suitekit.web import fetch
 
 AT = "2024-03-01T10:00:00Z"

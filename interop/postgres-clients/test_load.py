@@ -15,9 +15,10 @@ from unittest import mock
 
 import duckdb
 import openpyxl
-from servers import MAINSTEM, TIMEOUT, Case, Dev, folder, until
+from servers import TIMEOUT, Case
 
 from suitekit.processes import start
+from suitekit.servers import MAINSTEM, Dev, folder, until
 
 dev = cache(Dev)
 FILES = folder()

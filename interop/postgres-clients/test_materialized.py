@@ -4,7 +4,7 @@ import json
 import time
 from functools import cache
 
-from servers import Case, SqlServer, metric, until
+from servers import Case
 from view_fixtures import (
     accounts,
     command,
@@ -18,6 +18,7 @@ from view_fixtures import (
 )
 
 from suitekit.processes import stop
+from suitekit.servers import SqlServer, metric, until
 
 
 @cache

@@ -3,7 +3,9 @@
 import socket
 import struct
 
-from servers import TIMEOUT, Case, Server, pair
+from servers import TIMEOUT, Case, pair
+
+from suitekit.servers import Server
 
 
 def message(tag: str, *fields: str | bytes) -> bytes:

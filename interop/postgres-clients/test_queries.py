@@ -17,9 +17,10 @@ from functools import cache
 import psycopg
 from psycopg.pq import DiagnosticField
 from queries import languages, lookups, relational, scalar
-from servers import HERE, Dev, start_postgres
+from servers import HERE
 
 from suitekit.seeds import SEED
+from suitekit.servers import Dev, start_postgres
 
 COUNT = int(os.environ.get("QUERIES", "6000"))
 ZONES = ["UTC", "America/New_York", "Asia/Kolkata"]

@@ -18,10 +18,11 @@ from typing import Any
 
 import psycopg
 from queries import relational
-from servers import HERE, Dev, start_postgres
+from servers import HERE
 from test_queries import describe, outcome
 
 from suitekit.seeds import SEED
+from suitekit.servers import Dev, start_postgres
 
 COUNT = int(os.environ.get("VIEWS", "200"))
 WRITTEN = HERE.parents[1] / "crates/sql/incremental/src/tests/queries.sql"

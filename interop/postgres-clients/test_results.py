@@ -10,7 +10,9 @@ from decimal import Decimal
 from functools import cache
 from typing import Any
 
-from servers import MAINSTEM, TIMEOUT, Case, Dev, until
+from servers import TIMEOUT, Case
+
+from suitekit.servers import MAINSTEM, Dev, until
 
 dev = cache(Dev)
 Result = tuple[list[tuple[Any, ...]], str]

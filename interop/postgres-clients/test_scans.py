@@ -1,12 +1,14 @@
 """Scans with worker threads give the rows, warnings and errors of scans without them."""
 
 import json
-import unittest
+import re
 from contextlib import suppress
 from pathlib import Path
 
 import psycopg
-from servers import Dev, until
+import pytest
+
+from suitekit.servers import Dev, until
 
 COUNT = 3000
 UNREADABLE = range(1500, COUNT, 400)
@@ -40,44 +42,59 @@ def query_threads(server: Dev) -> int:
     return count
 
 
-class Workers(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls) -> None:
-        cls.alone = Dev("mainstem.sql.adhoc.scan.workers=0")
-        cls.helped = Dev("mainstem.sql.adhoc.scan.workers=3")
-        for server in [cls.alone, cls.helped]:
-            server.create("STREAM", "sales", COLUMNS, partitions=1)
-            server.produce("sales", map(record, range(COUNT)), "-X", "batch.size=50000")
+def with_sales(server: Dev) -> Dev:
+    server.create("STREAM", "sales", COLUMNS, partitions=1)
+    server.produce("sales", map(record, range(COUNT)), "-X", "batch.size=50000")
+    return server
 
-    def same(self, query: str, setup: str = "") -> tuple[object, list[str]]:
-        expected = observe(self.alone, query, setup)
-        self.assertEqual(observe(self.helped, query, setup), expected)
+
+@pytest.fixture(scope="module")
+def helped(start_dev):
+    return with_sales(start_dev("mainstem.sql.adhoc.scan.workers=3"))
+
+
+@pytest.fixture(scope="module")
+def same(start_dev, helped):
+    """Runs a query with and without workers, and returns what both give."""
+    alone = with_sales(start_dev("mainstem.sql.adhoc.scan.workers=0"))
+
+    def compare(query, setup=""):
+        expected = observe(alone, query, setup)
+        assert observe(helped, query, setup) == expected
         return expected
 
-    def test_rows_keep_their_order_and_filtered_records_still_warn(self) -> None:
-        rows, warnings = self.same("SELECT id FROM sales WHERE amount IN (2, 3) AND price >= 10.04")
-        usual = (n for n in range(1004, COUNT) if n not in UNREADABLE and n not in WITH_FRACTIONS)
-        self.assertEqual(rows, [(n,) for n in usual if n % 7 in (2, 3)])
-        self.assertIn(f"a fraction in {len(WITH_FRACTIONS)} records", warnings[0])
-        self.assertRegex(warnings[1], f"skipped {len(UNREADABLE)} records .* offset 1500 ")
+    return compare
 
-    def test_records_beyond_a_limit_neither_warn_nor_fail(self) -> None:
-        strict = "SET ksql.fail.on.deserialization.error = true"
-        rows, warnings = self.same("SELECT id, amount FROM sales LIMIT 1500", strict)
-        self.assertEqual((len(rows), warnings), (1500, []))
-        error, _ = self.same("SELECT id, amount FROM sales LIMIT 1501", strict)
-        self.assertIn("cannot read offset 1500 ", error)
 
-    def test_a_topic_reports_the_same_misfits(self) -> None:
-        _, warnings = self.same("SELECT id, price FROM topics.sales WHERE id > 1400")
-        self.assertTrue(warnings)
+def test_rows_keep_their_order_and_filtered_records_still_warn(same):
+    rows, warnings = same("SELECT id FROM sales WHERE amount IN (2, 3) AND price >= 10.04")
+    usual = (n for n in range(1004, COUNT) if n not in UNREADABLE and n not in WITH_FRACTIONS)
+    assert rows == [(n,) for n in usual if n % 7 in (2, 3)]
+    assert f"a fraction in {len(WITH_FRACTIONS)} records" in warnings[0]
+    assert re.search(f"skipped {len(UNREADABLE)} records .* offset 1500 ", warnings[1])
 
-    def test_workers_start_and_end_after_a_cancel(self) -> None:
-        until(lambda: query_threads(self.helped) == 0)
-        connection = self.enterContext(self.helped.connect())
+
+def test_records_beyond_a_limit_neither_warn_nor_fail(same):
+    strict = "SET ksql.fail.on.deserialization.error = true"
+    rows, warnings = same("SELECT id, amount FROM sales LIMIT 1500", strict)
+    assert (len(rows), warnings) == (1500, [])
+
+    error, _ = same("SELECT id, amount FROM sales LIMIT 1501", strict)
+    assert "cannot read offset 1500 " in error
+
+
+def test_a_topic_reports_the_same_misfits(same):
+    _, warnings = same("SELECT id, price FROM topics.sales WHERE id > 1400")
+    assert warnings
+
+
+def test_workers_start_and_end_after_a_cancel(helped):
+    until(lambda: query_threads(helped) == 0)
+    with helped.connect() as connection:
         connection.pgconn.send_query(" UNION ".join(["SELECT max(id) FROM sales"] * 400).encode())
-        until(lambda: query_threads(self.helped) > 1)
+        until(lambda: query_threads(helped) > 1)
+
         connection.cancel()
-        self.assertIn(b"user request", connection.pgconn.get_result().error_message)
-        self.assertIsNone(connection.pgconn.get_result())
-        until(lambda: query_threads(self.helped) == 1)
+        assert b"user request" in connection.pgconn.get_result().error_message
+        assert connection.pgconn.get_result() is None
+        until(lambda: query_threads(helped) == 1)

@@ -6,11 +6,12 @@ import struct
 import subprocess
 
 import psycopg
-from servers import MAINSTEM, TIMEOUT, Case, Server, folder, until
+from servers import TIMEOUT, Case
 from test_protocol import message, startup
 
 from suitekit.ports import free_port, is_listening
 from suitekit.processes import run, start
+from suitekit.servers import MAINSTEM, Server, folder, until
 
 JAAS = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="secret"'
 

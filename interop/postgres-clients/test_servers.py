@@ -3,7 +3,9 @@
 import json
 
 import psycopg
-from servers import Case, Dev, SqlServer, metric, until
+from servers import Case
+
+from suitekit.servers import Dev, SqlServer, metric, until
 
 KEYS = 1200
 QUERIES = {

@@ -10,7 +10,8 @@ from contextlib import suppress
 from pathlib import Path
 
 import psycopg
-from servers import Dev, folder, start_postgres, until
+
+from suitekit.servers import Dev, folder, start_postgres, until
 
 COUNT = int(os.environ.get("ROWS", "20000"))
 SMALL_MEMORY = "mainstem.sql.adhoc.memory.bytes=1048576"

@@ -14,9 +14,10 @@ from functools import cache
 
 import asyncpg
 import psycopg
-from servers import HERE, MAINSTEM, Case, Dev, folder, until
+from servers import HERE, Case
 
 from suitekit.processes import run, stop
+from suitekit.servers import MAINSTEM, Dev, folder, until
 
 ENDLESS = "SELECT count(*) FROM generate_series(1, 10000) a, generate_series(1, 10000) b, generate_series(1, 10000) c"
 dev = cache(Dev)

@@ -5,10 +5,11 @@ import os
 import subprocess
 from typing import Any
 
-from servers import PACKAGES, Case, Server, folder, until
+from servers import PACKAGES, Case
 
 from suitekit.ports import free_port, is_listening
 from suitekit.processes import run, start
+from suitekit.servers import Server, folder, until
 from suitekit.web import fetch
 
 QUERY = {

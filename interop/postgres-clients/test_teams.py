@@ -5,11 +5,12 @@ import socket
 from functools import cache
 
 import psycopg
-from servers import Case, until
+from servers import Case
 from team_platform import Platform
 
 from suitekit.ports import free_port
 from suitekit.processes import stop
+from suitekit.servers import until
 
 USERS = ["eve", "viewer", "ada"]
 TEAM = {"ada"}

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import tpch
-from servers import Case, Dev, SqlServer, start_postgres, until
+from servers import Case
 from view_fixtures import (
     MirroredTable,
     accounts,
@@ -25,6 +25,7 @@ from view_fixtures import (
 from suitekit import waiting
 from suitekit.processes import kill, stop
 from suitekit.seeds import SEED
+from suitekit.servers import Dev, SqlServer, start_postgres, until
 from suitekit.web import fetch
 
 NUMBERS = [int(it) for it in os.environ.get("TPCH_QUERIES", "").split(",") if it] or range(1, 23)

@@ -3,9 +3,10 @@
 import re
 
 import psycopg
-from servers import HERE, MAINSTEM, Case, Server, pair
+from servers import HERE, Case, pair
 
 from suitekit.processes import run
+from suitekit.servers import MAINSTEM, Server
 
 PLAIN = """
     CREATE SCHEMA plain

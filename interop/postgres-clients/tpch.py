@@ -3,10 +3,11 @@
 import random
 import zipfile
 
-from servers import PACKAGES, folder
+from servers import PACKAGES
 from view_fixtures import Row, Table
 
 from suitekit.processes import run
+from suitekit.servers import folder
 
 HOME = PACKAGES.parent / "tpch"
 TYPES = {"i": "INT", "m": "DECIMAL(15,2)", "d": "DATE", "": "VARCHAR"}

@@ -7,9 +7,8 @@ from collections.abc import Iterable, Sequence
 from functools import cache
 from typing import Any
 
-from servers import MAINSTEM, Dev, Server, SqlServer, start_postgres
-
 from suitekit.processes import run
+from suitekit.servers import MAINSTEM, Dev, Server, SqlServer, start_postgres
 from suitekit.web import fetch
 
 Row = dict[str, Any]

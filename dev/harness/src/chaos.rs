@@ -52,7 +52,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-pub(crate) const NEEDS: &[Need] = &[Need::Hosts, Need::Librdkafka];
+pub(crate) const NEEDS: &[Need] = &[Need::TestPrograms, Need::Hosts, Need::Librdkafka];
 const ROUND: u64 = 10;
 /// The file in the target directory that gets a line for each round.
 const RESULTS: &str = "chaos-results.txt";

@@ -46,5 +46,7 @@ pub(crate) fn build_binary(profile: &str) -> Result<PathBuf> {
         profile,
     ];
     steps::run(cargo().args(build).current_dir(root()))?;
-    Ok(target().join(profile).join("mainstem"))
+
+    let folder = if profile == "dev" { "debug" } else { profile };
+    Ok(target().join(folder).join("mainstem"))
 }

@@ -35,14 +35,21 @@ cargo xtask COMMAND
           --target host|TRIPLE      only for this machine, or for this target
           --binary PATH             of this binary, instead of a fully optimised build
   shared-tests           the tests that read $MAINSTEM_SHARED or ../shared; they are skipped without that folder
-  interop [NAME...]      real clients against our binary; without a name, the fixed set that the gate runs
-          --all                     every suite
-          --quick                   the fixed set without its long suites
+  interop [NAME...]      real clients against our binary; without a name, the suites of the gate. What has passed is not repeated
+          --all                     also all other suites that take minutes
+          --soak                    the runs of an hour
+          --packages                the builds for other systems, and the crates as they are published
+          --release                 with a release build
+          --budget MINUTES          how long a random suite tries further seeds (2 with --all, 60 with --soak)
+          --fresh                   trust no stored verdict
+          --status                  only print the stored verdicts
+          --record-costs            only write their times into interop/costs.txt
           --against-kafka           record again what Apache Kafka's tools and broker answer
           --broker mainstem|kafka   which broker they talk to (default mainstem)
           --only TEXT               only the checks whose name contains TEXT
-          --list                    the suites, and which of them always run
+          --list                    the suites, and the set of each
           --provision               only download and build what the suites need
+  old-suites [NAME...]   the last release's quick suites, unchanged, against today's binary
   bench all              all rows of docs/performance.md, in about an hour; continues an earlier run of the same binary
           --docs                    write them into that page
           --only GROUP,...          measure these groups again
@@ -79,7 +86,7 @@ cargo xtask COMMAND
           --from PATH               the binary of an earlier release, for the row of the rolling upgrade
           --table                   add up the results of all runs
 
-interop, bench and chaos build the binary with the profile `release`. MAINSTEM_BINARY names a binary to use instead, and
+interop builds the debug binary, and bench and chaos a release. MAINSTEM_BINARY names a binary to use instead, and
 MAINSTEM_TEST_PROGRAM a test program.
 ";
 
@@ -115,6 +122,8 @@ fn run(arguments: &[String]) -> Result<()> {
         "docs" => docs::run(),
         "manual" => manual::run(),
         "interop" => interop::run(rest),
+        "interop-suite" => interop::run_suite(rest),
+        "old-suites" => interop::run_old_suites(rest),
         "bench" => bench::run(rest),
         "chaos" => chaos::run(rest),
         "chaos-round" => chaos::run_round(rest),

@@ -6,13 +6,13 @@ from pathlib import Path
 from . import processes
 
 # A tag or a commit.
-LAST_RELEASE = "ea6f424b"
+LAST_RELEASE = "6fbd5372"
+ROOT = Path(__file__).resolve().parents[3]
 
 
 def unpack_last_release(folder: Path) -> Path:
     """Writes its sources below an existing folder, and returns their root."""
     archive = folder / "release.tar"
-    root = Path(__file__).resolve().parents[3]
-    processes.run("git", "archive", "--output", archive, LAST_RELEASE, cwd=root)
+    processes.run("git", "archive", "--output", archive, LAST_RELEASE, cwd=ROOT)
     shutil.unpack_archive(archive, folder / "release")
     return folder / "release"

@@ -266,21 +266,26 @@ pub(crate) fn which_build() -> String {
 /// Compiles the program under test with the profile `release`, unless `MAINSTEM_BINARY` names
 /// another.
 pub(crate) fn build() -> Result<()> {
+    build_with("release")?;
+    println!("--- {}", which_build());
+    Ok(())
+}
+
+/// Like [`build`], with any profile and without output.
+pub(super) fn build_with(profile: &str) -> Result<()> {
     let (binary, build) = match std::env::var_os("MAINSTEM_BINARY").map(PathBuf::from) {
         Some(named) => (
             std::path::absolute(&named)?,
             format!("the binary `{}`", named.display()),
         ),
         None => (
-            workspace::build_binary("release")?,
-            "built with the profile `release`".to_owned(),
+            workspace::build_binary(profile)?,
+            format!("built with the profile `{profile}`"),
         ),
     };
     BINARY
         .set((binary, build))
-        .map_err(|_| anyhow::anyhow!("the program under test was chosen before"))?;
-    println!("--- {}", which_build());
-    Ok(())
+        .map_err(|_| anyhow::anyhow!("the program under test was chosen before"))
 }
 
 /// Writes the settings of a broker into its folder; the address at which clients will find it.

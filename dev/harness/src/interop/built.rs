@@ -16,6 +16,8 @@ use std::{
     time::Duration,
 };
 
+/// Names a file with the result of [`build`], so that a suite starts no compiler.
+pub(super) const LIST_VARIABLE: &str = "INTEROP_TEST_PROGRAMS";
 const BUILD_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// A test program or an example.
@@ -27,7 +29,8 @@ struct Artifact {
     is_test: bool,
 }
 
-fn artifacts() -> Result<Vec<Artifact>> {
+/// Builds all test programs, and returns cargo's list of them.
+pub(super) fn build() -> Result<String> {
     let mut cargo = workspace::cargo();
     cargo.current_dir(workspace::root());
     cargo.args([
@@ -38,7 +41,24 @@ fn artifacts() -> Result<Vec<Artifact>> {
         "--message-format=json",
     ]);
 
-    let messages = process::capture(&mut cargo, b"", BUILD_TIMEOUT)?.ok()?;
+    process::capture(&mut cargo, b"", BUILD_TIMEOUT)?.ok()
+}
+
+/// Returns the program that `MAINSTEM_TEST_PROGRAM` names in place of a built one.
+pub(super) fn named_program() -> Option<PathBuf> {
+    std::env::var_os("MAINSTEM_TEST_PROGRAM").map(PathBuf::from)
+}
+
+fn artifacts() -> Result<Vec<Artifact>> {
+    let messages = match std::env::var_os(LIST_VARIABLE) {
+        Some(file) => std::fs::read_to_string(file)?,
+        None => build()?,
+    };
+    ensure!(
+        !messages.is_empty(),
+        "no test program was built; give the suite `Need::TestPrograms`, and unset MAINSTEM_TEST_PROGRAM"
+    );
+
     let artifact = |line: &str| {
         let message: Value = serde_json::from_str(line).ok()?;
         Some(Artifact {
@@ -56,8 +76,8 @@ fn artifacts() -> Result<Vec<Artifact>> {
 /// Returns the test program or example of this name, unless `MAINSTEM_TEST_PROGRAM` names one that
 /// is there already.
 pub(crate) fn program(name: &str) -> Result<PathBuf> {
-    if let Some(named) = std::env::var_os("MAINSTEM_TEST_PROGRAM") {
-        return Ok(PathBuf::from(named));
+    if let Some(named) = named_program() {
+        return Ok(named);
     }
     let mut named = artifacts()?
         .into_iter()
@@ -74,8 +94,8 @@ pub(crate) fn program(name: &str) -> Result<PathBuf> {
 
 /// Like [`program`], for the program that has an ignored test.
 pub(super) fn program_with(test: &str) -> Result<PathBuf> {
-    if let Some(named) = std::env::var_os("MAINSTEM_TEST_PROGRAM") {
-        return Ok(PathBuf::from(named));
+    if let Some(named) = named_program() {
+        return Ok(named);
     }
     for artifact in artifacts()?.into_iter().filter(|artifact| artifact.is_test) {
         if ignored(&artifact.executable)?

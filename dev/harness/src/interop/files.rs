@@ -160,17 +160,7 @@ pub(super) fn run_checks(
     python: &mut std::process::Command,
 ) -> Result<()> {
     let outcome = process::capture(python, b"", session.script_timeout)?;
-    for line in outcome.stdout.lines() {
-        let result: Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
-        let name = result["name"].as_str().context("a check has no name")?;
-        match result["error"].as_str() {
-            None => session.pass(
-                name,
-                Duration::from_secs_f64(result["seconds"].as_f64().unwrap_or(0.0)),
-            ),
-            Some(error) => session.fail(name, &anyhow!("{error}")),
-        }
-    }
+    report_checks(session, &outcome.stdout)?;
 
     outcome
         .stderr
@@ -178,4 +168,20 @@ pub(super) fn run_checks(
         .filter_map(|line| line.strip_prefix("figure: "))
         .for_each(|line| println!("    {line}"));
     outcome.ok().map(drop)
+}
+
+/// Counts a check for each line of JSON.
+pub(super) fn report_checks(session: &mut Session<'_>, lines: &str) -> Result<()> {
+    for line in lines.lines() {
+        let result: Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
+        let name = result["name"].as_str().context("a check has no name")?;
+        let elapsed = Duration::from_secs_f64(result["seconds"].as_f64().unwrap_or(0.0));
+
+        match (result["error"].as_str(), result["skipped"].as_str()) {
+            (Some(error), _) => session.fail(name, &anyhow!("{error}")),
+            (None, Some(reason)) => session.skip(name, reason),
+            (None, None) => session.pass(name, elapsed),
+        }
+    }
+    Ok(())
 }

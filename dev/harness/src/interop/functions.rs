@@ -3,7 +3,8 @@
 
 use super::{
     broker::{self, Kind},
-    files, process, provision,
+    files, process,
+    provision::{self, Tools},
     session::Session,
 };
 use crate::{steps, workspace};
@@ -29,10 +30,8 @@ pub(super) fn run_rust(session: &mut Session<'_>) -> Result<()> {
     run_script(session, "rust")
 }
 
-fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
-    let tools = session.tools;
-    let compilers = session.tools.root.join("wasm-compilers");
-    provision::debian_packages(&[("/usr/bin/npm", "npm")])?;
+pub(super) fn install(tools: &Tools) -> Result<()> {
+    let compilers = tools.root.join("wasm-compilers");
     provision::piece(&compilers, &COMPILERS.join(" "), || {
         let mut install = Command::new("npm");
         install.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
@@ -40,6 +39,12 @@ fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
         Ok(())
     })?;
 
+    provision::go(tools).map(drop)
+}
+
+fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
+    let tools = session.tools;
+    let compilers = session.tools.root.join("wasm-compilers");
     let mut path = vec![
         compilers.join("node_modules/.bin"),
         tools.root.join("rust-wasm/bin"),

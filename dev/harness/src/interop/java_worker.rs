@@ -4,11 +4,12 @@
 use super::{
     broker::{self, Kind},
     files, process,
-    provision::{self, CONNECT},
+    provision::{self, CONNECT, Tools},
     session::Session,
 };
 use crate::{bench::postgres::Postgres, workspace};
 use anyhow::Result;
+use std::path::PathBuf;
 
 /// What the Java worker finds in its `plugin.path`, and the judge of `Filter`.
 const ARTIFACTS: [(&str, &str, &str); 3] = [
@@ -19,12 +20,20 @@ const ARTIFACTS: [(&str, &str, &str); 3] = [
 
 const USERS: &str = r#"org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="hush" user_shop="hush" user_guest="hush";"#;
 
-pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let [jars, datasette] = ["java-worker", "datasette"].map(|name| session.tools.root.join(name));
+/// Returns the folders of the jars and of Datasette.
+fn folders(tools: &Tools) -> [PathBuf; 2] {
+    ["java-worker", "datasette"].map(|name| tools.root.join(name))
+}
+
+pub(super) fn install(tools: &Tools) -> Result<()> {
+    let [jars, datasette] = folders(tools);
     let pom = provision::pom_of(&ARTIFACTS);
     provision::piece(&jars, &pom, || provision::fetch_libraries(&jars, &pom))?;
-    provision::python_packages(&datasette, &["datasette==0.65.5"])?;
+    provision::python_packages(&datasette, &["datasette==0.65.5"])
+}
 
+pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
+    let [jars, datasette] = folders(session.tools);
     let [port] = broker::free_ports()?;
     let listener = format!("SASL_PLAINTEXT://127.0.0.1:{port}");
     let settings = [

@@ -51,7 +51,7 @@ pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
         Vec::new(),
     )?;
 
-    let Some(environment) = install(session.tools)? else {
+    let Some(environment) = environment(session.tools, session.suite)? else {
         return Ok(());
     };
     let program = built::program("worker")?;
@@ -76,13 +76,14 @@ pub(super) fn run_beside_originals(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(crate) fn bench_script(tools: &Tools) -> Result<Command> {
-    let mut python = python(install(tools)?.context(NO_SERVER)?);
+    install(tools)?;
+    let mut python = python(environment(tools, "mongodb")?.context(NO_SERVER)?);
     python.envs(install_originals(tools)?).arg("bench.py");
     Ok(python)
 }
 
 fn check(session: &mut Session<'_>, name: &str, tests: &str, more: Environment) -> Result<()> {
-    let Some(mut python) = install(session.tools)?.map(python) else {
+    let Some(mut python) = environment(session.tools, session.suite)?.map(python) else {
         session.skip(name, NO_SERVER);
         return Ok(());
     };
@@ -102,19 +103,23 @@ fn python(environment: Environment) -> Command {
     python
 }
 
-fn install(tools: &Tools) -> Result<Option<Environment>> {
+pub(super) fn install(tools: &Tools) -> Result<()> {
+    provision::conda(tools, "mongodb", &[SERVER])?;
+    provision::python_packages(&tools.root.join("pymongo"), &[PYMONGO])
+}
+
+/// Returns `None` where nothing could install the server.
+fn environment(tools: &Tools, suite: &str) -> Result<Option<Environment>> {
     let server = tools.root.join("mongodb/bin/mongod");
     let packages = tools.root.join("pymongo");
-    provision::conda(tools, "mongodb", &[SERVER])?;
     if !server.exists() {
         return Ok(None);
     }
 
-    provision::python_packages(&packages, &[PYMONGO])?;
     Ok(Some(vec![
         ("MONGOD", server.into()),
         ("MAINSTEM", broker::binary().into()),
-        ("LOGS", tools.logs("mongodb")?.into()),
+        ("LOGS", tools.logs(suite)?.into()),
         (
             "PYTHONPATH",
             process::python_path([packages, tools.python_packages()]),
@@ -123,7 +128,7 @@ fn install(tools: &Tools) -> Result<Option<Environment>> {
 }
 
 /// Each has a folder of its own, because they need different versions of the driver.
-fn install_originals(tools: &Tools) -> Result<Environment> {
+pub(super) fn install_originals(tools: &Tools) -> Result<Environment> {
     let mut folders = Vec::new();
     for artifact in ORIGINALS {
         let folder = tools.root.join(artifact.1);

@@ -4,6 +4,7 @@
 use super::{
     broker, process,
     provision::{self, Tools},
+    pytest,
     session::Session,
 };
 use crate::{steps, workspace};
@@ -87,104 +88,73 @@ pub(crate) fn python(tools: &Tools) -> Command {
     python
         .arg("-B")
         .current_dir(scripts())
-        .env("MAINSTEM", broker::binary());
+        .env("MAINSTEM_BINARY", broker::binary());
     python.env("PACKAGES", packages(tools)).env(
         "PYTHONPATH",
-        process::python_path([packages(tools).join("python")]),
+        process::python_path([packages(tools).join("python"), pytest::packages(tools)]),
     );
     python
 }
 
+pub(super) fn install_superset(tools: &Tools) -> Result<()> {
+    provision::python_packages(&tools.root.join("superset"), &SUPERSET)
+}
+
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    check(session, "messages are those of PostgreSQL", "test_protocol");
-    check(
-        session,
-        "psql, psycopg, asyncpg, SQLAlchemy, Django, JDBC and node's pg",
-        "test_clients.Clients",
-    );
+    for tests in [
+        "test_protocol.py",
+        "test_clients.py::Clients",
+        "test_streams.py",
+        "test_load.py",
+        "test_results.py",
+        "test_spill.py",
+        "test_scans.py",
+        "test_inference.py",
+        "test_servers.py",
+        "test_security.py",
+        "test_teams.py",
+    ] {
+        check(session, tests);
+    }
+
     if packages(session.tools).join("pgx").exists() {
-        check(session, "pgx", "test_clients.Go");
+        check(session, "test_clients.py::Go");
     } else {
         session.skip("pgx", "there is no Go");
     }
-
-    check(
-        session,
-        "topics, pushdown, subscriptions and limits",
-        "test_streams",
-    );
-    check(
-        session,
-        "loaded files have the totals that DuckDB finds",
-        "test_load",
-    );
-    check(
-        session,
-        "warnings, dialects and the schema of topics",
-        "test_results",
-    );
-    check(
-        session,
-        "queries larger than their memory spill",
-        "test_spill",
-    );
-    check(
-        session,
-        "scans on several threads give the same results",
-        "test_scans",
-    );
-    check(session, "connectors infer the same types", "test_inference");
-    check(
-        session,
-        "two servers have the same rows and catalog",
-        "test_servers",
-    );
-    check(
-        session,
-        "TLS, logins, ACLs and the audit log",
-        "test_security",
-    );
-    check(session, "owners, rights and limits of teams", "test_teams");
     Ok(())
 }
 
 pub(super) fn run_superset(session: &mut Session<'_>) -> Result<()> {
-    provision::python_packages(&session.tools.root.join("superset"), &SUPERSET)?;
-    check(
-        session,
-        "a chart has the same data as on PostgreSQL",
-        "test_superset",
-    );
+    check(session, "test_superset.py");
     Ok(())
 }
 
-pub(super) fn run_queries(session: &mut Session<'_>, count: u32) -> Result<()> {
-    let mut python = python(session.tools);
-    python
-        .env("QUERIES", count.to_string())
-        .args(["-m", "unittest", "test_queries"]);
-    session.check(
-        "values, names, types and error codes are those of PostgreSQL",
-        || process::capture(&mut python, b"", TIMEOUT)?.ok().map(drop),
-    );
-
-    // With the second threshold, a step has some rows in memory and the others on disk.
-    python.args(["-k", "test_random_queries", "-k", "test_syntax"]);
-    for threshold in ["1", "700"] {
-        python.env("SPILL_THRESHOLD", threshold);
+pub(super) fn run_queries(session: &mut Session<'_>) -> Result<()> {
+    session.random_rounds(|session, seed| {
+        let mut python = python(session.tools);
+        python
+            .env("MAINSTEM_TEST_SEED", seed.to_string())
+            .args(["-m", "unittest", "test_queries"]);
         session.check(
-            &format!("they stay so with a spill threshold of {threshold}"),
+            &format!("values, names, types and error codes are those of PostgreSQL, seed {seed}"),
             || process::capture(&mut python, b"", TIMEOUT)?.ok().map(drop),
         );
-    }
-    Ok(())
+
+        // With the second threshold, a step has some rows in memory and the others on disk.
+        python.args(["-k", "test_random_queries", "-k", "test_syntax"]);
+        for threshold in ["1", "700"] {
+            python.env("SPILL_THRESHOLD", threshold);
+            session.check(
+                &format!("they stay so with a spill threshold of {threshold}, seed {seed}"),
+                || process::capture(&mut python, b"", TIMEOUT)?.ok().map(drop),
+            );
+        }
+        Ok(())
+    })
 }
 
-fn check(session: &mut Session<'_>, name: &str, tests: &str) {
-    let mut python = python(session.tools);
-    session.check(name, || {
-        process::capture(python.args(["-m", "unittest", tests]), b"", TIMEOUT)?
-            .ok()
-            .map(drop)
-    });
+/// Runs a module of `interop/postgres-clients`, or a class of one, in a process of its own.
+pub(super) fn check(session: &mut Session<'_>, tests: &str) {
+    pytest::check(session, &mut python(session.tools), tests);
 }

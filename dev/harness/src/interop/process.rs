@@ -1,7 +1,6 @@
 //! Programs that we start: never left behind, never waited for without end, their output always
 //! kept.
 
-use super::watchdog;
 use crate::{steps, workspace};
 use anyhow::{Context, Result, bail, ensure};
 use std::{
@@ -29,6 +28,15 @@ pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
     // Python would write caches into the checkout.
     command.env("PYTHONDONTWRITEBYTECODE", "1");
     command
+}
+
+/// Returns a command that runs a script below `interop`, with `suitekit` on its path.
+pub(super) fn python(script: &str) -> Command {
+    let mut python = command("python3");
+    python
+        .arg(workspace::root().join("interop").join(script))
+        .env("PYTHONPATH", python_path([]));
+    python
 }
 
 /// Returns a `PYTHONPATH` with these folders and with `suitekit`, the helpers of all scripts.
@@ -165,14 +173,15 @@ fn collect_output(chunks: &Receiver<Vec<u8>>) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-fn wait(child: &mut Child, timeout: Duration) -> Result<ExitStatus> {
+/// Waits for a program. After the timeout, kills it with every process that it has started.
+pub(super) fn wait(child: &mut Child, timeout: Duration) -> Result<ExitStatus> {
     let started = Instant::now();
     loop {
         if let Some(status) = child.try_wait()? {
             return Ok(status);
         }
         if started.elapsed() > timeout {
-            watchdog::kill_descendants(child.id());
+            kill_descendants(child.id());
             child.kill()?;
             child.wait()?;
             bail!("did not end within {}", steps::seconds(timeout));
@@ -322,5 +331,56 @@ impl Drop for Process {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
+    }
+}
+
+/// Kills the children of a process, their children, and so on. A killed script cannot stop its own
+/// servers.
+fn kill_descendants(ancestor: u32) {
+    let processes: Vec<(u32, u32)> = all_ids()
+        .filter_map(|pid| Some((pid, parent_of(pid)?)))
+        .collect();
+
+    let mut descendants = Vec::new();
+    let mut unvisited = vec![ancestor];
+    while let Some(next) = unvisited.pop() {
+        for &(pid, _) in processes.iter().filter(|(_, parent)| *parent == next) {
+            descendants.push(pid.to_string());
+            unvisited.push(pid);
+        }
+    }
+
+    // Some may have ended by now.
+    let _ = Command::new("kill").arg("-KILL").args(descendants).output();
+}
+
+/// Returns the ids of all processes in this namespace.
+pub(super) fn all_ids() -> impl Iterator<Item = u32> {
+    fs::read_dir("/proc")
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+}
+
+fn parent_of(pid: u32) -> Option<u32> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;
+    parent.trim().parse().ok()
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use crate::interop::process;
+    use std::time::Duration;
+
+    #[test]
+    fn a_hanging_script_is_named_though_its_child_holds_the_output_open() {
+        let mut script = process::command("sh");
+        script.args(["-c", "sleep 3600 & wait"]);
+
+        let error = process::capture(&mut script, b"", Duration::from_secs(1)).unwrap_err();
+        let error = format!("{error:#}");
+        assert!(error.contains("sleep 3600"), "{error}");
+        assert!(error.contains("did not end"), "{error}");
     }
 }

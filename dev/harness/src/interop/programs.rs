@@ -1,14 +1,13 @@
 //! Runs the code on the pages of `docs/programs`, as a reader would save it.
 
 use super::{
-    broker, process, provision,
+    broker, process, provision, pytest,
     session::{CLIENT_TIMEOUT, Session, contains, same},
 };
 use crate::workspace;
 use anyhow::{Context, Result};
 use std::{env, fs, os::unix::fs::symlink, path::Path, process::Command};
 
-const PYTEST: &str = "pytest==9.2.0";
 const OUTPUT: &str = "alice: 42 apples\n";
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
@@ -56,8 +55,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         None => session.skip("go", "nothing can install Go"),
     }
     session.check("the fixture for pytest", || {
-        let pytest = tools.root.join("pytest");
-        provision::python_packages(&pytest, &[PYTEST])?;
+        let pytest = pytest::packages(tools);
         save_code("testing", "python", &folder.join("test_orders.py"))?;
         let mut test = process::command("python3");
         test.args(["-m", "pytest", "test_orders.py"])

@@ -13,7 +13,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
-    sync::Mutex,
+    sync::{Mutex, MutexGuard},
     thread,
     time::{Duration, Instant},
 };
@@ -117,6 +117,28 @@ pub(crate) enum Need {
     Packaging,
     /// Helm, Compose, and programs that make and check an image.
     Deployment,
+    /// `ip`, which starts the loopback interface in the network namespace of each suite.
+    Loopback,
+    /// Our own test programs and examples, which the runner builds.
+    TestPrograms,
+    /// The binary of the last release.
+    LastRelease,
+    Pytest,
+    Mongodb,
+    /// The connectors of MongoDB and of Debezium for it.
+    MongodbOriginals,
+    /// Compilers from text, AssemblyScript and Go to WebAssembly.
+    WasmCompilers,
+    /// Plug-ins for Apache Kafka's worker, and Datasette.
+    JavaPlugins,
+    Dbt,
+    Superset,
+    /// The queries of TPC-H, and the generator of its data.
+    Tpch,
+    /// Apache Kafka's integration tests of brokers, with our adapter.
+    KafkaTests,
+    /// The same for Kafka Streams.
+    KafkaStreamsTests,
 }
 
 impl Need {
@@ -132,6 +154,9 @@ impl Need {
             | Self::Avro
             | Self::Hadoop
             | Self::Debezium
+            | Self::MongodbOriginals
+            | Self::KafkaTests
+            | Self::KafkaStreamsTests
             | Self::TieredStorage => &[
                 ("/usr/bin/javac", "default-jdk-headless"),
                 ("/usr/bin/mvn", "maven"),
@@ -150,7 +175,12 @@ impl Need {
             ],
             Self::PythonClient | Self::FirebaseClients => &[("/usr/bin/pip3", "python3-pip")],
             Self::RegistryClients => &[("/usr/bin/pip3", "python3-pip")],
-            Self::FileJudges | Self::DuckDb => &[("/usr/bin/pip3", "python3-pip")],
+            Self::FileJudges
+            | Self::DuckDb
+            | Self::Pytest
+            | Self::Mongodb
+            | Self::Dbt
+            | Self::Superset => &[("/usr/bin/pip3", "python3-pip")],
             Self::SecurityClients | Self::CloudEmulators => {
                 &[("/usr/bin/pip3", "python3-pip"), ("/usr/bin/npm", "npm")]
             }
@@ -162,12 +192,18 @@ impl Need {
                 ("/usr/bin/npm", "npm"),
             ],
 
-            Self::SqlPeers => &[
+            Self::SqlPeers | Self::JavaPlugins | Self::Tpch => &[
                 ("/usr/bin/javac", "default-jdk-headless"),
                 ("/usr/bin/mvn", "maven"),
                 ("/usr/bin/pip3", "python3-pip"),
             ],
-            Self::SqlClients | Self::FranzGo | Self::Mysql => &[],
+            Self::SqlClients
+            | Self::FranzGo
+            | Self::Mysql
+            | Self::TestPrograms
+            | Self::LastRelease => &[],
+            Self::Loopback => &[("/usr/sbin/ip", "iproute2")],
+            Self::WasmCompilers => &[("/usr/bin/npm", "npm")],
             Self::LoginServers => super::security::logins::PACKAGES,
             Self::Openssl => &[("/usr/bin/openssl", "openssl")],
             Self::Databases => &[
@@ -252,7 +288,20 @@ impl Need {
             Self::Mysql => conda(tools, "mysql", &[MYSQL]),
             Self::Shells => conda(tools, "powershell", &[POWERSHELL]),
             Self::Deployment => super::deployment::install(tools),
+            Self::LastRelease => super::released::compile_last_release(tools),
+            Self::Pytest => super::pytest::install(tools),
+            Self::Mongodb => super::mongodb::install(tools),
+            Self::MongodbOriginals => super::mongodb::install_originals(tools).map(drop),
+            Self::WasmCompilers => super::functions::install(tools),
+            Self::JavaPlugins => super::java_worker::install(tools),
+            Self::Dbt => super::views::install_dbt(tools),
+            Self::Superset => super::postgres_clients::install_superset(tools),
+            Self::Tpch => super::views::install_tpch(tools),
+            Self::KafkaTests => super::tutorials::compile_adapter(tools, "broker"),
+            Self::KafkaStreamsTests => super::tutorials::compile_adapter(tools, "streams"),
             Self::Kcat
+            | Self::Loopback
+            | Self::TestPrograms
             | Self::Prometheus
             | Self::Openssl
             | Self::Databases
@@ -660,10 +709,14 @@ pub(super) fn fetch_libraries(folder: &Path, pom: &str) -> Result<()> {
     )
 }
 
-fn maven(folder: &Path, arguments: &[&str]) -> Result<()> {
-    // Maven does not lock its local repository.
+/// Waits until no other piece uses Maven, which does not lock its local repository.
+pub(super) fn lock_maven() -> MutexGuard<'static, ()> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _turn = ONE_AT_A_TIME.lock().expect("nobody panics with it");
+    ONE_AT_A_TIME.lock().expect("nobody panics with it")
+}
+
+fn maven(folder: &Path, arguments: &[&str]) -> Result<()> {
+    let _turn = lock_maven();
     steps::quiet(
         Command::new("mvn")
             .args(["--quiet", "--batch-mode"])

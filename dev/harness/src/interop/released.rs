@@ -13,7 +13,7 @@ use crate::{steps, workspace};
 use anyhow::Result;
 use std::{
     fs,
-    path::Path,
+    path::{Path, PathBuf},
     process::Command,
     sync::{Mutex, mpsc},
     thread,
@@ -26,7 +26,25 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 const PARALLEL_PARTS: usize = 4;
 
 /// The commit of each release, and what it has stored.
-const RELEASES: [(&str, &[&str]); 3] = [
+const RELEASES: [(&str, &[&str]); 4] = [
+    (
+        "6fbd5372",
+        &[
+            "views",
+            "views-killed",
+            "views-moved",
+            "secrets",
+            "restored",
+            "zookeeper",
+            "dev",
+            "operators",
+            "teams",
+            "tiered",
+            "cluster",
+            "single",
+            "single-killed",
+        ],
+    ),
     (
         "ea6f424b",
         &[
@@ -101,8 +119,28 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
 /// Upgrades a running platform from the last release. The script is in `interop/upgrade`.
 pub(super) fn run_upgrade(session: &mut Session<'_>) -> Result<()> {
-    let cache = session.tools.root.join("last-release");
+    let cache = last_release_cache(session.tools);
     tutorials::script(session, "upgrade", &[&cache.to_string_lossy()])
+}
+
+pub(super) fn compile_last_release(tools: &Tools) -> Result<()> {
+    steps::quiet(process::python("upgrade/old_binary.py").arg(last_release_cache(tools))).map(drop)
+}
+
+/// Runs `cargo xtask old-suites`: the last release's own suites, against today's binary.
+pub fn run_old_suites(arguments: &[String]) -> Result<()> {
+    broker::build_with("dev")?;
+    steps::run(
+        process::python("upgrade/old_suites.py")
+            .arg(last_release_cache(&Tools::new()))
+            .args(arguments)
+            .env("MAINSTEM_BINARY", broker::binary())
+            .env("MAINSTEM_SHARED", workspace::shared()),
+    )
+}
+
+fn last_release_cache(tools: &Tools) -> PathBuf {
+    tools.root.join("last-release")
 }
 
 fn check_parts(session: &mut Session<'_>, released: &Path) {

@@ -6,7 +6,7 @@ use super::{
     process::{self, Outcome},
     provision::Tools,
 };
-use crate::steps;
+use crate::{seed, steps};
 use anyhow::{Result, ensure};
 use std::{
     path::PathBuf,
@@ -18,6 +18,8 @@ use std::{
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How much of an error the closing list repeats. CI may show only the end of its log.
 const REPEATED_LINES: usize = 5;
+/// A round gives its cases consecutive seeds, and has fewer cases than this.
+const SEEDS_PER_ROUND: u64 = 10_000;
 
 #[derive(Debug)]
 pub(super) struct Session<'a> {
@@ -36,6 +38,8 @@ pub(super) struct Session<'a> {
     pub(super) against_kafka: bool,
     /// How long a script may take that runs all checks of the suite.
     pub(super) script_timeout: Duration,
+    /// How long a random suite starts further rounds.
+    pub(super) budget: Duration,
     pub(super) suite: &'static str,
     pub(super) only: Option<&'a str>,
 }
@@ -57,6 +61,7 @@ impl<'a> Session<'a> {
             ignored_by_cargo: 0,
             against_kafka: false,
             script_timeout: CLIENT_TIMEOUT,
+            budget: Duration::ZERO,
             suite,
             only,
         }
@@ -77,6 +82,25 @@ impl<'a> Session<'a> {
         match work() {
             Ok(()) => self.pass(name, started.elapsed()),
             Err(error) => self.fail(name, &error),
+        }
+    }
+
+    /// Runs one round, and further ones with new seeds until the budget is spent or a check fails.
+    pub(super) fn random_rounds(
+        &mut self,
+        mut round: impl FnMut(&mut Self, u64) -> Result<()>,
+    ) -> Result<()> {
+        let started = Instant::now();
+        let mut seed = seed::get()?;
+        loop {
+            let passed_before = self.passed;
+            round(self, seed)?;
+
+            let has_passed = self.failed.is_empty() && self.passed > passed_before;
+            if !has_passed || started.elapsed() >= self.budget {
+                return Ok(());
+            }
+            seed += SEEDS_PER_ROUND;
         }
     }
 

@@ -81,15 +81,6 @@ pub(super) fn run_cases(session: &mut Session<'_>) -> Result<()> {
     )
 }
 
-pub(super) fn run_chains(session: &mut Session<'_>) -> Result<()> {
-    chains(session, Kind::Mainstem, &["--rounds=6"])
-}
-
-pub(super) fn run_long_chains(session: &mut Session<'_>) -> Result<()> {
-    chains(session, Kind::Mainstem, &["--rounds=60", "--faults=3"])?;
-    chains(session, Kind::Kafka, &["--rounds=18", "--faults=3"])
-}
-
 pub(super) fn run_changes(session: &mut Session<'_>) -> Result<()> {
     let check = "rebuilt queries and loaded histories have the rows of a batch computation";
     under_faults(session, Kind::Mainstem, &["changes.py"], check)
@@ -104,9 +95,22 @@ pub(super) fn run_nexmark(session: &mut Session<'_>) -> Result<()> {
     )
 }
 
-fn chains(session: &mut Session<'_>, kind: Kind, options: &[&str]) -> Result<()> {
-    let check = format!("windows and joins equal SQLite's on {}", kind.name());
-    under_faults(session, kind, &[&["chains.py"], options].concat(), &check)
+pub(super) fn run_chains(session: &mut Session<'_>, kind: Kind) -> Result<()> {
+    let faults = if session.budget.is_zero() {
+        "--faults=1"
+    } else {
+        "--faults=3"
+    };
+    session.random_rounds(|session, seed| {
+        let seed = format!("--seed={seed}");
+        let check = format!("windows and joins equal SQLite's, with {seed} {faults}");
+        under_faults(
+            session,
+            kind,
+            &["chains.py", "--rounds=6", &seed, faults],
+            &check,
+        )
+    })
 }
 
 /// Runs a script that starts and kills its own servers. Its options follow its name.

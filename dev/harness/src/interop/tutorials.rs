@@ -1,8 +1,14 @@
 //! What others wrote for Apache Kafka: the steps of its tutorials, and its own integration tests.
 //! The scripts are in `interop/tutorials` and `interop/kafka-tests`.
 
-use super::{broker, deployment::empty_folder, files, process, session::Session};
-use crate::{chaos, workspace};
+use super::{
+    broker,
+    deployment::empty_folder,
+    files, process,
+    provision::{self, Tools},
+    session::Session,
+};
+use crate::{chaos, steps};
 use anyhow::Result;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
@@ -31,6 +37,13 @@ pub(super) fn run_streams_tests(session: &mut Session<'_>) -> Result<()> {
     kafka_tests(session, ["streams", "all.txt", "--jobs=2"])
 }
 
+/// Downloads the tests of `part`, and compiles our adapter against them.
+pub(super) fn compile_adapter(tools: &Tools, part: &str) -> Result<()> {
+    let _turn = provision::lock_maven();
+    let mut python = process::python("kafka-tests/adapter.py");
+    steps::quiet(python.arg(part).arg(tools.root.join("kafka-tests"))).map(drop)
+}
+
 fn kafka_tests(session: &mut Session<'_>, [part, list, jobs]: [&str; 3]) -> Result<()> {
     let cache = session.tools.root.join("kafka-tests");
     script(
@@ -47,10 +60,8 @@ pub(super) fn script(session: &mut Session<'_>, folder: &str, arguments: &[&str]
         return Ok(());
     }
 
-    let mut python = process::command("python3");
+    let mut python = process::python(&format!("{folder}/run.py"));
     python
-        .arg("-B")
-        .arg(workspace::root().join(format!("interop/{folder}/run.py")))
         .arg(empty_folder(session.folder("checks"))?)
         .args(arguments)
         .env(

@@ -1,0 +1,140 @@
+//! The command line of `cargo xtask interop`.
+
+use super::{
+    broker::Kind,
+    suites::{self, SUITES, Set, Suite},
+};
+use anyhow::{Context, Result, bail};
+use std::time::Duration;
+
+/// What the command does with the chosen suites.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    Run,
+    List,
+    Provision,
+    /// Prints the stored verdicts.
+    Status,
+    /// Writes the stored times into the file of costs.
+    RecordCosts,
+}
+
+#[derive(Debug)]
+pub(super) struct Options {
+    /// The command line itself, which the process of each suite parses again.
+    pub(super) arguments: Vec<String>,
+    pub(super) action: Action,
+    pub(super) kind: Kind,
+    pub(super) only: Option<String>,
+    pub(super) against_kafka: bool,
+    /// The profile with which the binary is built.
+    pub(super) profile: &'static str,
+    /// Whether suites run again that have passed.
+    pub(super) is_fresh: bool,
+    named: Vec<&'static Suite>,
+    set: Set,
+    budget: Option<Duration>,
+}
+
+impl Options {
+    pub(super) fn parse(arguments: &[String]) -> Result<Self> {
+        let mut options = Self {
+            arguments: arguments.to_vec(),
+            action: Action::Run,
+            kind: Kind::Mainstem,
+            only: None,
+            against_kafka: false,
+            profile: "dev",
+            is_fresh: false,
+            named: Vec::new(),
+            set: Set::Gate,
+            budget: None,
+        };
+
+        let mut words = arguments.iter();
+        while let Some(word) = words.next() {
+            let mut value = || words.next().context(format!("`{word}` needs a value"));
+            match word.as_str() {
+                "--quick" => options.set = Set::Gate,
+                "--all" => options.set = Set::All,
+                "--soak" => options.set = Set::Soak,
+                "--packages" => options.set = Set::Packages,
+                "--list" => options.action = Action::List,
+                "--provision" => options.action = Action::Provision,
+                "--status" => options.action = Action::Status,
+                "--record-costs" => options.action = Action::RecordCosts,
+                "--release" => options.profile = "release",
+                "--fresh" => options.is_fresh = true,
+                "--against-kafka" => options.against_kafka = true,
+                "--broker" => options.kind = Kind::parse(value()?)?,
+                "--only" => options.only = Some(value()?.clone()),
+                "--budget" => options.budget = Some(parse_minutes(value()?)?),
+                _ if word.starts_with('-') => bail!("no option `{word}`; see `cargo xtask help`"),
+                name => options.named.push(suites::find(name)?),
+            }
+        }
+        Ok(options)
+    }
+
+    /// Returns the suites that were named, or else those of the chosen set.
+    pub(super) fn suites(&self) -> Vec<&'static Suite> {
+        let set = if self.against_kafka {
+            Set::All
+        } else {
+            self.set
+        };
+        let is_chosen = |suite: &&Suite| match self.named.as_slice() {
+            [] => suite.belongs_to(set),
+            named => named.iter().any(|other| other.name == suite.name),
+        };
+        SUITES.iter().filter(is_chosen).collect()
+    }
+
+    /// Returns how long a suite starts further rounds with new seeds.
+    pub(super) fn budget_of(&self, suite: &Suite) -> Duration {
+        if !suite.is_random() {
+            return Duration::ZERO;
+        }
+        self.budget.unwrap_or(match self.set {
+            Set::Gate | Set::Packages => Duration::ZERO,
+            Set::All => Duration::from_mins(2),
+            Set::Soak => Duration::from_hours(1),
+        })
+    }
+
+    /// Whether all checks of each suite judge our binary. Only such verdicts are stored.
+    pub(super) fn gives_whole_verdicts(&self) -> bool {
+        self.only.is_none() && self.kind == Kind::Mainstem && !self.against_kafka
+    }
+}
+
+fn parse_minutes(text: &str) -> Result<Duration> {
+    let minutes: u32 = text
+        .parse()
+        .with_context(|| format!("`--budget` needs whole minutes, not `{text}`"))?;
+    Ok(Duration::from_mins(minutes.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn chosen(line: &str) -> Vec<&'static str> {
+        let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+        let suites = Options::parse(&arguments).unwrap().suites();
+        suites.iter().map(|suite| suite.name).collect()
+    }
+
+    #[test]
+    fn the_three_long_runs_have_every_suite() {
+        let names = ["--all", "--soak", "--packages"].map(chosen).concat();
+        for suite in SUITES {
+            assert!(names.contains(&suite.name), "{}", suite.name);
+        }
+    }
+
+    #[test]
+    fn a_suite_that_is_named_twice_runs_once() {
+        assert_eq!(chosen("--all kcat kcat"), ["kcat"]);
+    }
+}
