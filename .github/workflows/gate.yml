@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        option: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["", "--release"]' || '["--all"]') }}
+        option: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["", "--release"]' || '["--all", "--soak", "--packages"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     # The suites install Debian's packages, mount file systems and make network namespaces.
@@ -42,7 +42,12 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: apt-get update && apt-get install --yes maven openjdk-17-jdk-headless python3-venv
       - run: rustup component add clippy rustfmt
+      - if: github.event_name == 'schedule'
+        run: echo "MAINSTEM_TEST_SEED=$(shuf -i 1-2000000000 -n 1)" >>"$GITHUB_ENV"
       - run: .ci/run ${{ matrix.option }}
+      # `--packages` has this check too, but runs only at night.
+      - if: matrix.option == '--release'
+        run: cargo xtask check-systems
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
