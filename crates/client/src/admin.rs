@@ -16,6 +16,7 @@
 mod acls;
 mod cluster;
 mod configs;
+mod definitions;
 mod fanout;
 mod groups;
 mod log_dirs;

@@ -11,6 +11,7 @@ pub(crate) mod isr_log;
 pub(crate) mod isr_proposals;
 pub(crate) mod leadership;
 mod live_settings;
+pub(crate) mod log_config;
 mod log_ends;
 mod lost_records;
 pub(crate) mod maintenance;

@@ -1,7 +1,7 @@
 use base::ByteCount;
 use config::{Durability as Setting, TimestampType as TimestampSetting, TopicConfig};
 use host::threads::Threads;
-use records::TimestampType;
+use records::{BatchHeader, TimestampType};
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 /// When an append counts as written.
@@ -11,6 +11,22 @@ pub enum Durability {
     Os,
     /// Once the disk has it.
     Flush,
+    /// As `Flush` for the batches and markers of transactions, and as `Os` for all others.
+    ///
+    /// A transaction spans several logs, and the kernel writes each back in its own time. Without
+    /// flushes, a power cut on all replicas could keep its offsets and lose its records.
+    FlushTransactions,
+}
+
+impl Durability {
+    /// Whether this batch counts as written only when the disk has it.
+    pub(crate) fn requires_flush(self, header: &BatchHeader) -> bool {
+        match self {
+            Self::Os => false,
+            Self::Flush => true,
+            Self::FlushTransactions => header.is_transactional(),
+        }
+    }
 }
 
 /// The part of a topic's settings that its logs act on.
@@ -56,7 +72,7 @@ impl LogConfig {
             _ if topic.flush_messages == 1 => Durability::Flush,
             Setting::Os => Durability::Os,
             Setting::Default if replicas == 1 => Durability::Flush,
-            Setting::Default => Durability::Os,
+            Setting::Default => Durability::FlushTransactions,
         };
         Self {
             segment_bytes: topic.segment_size(),
@@ -83,7 +99,10 @@ impl LogConfig {
 /// Kafka's defaults, with durability `os`.
 impl Default for LogConfig {
     fn default() -> Self {
-        Self::new(&TopicConfig::default(), 3)
+        Self {
+            durability: Durability::Os,
+            ..Self::new(&TopicConfig::default(), 3)
+        }
     }
 }
 

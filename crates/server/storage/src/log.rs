@@ -81,6 +81,8 @@ use std::{
     },
 };
 
+const NO_TRANSACTION: i64 = -1;
+
 /// Called once with the outcome: at once if there is nothing to wait for, or on the directory's
 /// flusher thread. Must not block.
 pub type FlushCallback = Box<dyn FnOnce(Result<(), Error>) + Send>;
@@ -179,6 +181,9 @@ struct Offsets {
     flushed: AtomicI64,
     /// Everything below is durable in the segments themselves.
     synced: AtomicI64,
+    /// No batch of a transaction from here on needs a flush. [`NO_TRANSACTION`] if none has come
+    /// since the log was opened.
+    transactions_end: AtomicI64,
     recovery_point: AtomicI64,
     high_watermark: AtomicI64,
     /// `i64::MAX` if all is stable.
@@ -255,7 +260,7 @@ impl Log {
     /// Takes effect with the next append or the next round of retention.
     pub fn set_config(&self, config: LogConfig) {
         *self.config.write() = config;
-        if config.durability == Durability::Flush {
+        if self.durable_end_offset() < self.log_end_offset() {
             self.request_flush(self.log_end_offset(), Box::new(|_| {}));
         }
     }
@@ -281,12 +286,34 @@ impl Log {
         Offset(self.offsets.flushed.load(Acquire))
     }
 
-    /// What may be acknowledged and reported to the leader: the log end offset, or with durability
-    /// `flush` the flushed offset.
+    /// What may be acknowledged and reported to the leader: the log end offset, or the flushed
+    /// offset while a batch waits for the disk.
     pub fn durable_end_offset(&self) -> Offset {
         match self.config.read().durability {
             Durability::Os => self.log_end_offset(),
             Durability::Flush => self.flushed_offset(),
+            Durability::FlushTransactions => {
+                // The end comes first: an append moves it last.
+                let end = self.log_end_offset();
+                let transactions_end = Offset(self.offsets.transactions_end.load(Acquire));
+                let flushed = self.flushed_offset();
+                if flushed < transactions_end {
+                    flushed
+                } else {
+                    end
+                }
+            }
+        }
+    }
+
+    /// Whether further appends are likely to wait for the disk.
+    pub fn expects_flushes(&self) -> bool {
+        match self.config.read().durability {
+            Durability::Os => false,
+            Durability::Flush => true,
+            Durability::FlushTransactions => {
+                self.offsets.transactions_end.load(Acquire) != NO_TRANSACTION
+            }
         }
     }
 
@@ -512,6 +539,7 @@ impl Log {
         for mark in self.offsets.marks() {
             mark.fetch_min(end.0, AcqRel);
         }
+        self.offsets.transactions_end.fetch_min(end.0, AcqRel);
     }
 
     /// Closes the log for good, with its folder renamed. That is durable once the directory's names

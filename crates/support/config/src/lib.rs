@@ -29,6 +29,7 @@ mod group;
 mod layers;
 mod listener;
 mod macros;
+mod names;
 pub mod policy;
 mod properties;
 mod reference;
@@ -55,6 +56,7 @@ pub use layers::{Entry, Layers, Source, Synonym, describe_client_metrics};
 pub use listener::{
     ConnectionOverrides, Listener, ProcessRoles, ProtocolMap, SecurityProtocol, Voter, Voters,
 };
+pub use names::{is_definition_topic, matches_name};
 pub use properties::{from_environment, parse_properties, read_properties};
 pub use reference::reference_markdown;
 pub use setting::{Bound, Effect, Importance, Scope, Setting, Type, Update};

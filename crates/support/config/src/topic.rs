@@ -35,7 +35,8 @@ choice! {
 choice! {
     /// `mainstem.durability`: when a record counts as written.
     pub enum Durability {
-        /// `flush` for a topic with one replica, because there is no other copy. `os` for others.
+        /// `flush` for a topic with one replica, because there is no other copy. Other topics flush
+        /// only transactions.
         Default = "default",
         /// When it is in the operating system's page cache, as in Kafka.
         Os = "os",
@@ -185,7 +186,7 @@ config! {
             at_least(-2), falls_back_to(&["log.local.retention.ms"]);
         /// When a record counts as written. `flush`: when it is on the disk. `os`: when the operating system has it,
         /// which is faster, but a power cut can lose records. `default` is `flush` for topics with one replica and
-        /// `os` for others.
+        /// for transactions, and otherwise `os`. Schemas, connectors and SQL statements are always flushed.
         "mainstem.durability" => mainstem_durability: Durability = Durability::Default,
             one_of(Durability::NAMES), falls_back_to(&["mainstem.durability"]);
         /// Time after which a record is compacted even if less of the log is new than `min.cleanable.dirty.ratio` says.

@@ -1,6 +1,7 @@
-//! A loss of power in a transaction whose partitions were reserved, with two log directories.
+//! A loss of power in a transaction whose partitions were reserved, with two log directories, and
+//! one on all nodes of a cluster.
 use super::{offsets::stable_offset, producer::*, settled};
-use crate::monitored::Node;
+use crate::monitored::{ENDLESS_SESSION, Node, cluster};
 use host::files::MemoryFileSystem;
 use testkit::Wire;
 
@@ -84,4 +85,84 @@ fn a_transaction_is_whole_or_absent_wherever_the_power_fails() {
         assert!(recover(disk) >= 1);
     }
     assert_eq!(recover(after), 2);
+}
+
+/// Brokers do not know this one by its name.
+const RENAMED: &str = "shop-schemas";
+const DEFINITIONS: [&str; 4] = [
+    RENAMED,
+    "_schemas",
+    "connect-configs",
+    "_confluent-ksql-default__command_topic",
+];
+
+/// Does what a registry or a Connect worker does with its topic at the start.
+#[tokio::main(flavor = "current_thread")]
+async fn start_service(node: &Node) {
+    let cluster = client::Cluster::connect(&node.address.to_string())
+        .await
+        .unwrap();
+    client::Admin::new(&cluster)
+        .flush_definitions(RENAMED)
+        .await;
+}
+
+/// The content of a topic's first segment.
+fn segment(disk: &MemoryFileSystem, topic: &str) -> Vec<u8> {
+    let name = format!("{topic}-0/00000000000000000000.log");
+    let found = disk
+        .files()
+        .into_iter()
+        .find(|(path, _)| path.ends_with(&name));
+    found.map(|(_, content)| content).unwrap_or_default()
+}
+
+#[test]
+fn transactions_and_definitions_survive_on_every_replica_with_default_settings() {
+    let mut nodes = cluster(3, 1, &[ENDLESS_SESSION]);
+    let topics = [
+        &["t", "u", "__consumer_offsets", "__transaction_state"][..],
+        &DEFINITIONS,
+    ]
+    .concat();
+    for topic in &topics {
+        nodes[&1].create(topic, &[&[1, 2, 3]], &[]);
+    }
+    start_service(&nodes[&1]);
+    // Whoever has a record of a later topic also has that change.
+    nodes[&1].create("later", &[&[1, 2, 3]], &[]);
+    nodes[&1].wait_until_writable("later");
+    for topic in DEFINITIONS {
+        nodes[&1].wait_until_writable(topic);
+    }
+
+    let wire = &mut nodes[&1].connect();
+    wire.find_coordinator("g");
+    let mut producer = Producer::start(wire, "p", V2);
+    for number in 1..=3 {
+        fill(wire, &mut producer, number);
+        producer.finish(wire, COMMIT);
+    }
+    // The record that completes a transaction shares the flush of the next one.
+    fill(wire, &mut producer, 4);
+
+    let written = nodes[&1].disk.kill();
+    let disks: Vec<_> = nodes.values().map(|node| node.disk.crash(1)).collect();
+    for (node, disk) in nodes.values_mut().zip(disks).rev() {
+        node.stop();
+        node.disk = disk;
+    }
+    nodes.values_mut().for_each(Node::start);
+
+    for node in nodes.values() {
+        node.wait_until_ready();
+        for topic in &topics {
+            let kept = segment(&node.disk, topic);
+            let expected = segment(&written, topic);
+            assert!(
+                !expected.is_empty() && kept.starts_with(&expected),
+                "{topic}"
+            );
+        }
+    }
 }

@@ -165,6 +165,7 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
     for topic in [&config.configs, &config.offsets, &config.statuses] {
         topics::prepare(&admin, topic).await?;
     }
+    admin.flush_definitions(&config.configs.name).await;
 
     let cluster = shared.clients.cluster().await?;
     // Earlier versions of Mainstem's broker lack this API, and a producer would wait for them

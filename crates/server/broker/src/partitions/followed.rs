@@ -72,10 +72,21 @@ pub(crate) struct Copying {
 pub(super) enum Lane {
     /// Producers may wait for these.
     InSync,
+    /// Producers may wait for these too, but each fetch first waits for a flush of the last one.
+    Flushing,
     /// They are behind, and are being moved or get records at the speed that the leader allows.
     CatchingUp,
     /// They are behind, and this broker limits their speed.
     Throttled,
+}
+
+impl Lane {
+    pub(super) const COUNT: u32 = Self::Throttled as u32 + 1;
+
+    /// Whether producers may wait for its replicas.
+    pub(super) fn is_awaited(self) -> bool {
+        matches!(self, Self::InSync | Self::Flushing)
+    }
 }
 
 /// What the fetcher does next.
@@ -156,10 +167,13 @@ impl FollowerPartition {
             return Lane::InSync;
         };
 
+        let awaited = if self.log.expects_flushes() {
+            Lane::Flushing
+        } else {
+            Lane::InSync
+        };
         match copying {
-            _ if copying.is_in_sync || caught_up_until.is_some_and(|until| now <= until) => {
-                Lane::InSync
-            }
+            _ if copying.is_in_sync || caught_up_until.is_some_and(|until| now <= until) => awaited,
             Copying {
                 is_throttled: true, ..
             } => Lane::Throttled,
@@ -170,7 +184,7 @@ impl FollowerPartition {
                 has_throttled_leader: true,
                 ..
             } => Lane::CatchingUp,
-            _ => Lane::InSync,
+            _ => awaited,
         }
     }
 

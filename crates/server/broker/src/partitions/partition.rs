@@ -259,7 +259,23 @@ impl Partition {
     /// Returns the last election that may have cost records. A leader that comes back with a whole,
     /// flushed log has lost none.
     pub(crate) fn last_loss<'a>(&self, image: &'a MetadataImage) -> Option<&'a UncleanElection> {
-        let is_whole = || self.log.config().durability == Durability::Flush && !self.log.has_gap();
+        self.last_lossy_election(image, self.log.config().durability == Durability::Flush)
+    }
+
+    /// Like [`Self::last_loss`], for the batches and markers of transactions alone.
+    pub(crate) fn last_loss_of_transactions<'a>(
+        &self,
+        image: &'a MetadataImage,
+    ) -> Option<&'a UncleanElection> {
+        self.last_lossy_election(image, self.log.config().durability != Durability::Os)
+    }
+
+    fn last_lossy_election<'a>(
+        &self,
+        image: &'a MetadataImage,
+        was_flushed: bool,
+    ) -> Option<&'a UncleanElection> {
+        let is_whole = || was_flushed && !self.log.has_gap();
         let mut elections = image.unclean_elections(self.topic_id, self.index).iter();
         elections.rfind(|election| !election.is_same_leader || !is_whole())
     }

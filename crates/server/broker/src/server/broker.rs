@@ -43,6 +43,7 @@ use crate::{
         directory_moves,
         fetch_sessions::FetchSessions,
         isr_proposals::Proposals,
+        log_config::log_config,
         maintenance,
         replicas::{Fetchers, LeaderTasks},
         scrubbing,
@@ -65,7 +66,7 @@ use std::{
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
 };
-use storage::{LogConfig, LogManager, StorageOptions};
+use storage::{LogManager, StorageOptions};
 use tokio::{sync::mpsc, task::JoinHandle};
 use wire::Text;
 
@@ -402,7 +403,8 @@ impl Broker {
                 .topic_named(&partition.topic)
                 .map_or(1, |topic| topic.replication_factor());
             let topic = Text::copy_from(&partition.topic);
-            LogConfig::new(
+            log_config(
+                &topic,
                 &config_view::topic_config(&loading_node, &image, &topic),
                 replicas,
             )

@@ -34,6 +34,7 @@ use crate::{
         followed::{Copying, FollowerPartition},
         isr_log::IsrLog,
         isr_proposals::Proposals,
+        log_config::log_config,
         partition::{Leadership, Partition},
         replicas::Fetchers,
         replication_state::ThrottledTopic,
@@ -53,7 +54,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use storage::{CreateLog, Log, LogConfig, LogManager, TopicPartition};
+use storage::{CreateLog, Log, LogManager, TopicPartition};
 use wire::Text;
 
 /// Time between two attempts to open logs for which there was no room.
@@ -369,7 +370,7 @@ impl MetadataPublisher {
             .is_some_and(|before| before.replication_factor() != replicas)
             && let Some(log) = topic.log(update.index)
         {
-            log.set_config(LogConfig::new(&topic.config, replicas));
+            log.set_config(log_config(&topic.name, &topic.config, replicas));
         }
 
         table.insert(Arc::new(topic));
@@ -535,7 +536,7 @@ impl MetadataPublisher {
         let create = CreateLog {
             partition: TopicPartition::new(&*topic.name, update.index),
             topic_id: Some(topic.id),
-            config: LogConfig::new(config, update.partition.replication_factor()),
+            config: log_config(&topic.name, config, update.partition.replication_factor()),
             directory: None,
         };
 
@@ -802,7 +803,11 @@ impl MetadataPublisher {
                 let Some(decided) = image.partition(topic.id, index) else {
                     continue;
                 };
-                log.set_config(LogConfig::new(&topic.config, decided.replication_factor()));
+                log.set_config(log_config(
+                    &topic.name,
+                    &topic.config,
+                    decided.replication_factor(),
+                ));
                 if let Some(partition) = topic.partitions.get(&index) {
                     partition.configure(self.replication_settings(&topic.config, decided));
                     partition.set_throttled(

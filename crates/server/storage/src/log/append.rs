@@ -8,7 +8,7 @@
 //!    readers see it.
 use super::{Log, Writer};
 use crate::{
-    AbortedTransaction, Append, AppendInfo, AppendOrigin, Durability, Error, LogConfig,
+    AbortedTransaction, Append, AppendInfo, AppendOrigin, Error, LogConfig,
     fs::{self, LogFile},
     names::suffix,
     open_files::FileKind,
@@ -243,7 +243,7 @@ impl Log {
 
         let marker = read_marker(&header, || batch.body())?;
         if let Some(first_copy) = self.check_producer(&header, marker.as_ref(), append)? {
-            return Ok(self.duplicate_info(config, &first_copy));
+            return Ok(self.duplicate_info(config, &header, &first_copy));
         }
 
         header.base_offset = group.end(self.log_end_offset());
@@ -271,7 +271,7 @@ impl Log {
             log_append_time_ms,
             log_start_offset: self.earliest_offset(),
             duplicate: false,
-            durable: config.durability == Durability::Os,
+            durable: !config.durability.requires_flush(&header),
         })
     }
 
@@ -304,7 +304,12 @@ impl Log {
         Ok(None)
     }
 
-    fn duplicate_info(&self, config: &LogConfig, first: &BatchSpan) -> AppendInfo {
+    fn duplicate_info(
+        &self,
+        config: &LogConfig,
+        header: &BatchHeader,
+        first: &BatchSpan,
+    ) -> AppendInfo {
         let last_offset = Offset(first.last_offset);
         AppendInfo {
             first_offset: first.first_offset(),
@@ -313,7 +318,8 @@ impl Log {
             log_append_time_ms: first.timestamp,
             log_start_offset: self.earliest_offset(),
             duplicate: true,
-            durable: config.durability == Durability::Os || last_offset < self.flushed_offset(),
+            durable: !config.durability.requires_flush(header)
+                || last_offset < self.flushed_offset(),
         }
     }
 
@@ -533,6 +539,11 @@ impl Log {
                 view.active.add(header, config.index_interval_bytes.0);
                 let epoch = header.partition_leader_epoch;
                 view.epochs_unwritten |= view.epochs.observe(epoch, header.base_offset);
+                if header.is_transactional() {
+                    self.offsets
+                        .transactions_end
+                        .store(header.next_offset().0, Release);
+                }
             }
             view.active.txn_index.extend(aborted);
             // Under the lock, so that whoever holds it finds the segments to end where the log

@@ -247,6 +247,7 @@ impl Log {
                 end: AtomicI64::new(end.0),
                 flushed: AtomicI64::new(trusted.0),
                 synced: AtomicI64::new(trusted.0),
+                transactions_end: AtomicI64::new(super::NO_TRANSACTION),
                 recovery_point: AtomicI64::new(trusted.0),
                 high_watermark: AtomicI64::new(open.high_watermark.clamp(start, end).0),
                 first_unstable: AtomicI64::new(i64::MAX),
@@ -264,7 +265,12 @@ impl Log {
         log.reload_producers(&mut log.writer.lock(), trusted, Some(trusted))?;
         log.rebuild_txn_indexes(&log.writer.lock())?;
         // What was acknowledged before the crash was durable then; now it is known to be.
-        if open.config.durability == Durability::Flush && !open.is_new {
+        let needs_flush = match open.config.durability {
+            Durability::Os => false,
+            Durability::Flush => !open.is_new,
+            Durability::FlushTransactions => trusted < end && log.has_transactional_producers(),
+        };
+        if needs_flush {
             log.flush_data()?;
         }
         // Recovery may have set something aside just now.
@@ -278,6 +284,13 @@ impl Log {
             log.report_deleted_records(earlier_start)?;
         }
         Ok(log)
+    }
+
+    fn has_transactional_producers(&self) -> bool {
+        // Only a marker gives a producer the epoch of a coordinator.
+        self.active_producers().iter().any(|producer| {
+            producer.current_transaction_start.is_some() || producer.coordinator_epoch >= 0
+        })
     }
 
     /// Says so if the log has records before the offset at which it started when its epochs were

@@ -159,6 +159,9 @@ impl Log {
             for mark in self.offsets.marks() {
                 mark.store(offset.0, Release);
             }
+            self.offsets
+                .transactions_end
+                .store(super::NO_TRANSACTION, Release);
         }
         self.tail.clear();
 

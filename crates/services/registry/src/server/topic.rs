@@ -88,6 +88,8 @@ pub(super) async fn check(
         );
     }
 
+    Admin::new(cluster).flush_definitions(name).await;
+
     if settings.skips_validation {
         return Ok(());
     }

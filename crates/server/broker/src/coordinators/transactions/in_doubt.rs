@@ -103,7 +103,10 @@ impl TransactionCoordinator {
             };
             let began_in = partition.log.epoch_at(start);
             let is_later = |election: &UncleanElection| Some(election.leader_epoch) > began_in;
-            let loss = if partition.last_loss(image).is_some_and(is_later) {
+            let loss = if partition
+                .last_loss_of_transactions(image)
+                .is_some_and(is_later)
+            {
                 MarkerLoss::Possible
             } else if elections.last().is_some_and(is_later)
                 || producer.last_timestamp < state_lost_ms

@@ -7,7 +7,8 @@
 //! as nothing is followed.
 //!
 //! Replicas that are being moved or throttled have loops and threads of their own until they have
-//! caught up (see [`Lane`]). So the replicas that producers wait for never wait for them.
+//! caught up (see [`Lane`]). So the replicas that producers wait for never wait for them. Replicas
+//! that are flushed have loops of their own too, so that they do not slow down the others.
 mod fetch_loop;
 mod requests;
 mod resting;
@@ -58,7 +59,7 @@ pub(crate) struct Fetchers {
 
 #[derive(Debug, Default)]
 struct Running {
-    /// By number, and whether they are for the lane of replicas in sync.
+    /// By number, and whether they are for the lanes of replicas in sync.
     threads: BTreeMap<(u32, bool), TaskThread>,
     loops: BTreeMap<(NodeId, u32, Lane), Arc<Fetcher>>,
     /// No thread is started any more.
@@ -285,9 +286,9 @@ impl Running {
 
             let thread = self
                 .threads
-                .entry((number, lane == Lane::InSync))
+                .entry((number, lane.is_awaited()))
                 .or_insert_with(|| {
-                    let name = if lane == Lane::InSync {
+                    let name = if lane.is_awaited() {
                         "replicas"
                     } else {
                         "moves"
@@ -328,7 +329,7 @@ impl Partitions {
 
 impl Fetcher {
     fn purpose(&self) -> Purpose {
-        Purpose::Fetcher(self.number * 3 + self.lane as u32)
+        Purpose::Fetcher(self.number * Lane::COUNT + self.lane as u32)
     }
 
     /// Gives a partition to the fetcher of another lane, unless its role has ended.

@@ -146,7 +146,7 @@ impl FetchLoop {
     fn check_space(&mut self, partitions: &Partitions) -> usize {
         let common = &self.fetcher.common;
         let max_bytes = common.config.replica_fetch_response_max_bytes.as_usize();
-        if self.fetcher.lane == Lane::InSync {
+        if self.fetcher.lane.is_awaited() {
             return max_bytes;
         }
         let room = self.paused.check(partitions.values(), &common.state);
@@ -155,10 +155,14 @@ impl FetchLoop {
     }
 
     async fn update_positions(&mut self, partitions: &Partitions) {
+        // A replica that is about to change its lane is flushed there.
+        let begun = Instant::now();
         let flushes: Vec<_> = self
             .moved
             .iter()
-            .filter_map(|key| partitions.get(key)?.flush())
+            .filter_map(|key| partitions.get(key))
+            .filter(|followed| followed.lane(begun) == self.fetcher.lane)
+            .filter_map(|followed| followed.flush())
             .collect();
         for flushed in flushes {
             // A directory that has failed is offline, and the partition with it.
@@ -222,7 +226,7 @@ impl FetchLoop {
                 .state
                 .follower_throttle
                 .allowance(&(*leader, *number)),
-            Lane::InSync | Lane::CatchingUp => Allowance::Unlimited,
+            Lane::InSync | Lane::Flushing | Lane::CatchingUp => Allowance::Unlimited,
         }
     }
 
