@@ -1,3 +1,4 @@
+use crate::GroupId;
 use std::time::Duration;
 
 /// The settings a shard goes by. They are declared, with their defaults, in
@@ -16,6 +17,8 @@ pub struct GroupConfig {
     pub offset_metadata_max_bytes: i32,
     /// How long offsets are kept that nobody uses.
     pub offsets_retention_minutes: i32,
+    /// Patterns of the groups whose offsets are kept for ever.
+    pub retention_exempt_groups: Vec<String>,
     /// Time between two searches for expired offsets.
     pub offsets_retention_check_interval_ms: Duration,
     /// For the [`Driver`](coordinator::Driver).
@@ -31,6 +34,7 @@ impl From<&config::GroupConfig> for GroupConfig {
             group_max_size: server.group_max_size,
             offset_metadata_max_bytes: server.offset_metadata_max_bytes,
             offsets_retention_minutes: server.offsets_retention_minutes,
+            retention_exempt_groups: server.mainstem_offsets_retention_exempt_groups.clone(),
             offsets_retention_check_interval_ms: server.offsets_retention_check_interval_ms,
             offsets_commit_timeout_ms: server.offsets_commit_timeout_ms,
         }
@@ -52,7 +56,12 @@ impl GroupConfig {
         usize::try_from(self.group_max_size).unwrap_or(1)
     }
 
-    pub(crate) fn offsets_retention_ms(&self) -> i64 {
-        i64::from(self.offsets_retention_minutes) * 60_000
+    /// How long the unused offsets of a group are kept. `None` is for ever.
+    pub(crate) fn offsets_retention_ms(&self, group_id: &GroupId) -> Option<i64> {
+        let is_exempt = self
+            .retention_exempt_groups
+            .iter()
+            .any(|pattern| config::matches_name(pattern, &group_id.0));
+        (!is_exempt).then(|| i64::from(self.offsets_retention_minutes) * 60_000)
     }
 }

@@ -4,7 +4,7 @@
 //! An offset without an expiry of its own is kept for the retention after the group lost its last
 //! member, or after the commit where the group never had members, or reads and no longer reads the
 //! topic (KIP-211). What a group reads is never expired while it has members. A deserted group
-//! without offsets goes at the next search.
+//! without offsets goes at the next search. Groups that the settings exempt have no retention.
 //!
 //! Work is cut into batches of [`MAX_TOMBSTONES`] with a pause between, so that requests get their
 //! turn.
@@ -62,7 +62,7 @@ impl Groups {
 
         for (group_id, group) in self.by_id.range((from, Bound::Unbounded)) {
             let room = MAX_TOMBSTONES.saturating_sub(turn.out.records.len());
-            let expired = group.expired(turn, room);
+            let expired = group.expired(group_id, turn, room);
             offsets += expired.len();
             for (topic, partition) in &expired {
                 turn.out
@@ -172,7 +172,7 @@ impl Groups {
 
 impl Group {
     /// Up to `room` partitions whose offsets have outlived their retention.
-    fn expired(&self, turn: &Turn<'_>, room: usize) -> Vec<(Text, i32)> {
+    fn expired(&self, group_id: &GroupId, turn: &Turn<'_>, room: usize) -> Vec<(Text, i32)> {
         let Some(start) = self.membership.retention_start() else {
             return Vec::new();
         };
@@ -181,10 +181,12 @@ impl Group {
             RetentionStart::EmptySince(unix_ms) => unix_ms,
         };
         let now_ms = turn.now.unix_ms;
-        let retention_ms = turn.config.offsets_retention_ms();
+        let retention_ms = turn.config.offsets_retention_ms(group_id);
         let is_expired = |committed: &StoredOffset| match committed.value.expire_ms {
             Some(expire_ms) => now_ms >= expire_ms,
-            None => now_ms.saturating_sub(since(committed)) >= retention_ms,
+            None => {
+                retention_ms.is_some_and(|kept| now_ms.saturating_sub(since(committed)) >= kept)
+            }
         };
         let expired = self.offsets.iter().filter(|(topic, partition, committed)| {
             is_expired(committed)

@@ -121,3 +121,19 @@ fn many_tombstones_come_in_several_batches() {
     );
     assert_eq!(player.line("1300000 list l"), ["l: list"]);
 }
+
+#[test]
+fn offsets_of_queries_views_and_sinks_never_expire() {
+    for (group, expected) in [
+        ("_confluent-ksql-default_query_CTAS_TOTALS_1", "f: at t-0@5"),
+        ("_confluent-ksql-shopquery_view.7.1", "f: at t-0@5"),
+        ("connect-archive", "f: at t-0@5"),
+        ("_confluent-ksql-default_transient_7", "f: at"),
+        ("connections", "f: at"),
+    ] {
+        let mut player = Player::new();
+        player.line(&format!("0 commit c t-0@5 group={group}"));
+        let fetched = player.line(&format!("2000000000 fetch f group={group}"));
+        assert_eq!(fetched, [expected], "{group}");
+    }
+}

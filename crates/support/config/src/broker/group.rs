@@ -19,6 +19,11 @@ config! {
         /// Shortest session timeout that a member of a classic group can ask for.
         "group.min.session.timeout.ms" => group_min_session_timeout_ms: Duration = Duration::from_secs(6),
             at_least(0), INT;
+        /// Groups whose offsets stay until somebody deletes them, whatever `offsets.retention.minutes` says. `*` stands
+        /// for any text. The default names those of SQL's queries and views and of sink connectors, which would otherwise
+        /// process their input again.
+        "mainstem.offsets.retention.exempt.groups" => mainstem_offsets_retention_exempt_groups: Vec<String> =
+            vec!["_confluent-ksql-*query_*".to_owned(), "connect-*".to_owned()];
         /// Longest text that a client can store with an offset.
         "offset.metadata.max.bytes" => offset_metadata_max_bytes: i32 = 4096, HIGH;
         /// How long it may take to store committed offsets. Then the commit fails.
