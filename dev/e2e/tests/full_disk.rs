@@ -15,34 +15,10 @@ use std::{
     collections::BTreeSet,
     fs::{self, File},
     io::Write as _,
-    path::{Path, PathBuf},
-    process::Command,
+    path::Path,
     sync::Arc,
 };
-use testkit::{TestBroker, Wire, batch, batch_of, eventually, now_ms, text, values_in};
-
-/// A small file system, mounted until it is dropped.
-struct SmallDisk(PathBuf);
-
-impl SmallDisk {
-    fn mount(at: &Path, size: &str) -> Self {
-        fs::create_dir_all(at).unwrap();
-        let mut command = Command::new("mount");
-        command
-            .args(["-t", "tmpfs", "-o", &format!("size={size}"), "tmpfs"])
-            .arg(at);
-        let mounted = command.status().is_ok_and(|status| status.success());
-        assert!(mounted, "a file system cannot be mounted here");
-        Self(at.to_owned())
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        // Nothing better can be done than to leave it to the next boot.
-        let _ = Command::new("umount").arg("-l").arg(&self.0).status();
-    }
-}
+use testkit::{SmallDisk, TestBroker, Wire, batch, batch_of, eventually, now_ms, text, values_in};
 
 /// A full disk is KAFKA_STORAGE_ERROR; what was acknowledged is there when there is room again.
 #[test]

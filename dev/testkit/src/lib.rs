@@ -22,6 +22,7 @@ mod proxy;
 mod requests;
 mod settings;
 mod shortcuts;
+mod small_disk;
 mod waiting;
 
 pub use batches::{batch, batch_of, filled, now_ms, tampered, values_in};
@@ -31,6 +32,7 @@ pub use ports::free_port;
 pub use proxy::{Exchange, Fate, FaultPlan, Proxy};
 pub use requests::{commit_request, fetch_request, produce_request, text};
 pub use settings::check_settings_are_read;
+pub use small_disk::SmallDisk;
 pub use waiting::{eventually, eventually_async, until, wait_for};
 
 /// Returns and prints the seed for a test's random choices: `MAINSTEM_TEST_SEED`, or a fixed one.

@@ -4,6 +4,8 @@
 //! store, so that few or many stores can share one. Each commit is one write, all or nothing.
 
 #[cfg(feature = "disk")]
+mod disk;
+#[cfg(feature = "disk")]
 mod fjall;
 #[cfg(feature = "disk")]
 mod long_keys;
@@ -11,7 +13,7 @@ mod memory;
 mod prefixed;
 
 #[cfg(feature = "disk")]
-pub use self::fjall::Disk;
+pub use disk::Disk;
 pub use memory::Memory;
 pub(crate) use prefixed::{Prefix, Prefixed};
 

@@ -14,6 +14,7 @@ mod errors;
 mod exactly_once;
 mod examples;
 mod flows;
+mod full_disk;
 mod groups;
 mod guide;
 mod guide_operators;

@@ -18,18 +18,19 @@
 //! | 3 | changes that wait for a commit |
 //! | 4 | their copies during the commit, and changes that a restore has not written yet |
 
-use super::{Backend, Entry, Order, Snapshot, WriteBatch, long_keys};
-use crate::model::error::BoxError;
+use super::{Entry, Order, Snapshot, WriteBatch, long_keys};
+use crate::model::{error::BoxError, sync::lock};
 use bytes::Bytes;
 use fjall::{
     Database, Iter, Keyspace, KeyspaceCreateOptions, PersistMode, Readable as _, UserKey,
     compaction::Leveled, config::PartitioningPolicy,
 };
 use std::{
-    fmt, io,
+    collections::BTreeSet,
+    io,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     thread,
@@ -59,8 +60,8 @@ const MAX_FIRST_LEVEL_FILES: usize = 24;
 /// reports it.
 const MAX_STALL: Duration = Duration::from_secs(5);
 
-/// A [`Backend`] in a folder.
-pub struct Disk {
+/// A database while it is open. It takes no more changes once a write has failed.
+pub(super) struct OpenDatabase {
     folder: PathBuf,
     database: Database,
     entries: Keyspace,
@@ -68,16 +69,12 @@ pub struct Disk {
     /// Bytes in the memtable. fjall's own limit is stored with the keyspace, so it cannot follow
     /// the budget.
     unflushed: AtomicU64,
+    /// The keys of failed writes. The journal's buffer may still bring those to the disk.
+    doubtful_keys: Mutex<BTreeSet<Bytes>>,
 }
 
-impl Disk {
-    /// Opens the state in a folder, or creates it.
-    ///
-    /// `memory` is the budget in bytes of all stores together: for what was read, for changes that
-    /// wait for a commit or are not in files yet, and for restores.
-    ///
-    /// Fails if another instance uses the folder, in this process or another one.
-    pub fn open(folder: impl AsRef<Path>, memory: u64) -> Result<Self, BoxError> {
+impl OpenDatabase {
+    pub(super) fn open(folder: impl AsRef<Path>, memory: u64) -> Result<Self, BoxError> {
         let folder = folder.as_ref().to_owned();
         let context = |error: fjall::Error| -> BoxError {
             match error {
@@ -123,6 +120,7 @@ impl Disk {
             entries,
             memory,
             unflushed,
+            doubtful_keys: Mutex::default(),
         })
     }
 
@@ -153,7 +151,7 @@ impl Disk {
         long_keys::shorten(batch, |key| self.get_stored(key))
     }
 
-    fn write_to_journal(&self, batch: &WriteBatch) -> Result<(), BoxError> {
+    pub(super) fn write_to_journal(&self, batch: &WriteBatch) -> Result<(), BoxError> {
         let mut changes = self.database.batch();
         let mut added = size(batch);
         for key in self.cleared(batch) {
@@ -176,8 +174,24 @@ impl Disk {
             }
         }
 
-        changes.commit().map_err(|error| self.explain(error))?;
+        if let Err(error) = changes.commit() {
+            let cleared = self.cleared(batch).flatten();
+            let mut doubtful = lock(&self.doubtful_keys);
+            doubtful.extend(cleared.map(|key| Bytes::copy_from_slice(&key)));
+            doubtful.extend(batch.entries.iter().map(|(key, _)| key.clone()));
+            return Err(self.explain(error));
+        }
         self.limit_memtable(added)
+    }
+
+    /// Returns the batch for [`Self::write_to_journal`] that takes failed writes back, in case they
+    /// appear when the folder is opened again.
+    pub(super) fn rollback(&self) -> Result<WriteBatch, BoxError> {
+        let mut batch = WriteBatch::default();
+        for key in lock(&self.doubtful_keys).iter() {
+            batch.entries.push((key.clone(), self.get_stored(key)?));
+        }
+        Ok(batch)
     }
 
     fn write_to_files(&self, batch: &WriteBatch) -> Result<(), BoxError> {
@@ -254,13 +268,7 @@ impl Disk {
     }
 }
 
-impl fmt::Debug for Disk {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Disk").field(&self.folder).finish()
-    }
-}
-
-impl Drop for Disk {
+impl Drop for OpenDatabase {
     fn drop(&mut self) {
         // What is not on the disk can be restored.
         let _ = self.database.persist(PersistMode::SyncAll);
@@ -289,18 +297,24 @@ fn stall_while(is_busy: impl Fn() -> bool) {
     }
 }
 
-impl Backend for Disk {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, BoxError> {
+/// These do what the methods of [`Backend`](super::Backend) say.
+impl OpenDatabase {
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, BoxError> {
         long_keys::get(key, |key| self.get_stored(key))
     }
 
-    fn scan(&self, from: Bytes, to: Bytes, order: Order) -> Box<dyn Iterator<Item = Entry> + '_> {
+    pub(super) fn scan(
+        &self,
+        from: Bytes,
+        to: Bytes,
+        order: Order,
+    ) -> Box<dyn Iterator<Item = Entry>> {
         long_keys::scan(from, to, order, |range| {
             in_order(self.entries.range::<Bytes, _>(range), order)
         })
     }
 
-    fn write(&self, batch: WriteBatch) -> Result<(), BoxError> {
+    pub(super) fn write(&self, batch: WriteBatch) -> Result<(), BoxError> {
         let batch = self.shorten(batch)?;
         if self.is_large(&batch) {
             self.write_to_files(&batch)
@@ -310,24 +324,15 @@ impl Backend for Disk {
     }
 
     /// Writes files at once, without the journal.
-    fn ingest(&self, batch: WriteBatch) -> Result<(), BoxError> {
+    pub(super) fn ingest(&self, batch: WriteBatch) -> Result<(), BoxError> {
         self.write_to_files(&self.shorten(batch)?)
     }
 
-    fn memory_for_reads(&self) -> u64 {
-        self.memory / 4
-    }
-
-    fn memory_for_changes(&self) -> u64 {
-        // A commit for each few records would help nobody.
-        (self.memory / 16 * 3).max(1 << 20)
-    }
-
-    fn size_on_disk(&self) -> Option<u64> {
+    pub(super) fn size_on_disk(&self) -> Option<u64> {
         self.database.disk_space().ok()
     }
 
-    fn snapshot(&self) -> Box<dyn Snapshot> {
+    pub(super) fn snapshot(&self) -> Box<dyn Snapshot> {
         Box::new(View {
             entries: self.entries.clone(),
             at: self.database.snapshot(),
@@ -371,6 +376,7 @@ fn in_order<'a>(entries: Iter, order: Order) -> Box<dyn Iterator<Item = Entry> +
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::backend::{Backend, Disk};
 
     const MEMORY: u64 = 8 << 20;
 
