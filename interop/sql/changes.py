@@ -316,6 +316,27 @@ def deleted_input_is_reported_until_it_is_accepted(it: Service) -> None:
 
 
 @case
+def state_without_offsets_is_reported_until_a_rebuild(it: Service) -> None:
+    it.source("s")
+    it.sql("CREATE TABLE t AS SELECT k, COUNT(*) AS n FROM s GROUP BY k")
+    it.send("s", ticks(0, 100))
+    it.expect("SELECT n FROM t", [100])
+
+    # The offsets go with their topic.
+    it.server.kill()
+    it.tool("topic", "delete", it.prefix + "s", "--yes")
+    it.tool("topic", "create", it.prefix + "s", "--partitions", "1")
+    it.send("s", ticks(0, 10))
+    it.server.start()
+    until_matches(lambda: it.count("lostPositions"), 1)
+    assert "REBUILD" in it.tool("doctor", "--sql", it.server.url, "--parts", "queries", check=False)
+
+    it.rebuild("ALTER QUERY t REBUILD")
+    it.expect("SELECT n FROM t", [10])
+    until_matches(lambda: it.count("lostPositions"), 0)
+
+
+@case
 def a_lookup_finds_the_current_row_or_counts_its_misses(it: Service) -> None:
     it.source("s", partitions=2)
     for table, partitions in [("c", 2), ("d", 3)]:

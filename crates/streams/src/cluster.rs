@@ -9,6 +9,7 @@ pub(crate) mod membership;
 pub(crate) mod monitor;
 pub(crate) mod opening;
 pub(crate) mod outputs;
+pub(crate) mod positions;
 pub(crate) mod restoring;
 pub(crate) mod standbys;
 pub(crate) mod watermark_lookup;

@@ -4,6 +4,7 @@ pub(crate) mod cut;
 pub(crate) mod drops;
 pub(crate) mod error;
 pub(crate) mod ids;
+pub(crate) mod log_fingerprint;
 pub(crate) mod record;
 pub mod serde;
 pub(crate) mod source_record;

@@ -1,6 +1,11 @@
 //! Opens a task: finds where the group is, brings the state up to date, and makes the operators.
 
-use super::{logs::offsets, outputs::max_ahead_ms, restoring};
+use super::{
+    logs::offsets,
+    outputs::max_ahead_ms,
+    positions::{check_state_without_offsets, check_topic},
+    restoring,
+};
 use crate::{
     instance::{
         local_tasks::Ownership,
@@ -52,8 +57,12 @@ pub(crate) async fn open(
 ) -> Result<OpenTask, Error> {
     let ownership = shared.local_tasks.own(id).await;
     // The offsets come first: what belongs to them is in the changelogs then.
-    let committed = committed_while_following(&shared, id, &inputs).await?;
+    let mut committed = committed_while_following(&shared, id, &inputs).await?;
     Box::pin(restoring::restore(&shared, id)).await?;
+
+    let inputs = Vec::from_iter(inputs);
+    let mut has_lost_position =
+        committed.is_empty() && Box::pin(check_state_without_offsets(&shared, id, &inputs)).await?;
 
     let mut first_offsets = BTreeMap::new();
     for at in inputs {
@@ -65,10 +74,19 @@ pub(crate) async fn open(
     }
 
     forget_inputs(&shared, id, &first_offsets).await?;
+    let log_starts = log_starts(&shared, &first_offsets).await;
+    if has_lost_position {
+        // The loss is stored with an offset, so there must be one even if no record comes.
+        first_offsets.extend(
+            log_starts
+                .iter()
+                .map(|(at, start)| (at.clone(), Some(*start))),
+        );
+    }
+
     let has_new_start = first_offsets
         .iter()
         .any(|(at, start)| start.is_some() && !committed.contains_key(at));
-    let log_starts = log_starts(&shared, &first_offsets).await;
     let config = &shared.config;
     let options = TaskOptions {
         state: config.state.clone(),
@@ -86,6 +104,7 @@ pub(crate) async fn open(
 
     let mut starts = Vec::with_capacity(first_offsets.len());
     for (at, start) in first_offsets {
+        has_lost_position |= check_topic(&shared, &mut task, &at, committed.get(&at))?;
         task.resume_at(
             &at,
             start,
@@ -98,7 +117,12 @@ pub(crate) async fn open(
     }
 
     set_up_time(&shared, id, &mut task);
-    let has_new_start = review_losses(&shared, id, &mut task) || has_new_start;
+    if has_lost_position {
+        task.note_lost_position(now_ms());
+        // The next commit must store the loss, even if no offset has moved.
+        committed.clear();
+    }
+    let has_new_start = review_losses(&shared, id, &mut task) || has_new_start || has_lost_position;
     for (at, _) in starts
         .iter()
         .filter(|(at, _)| !shared.repartitions.contains(&at.topic))
@@ -181,6 +205,14 @@ fn review_losses(shared: &Shared, id: TaskId, task: &mut Task) -> bool {
         tracing::error!(
             "{}: the results of task {id} lack up to {count} records that were deleted unread; \
              `mainstem.accept.lost.input.until.ms={}` accepts that",
+            shared.config.application_id,
+            now_ms()
+        );
+    }
+    if task.has_lost_position() {
+        tracing::error!(
+            "{}: task {id} has lost its position, so its results may be wrong; reset the \
+             application, or accept that with `mainstem.accept.lost.input.until.ms={}`",
             shared.config.application_id,
             now_ms()
         );

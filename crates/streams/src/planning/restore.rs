@@ -329,6 +329,37 @@ impl Restoration {
     }
 }
 
+/// Returns the offset up to which this state has processed an input.
+pub(crate) fn input_position(state: &State, at: &TopicPartition) -> Result<Option<i64>, Error> {
+    let row = MetaRow::Input {
+        topic: &at.topic,
+        partition: at.partition,
+    };
+    let numbers = state.get(&row.key())?.and_then(|row| layout::numbers(&row));
+    Ok(numbers.map(|[position, _time]| position))
+}
+
+/// Whether any store of a task that has a changelog has an entry.
+pub(crate) fn has_logged_entries(
+    topology: &Topology,
+    task: TaskId,
+    state: &State,
+) -> Result<bool, Error> {
+    // A new task has empty changelogs, so its stores need not be opened.
+    if offset_sum(topology, task, state)?.unwrap_or(0) == 0 {
+        return Ok(false);
+    }
+
+    let specs = logged_stores(topology, task);
+    let stores = Stores::open(state.clone(), "", task.partition, &specs, false)?;
+    for spec in &specs {
+        if !stores.is_empty(stores.find(&spec.name)?) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Returns the offset up to which this state has processed an input, and forgets the time that it
 /// had reached there.
 ///

@@ -40,6 +40,7 @@ use crate::{
     model::{
         drops::DropReason,
         error::{Error, ErrorPolicy, Failure},
+        log_fingerprint::LogFingerprint,
         record::InputRecord,
         windows::millis,
     },
@@ -108,8 +109,10 @@ pub struct Task {
     flush: step::Flush,
     watermarks: watermarks::Watermarks,
     cut: cut::CutState,
-    /// When input was last found to be deleted unread, unless somebody has accepted that.
+    /// When input or a position was last found to be lost, unless somebody has accepted that.
     last_loss: Option<i64>,
+    /// What is committed with the offsets of each input topic.
+    logs: BTreeMap<Arc<str>, LogFingerprint>,
     worker: Option<worker::WorkerSlot>,
 }
 
@@ -177,6 +180,7 @@ impl Task {
             watermarks: watermarks::Watermarks::default(),
             cut: cut::CutState::None,
             last_loss: None,
+            logs: BTreeMap::new(),
             worker: plan
                 .workers
                 .as_ref()
@@ -289,6 +293,7 @@ impl Task {
         let marks = [
             self.is_before_cut().then_some((TimeEntry::BeforeCut, 0)),
             self.last_loss.map(|time| (TimeEntry::LastLoss, time)),
+            self.logs.get(&at.topic).map(|log| (TimeEntry::Log, log.0)),
         ];
         let marks = marks.into_iter().flatten();
         let mut clocks: Vec<_> = marks.map(|(entry, time)| (entry.name(), time)).collect();

@@ -22,6 +22,7 @@ mod history;
 mod instance;
 mod kafka;
 mod killed;
+mod lost_positions;
 #[cfg(target_os = "linux")]
 mod memory;
 mod oracle;

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 /// The counts among `recordErrors` that have a finding of their own.
 const LOST: &str = "lost";
+const LOST_POSITIONS: &str = "lostPositions";
 const OLDER_THAN_TABLE: &str = "olderThanTable";
 
 /// Returns what is wrong according to the response of `/healthcheck`.
@@ -34,6 +35,7 @@ pub(super) fn problems(query: &Value, now_ms: i64) -> Vec<Problem> {
         obstacle(query, id),
         record_errors(query, now_ms),
         loss(query, id),
+        lost_position(query, id),
         missed_rows(query),
         rebuild(query, id),
     ]
@@ -84,7 +86,7 @@ fn record_errors(query: &Value, now_ms: i64) -> Option<Diagnosis> {
         .as_object()?
         .iter()
         .filter(|(kind, count)| {
-            is_positive(count) && ![LOST, OLDER_THAN_TABLE].contains(&kind.as_str())
+            is_positive(count) && ![LOST, LOST_POSITIONS, OLDER_THAN_TABLE].contains(&kind.as_str())
         })
         .map(|(kind, count)| format!("{count} {kind}"))
         .collect();
@@ -107,6 +109,19 @@ fn loss(query: &Value, id: &str) -> Option<Diagnosis> {
         format!("lacks up to {count} records, which were deleted before it had read them"),
         format!("produce them again if you can; `ALTER QUERY {id} ACCEPT LOSS;` ends this report"),
     ))
+}
+
+fn lost_position(query: &Value, id: &str) -> Option<Diagnosis> {
+    is_positive(&query["recordErrors"][LOST_POSITIONS]).then(|| {
+        Diagnosis::new(
+            Broken,
+            "has lost its position in its input: its results can count records twice or lack some",
+            format!(
+                "`ALTER QUERY {id} REBUILD;` computes a table again; `ALTER QUERY {id} ACCEPT \
+                 LOSS;` ends this report"
+            ),
+        )
+    })
 }
 
 fn missed_rows(query: &Value) -> Option<Diagnosis> {

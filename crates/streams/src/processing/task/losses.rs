@@ -1,7 +1,11 @@
-//! Remembers that input was deleted before the task had read it. The count is committed with the
-//! offsets, so it outlives restarts until somebody accepts the loss.
-use super::Task;
-use crate::model::drops::DropReason;
+//! Remembers that input was deleted before the task had read it, or that its position was lost. The
+//! counts are committed with the offsets, so they outlive restarts until somebody accepts the loss.
+use super::{OffsetMetadata, Task, TimeEntry};
+use crate::model::{drops::DropReason, log_fingerprint::LogFingerprint};
+use std::sync::Arc;
+
+/// The name of the count in [`Handle::skipped_records`](crate::Handle::skipped_records).
+const LOST_POSITIONS: &str = "lostPositions";
 
 impl Task {
     /// Counts offsets that the task will never read.
@@ -10,11 +14,36 @@ impl Task {
         self.last_loss = Some(wall_time);
     }
 
+    /// Sets the log that the task commits offsets of. Returns whether the metadata of an earlier
+    /// commit names a topic that this one has replaced.
+    pub(crate) fn identify_log(
+        &mut self,
+        topic: &Arc<str>,
+        log: LogFingerprint,
+        metadata: &str,
+    ) -> bool {
+        self.logs.insert(Arc::clone(topic), log);
+        let earlier = OffsetMetadata::decode(metadata).get(TimeEntry::Log);
+        earlier.is_some_and(|earlier| log.replaces(LogFingerprint(earlier)))
+    }
+
+    /// Notes that the task goes on from a position that its results do not belong to.
+    pub(crate) fn note_lost_position(&mut self, wall_time: i64) {
+        self.engine.errors.count(LOST_POSITIONS, 1);
+        self.last_loss = Some(wall_time);
+    }
+
+    /// Whether that has happened, and nobody has accepted it.
+    pub(crate) fn has_lost_position(&self) -> bool {
+        self.skipped_records().contains_key(LOST_POSITIONS)
+    }
+
     /// Forgets the losses, unless one was found after this time. Returns whether it has.
     pub(crate) fn accept_losses(&mut self, until: i64) -> bool {
         let is_accepted = self.last_loss.take_if(|found| *found <= until).is_some();
         if is_accepted {
             self.engine.errors.skipped.remove(DropReason::Lost.name());
+            self.engine.errors.skipped.remove(LOST_POSITIONS);
         }
         is_accepted
     }

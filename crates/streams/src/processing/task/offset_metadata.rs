@@ -44,12 +44,14 @@ pub(crate) enum TimeEntry<'a> {
     RetimedInput,
     /// No time, but a count of the records that the task has skipped.
     Skipped(&'a str),
-    /// When the task last found that input was deleted unread, by the wall clock.
+    /// When the task last found a loss of input or of its position, by the wall clock.
     LastLoss,
     /// How much earlier than their records the retimed results can be, if that is known.
     ResultLag,
     /// Present until the task has closed its windows up to its [`Cut`](crate::Cut).
     BeforeCut,
+    /// No time, but the fingerprint of the topic that the offset belongs to.
+    Log,
 }
 
 impl TimeEntry<'_> {
@@ -63,6 +65,7 @@ impl TimeEntry<'_> {
             Self::RetimedInput => "~in".to_owned(),
             Self::LastLoss => "~lost".to_owned(),
             Self::ResultLag => "~lag".to_owned(),
+            Self::Log => "~log".to_owned(),
             Self::BeforeCut => "~cut".to_owned(),
             Self::Skipped(name) => format!("{SKIPPED}{name}"),
         }

@@ -96,8 +96,9 @@ impl Inputs {
     pub(super) async fn fetch(&mut self, tasks: &mut TaskSet) -> Result<(), Error> {
         // A partition is halted until its reset has succeeded, so a failed one must stay.
         while let Some((at, start)) = self.resets.last().cloned() {
-            self.consumer.seek_to(&[at], start).await?;
+            self.consumer.seek_to(slice::from_ref(&at), start).await?;
             self.resets.pop();
+            self.rewind_task(tasks, &at)?;
         }
 
         for _ in 0..BATCHES {

@@ -1,11 +1,13 @@
 //! Decides where an input goes on whose position is not in its log, and reports what is lost.
 use super::{Inputs, TaskSet};
 use crate::{
+    cluster::positions::report_loss,
     instance::{failures::has_lost_position, shared::now_ms},
     model::{drops::DropReason, error::Error},
 };
 use client::{
     Error::{LogTruncated, OffsetOutOfRange},
+    TopicPartition,
     consumer::Start,
 };
 use std::time::SystemTime;
@@ -38,15 +40,8 @@ impl Inputs {
                 let loss = format!(
                     "{count} offsets of {at}, from {offset} on, were deleted before they were read"
                 );
-                if shared.tuning.fails_on_loss {
-                    return Err(Error::Group {
-                        application: application.clone(),
-                        reason: loss
-                            + "; to go on without them, set `mainstem.fail.on.lost.input=false`",
-                    });
-                }
+                report_loss(shared, &format!("{loss}; the results lack them"))?;
 
-                tracing::error!("{application}: {loss}; the results lack them");
                 shared.metrics.count_drops(vec![(DropReason::Lost, count)]);
                 if let Some(running) = tasks.active.get_mut(id) {
                     running.task.note_loss(count, now_ms());
@@ -54,6 +49,25 @@ impl Inputs {
                 }
                 // Any later start would lose records that are still there.
                 self.consumer.seek(at, earliest)?;
+            }
+            OffsetOutOfRange { offset, latest, .. } if !self.is_recreated(tasks, at) => {
+                let loss = format!(
+                    "{at} has lost its end: it was processed up to offset {offset}, and ends at \
+                     {latest}"
+                );
+                report_loss(shared, &loss)?;
+                if let Some(running) = tasks.active.get_mut(id) {
+                    running.task.note_lost_position(now_ms());
+                    running.has_worked = true;
+                }
+
+                // The results have all that is left, so an earlier start would count it twice.
+                let start = if shared.config.is_exactly_once() {
+                    Start::Offset(latest)
+                } else {
+                    reset
+                };
+                self.resets.push((at.clone(), start));
             }
             _ => {
                 let start = match gap {
@@ -68,5 +82,33 @@ impl Inputs {
             }
         }
         Ok(())
+    }
+
+    /// Moves a task to its consumer's new position. It would otherwise commit the old one until the
+    /// next record, and a restart would skip the records that take the lost offsets.
+    pub(super) fn rewind_task(
+        &self,
+        tasks: &mut TaskSet,
+        at: &TopicPartition,
+    ) -> Result<(), Error> {
+        let running = self.readers.get(at).and_then(|id| tasks.active.get_mut(id));
+        if let Some(running) = running
+            && let Some(position) = self.consumer.position(at)
+            && running.task.waiting_in(at) == 0
+        {
+            let time = running.task.partition_time(at);
+            running.task.seek(at, Some(position.offset), time)?;
+            running.has_worked = true;
+        }
+        Ok(())
+    }
+
+    /// Whether the consumer reads another topic of this name than the tasks have begun with.
+    fn is_recreated(&self, tasks: &TaskSet, at: &TopicPartition) -> bool {
+        let metadata = self.shared.main.cluster.metadata();
+        let known = tasks.layout.topics.get(&at.topic);
+        known
+            .zip(metadata.topics.get(&*at.topic))
+            .is_some_and(|(known, present)| known.is_other_topic(present.id))
     }
 }

@@ -1,0 +1,113 @@
+//! Checks that the group's offsets still belong to a task's results. The two are stored apart, so
+//! offsets can expire, be deleted or be restored while the state stays.
+
+use super::logs::offsets;
+use crate::{
+    instance::shared::Shared,
+    model::{error::Error, ids::TaskId, log_fingerprint::LogFingerprint},
+    planning::restore,
+    processing::task::Task,
+};
+use client::{
+    TopicPartition,
+    admin::{CommittedOffset, IsolationLevel, OffsetSpec},
+};
+
+/// Logs a loss, or returns it as an error if the application must stop at one.
+pub(crate) fn report_loss(shared: &Shared, loss: &str) -> Result<(), Error> {
+    let application = &shared.config.application_id;
+    if shared.tuning.fails_on_loss {
+        return Err(Error::Group {
+            application: application.clone(),
+            reason: format!(
+                "{loss}; to go on all the same, set `mainstem.fail.on.lost.input=false`"
+            ),
+        });
+    }
+    tracing::error!("{application}: {loss}");
+    Ok(())
+}
+
+/// Returns whether a restored task without any committed offset has state from earlier input, and
+/// reports that. A reset of the application is no such case, because it deletes the changelogs.
+pub(super) async fn check_state_without_offsets(
+    shared: &Shared,
+    id: TaskId,
+    inputs: &[TopicPartition],
+) -> Result<bool, Error> {
+    // Workers keep their progress in their state, and compare it themselves.
+    if shared.topology.0.workers.is_some() {
+        return Ok(false);
+    }
+
+    let config = &shared.config;
+    let mut has_committed = false;
+    for at in inputs {
+        has_committed |=
+            restore::input_position(&config.state, at)?.is_some_and(|offset| offset > 0);
+    }
+
+    if !restore::is_stateful(&shared.topology, id) {
+        // Deleting the group is the usual way to run such a task over its input again.
+        if has_committed {
+            tracing::warn!(
+                "{}: the committed offsets of task {id} were deleted or have expired, so it may \
+                 repeat its results",
+                config.application_id
+            );
+        }
+        return Ok(false);
+    }
+
+    // Without transactions, a crash before the first commit leaves state without offsets too. So
+    // does a punctuation in a task that has never had a record.
+    let is_lost = restore::has_logged_entries(&shared.topology, id, &config.state)?
+        && (has_committed || config.is_exactly_once() && has_had_records(shared, inputs).await?);
+    if is_lost {
+        let loss = format!(
+            "task {id} has state, but its committed offsets were deleted or have expired, so its \
+             results can count records twice or lack some"
+        );
+        report_loss(shared, &loss)?;
+    }
+    Ok(is_lost)
+}
+
+/// Returns whether an offset was committed for an earlier topic of its name, and reports that. Such
+/// an offset comes from a backup, and the results may have got further since.
+///
+/// Tools commit no metadata, so an offset that a person has set always fits.
+pub(super) fn check_topic(
+    shared: &Shared,
+    task: &mut Task,
+    at: &TopicPartition,
+    committed: Option<&CommittedOffset>,
+) -> Result<bool, Error> {
+    let cluster = shared.admin.cluster().metadata();
+    let cluster_id = cluster.cluster_id.as_deref().unwrap_or_default();
+    let topic = shared.layout().topics.get(&at.topic).copied();
+    let Some(log) = topic.and_then(|topic| LogFingerprint::new(cluster_id, topic.id)) else {
+        return Ok(false);
+    };
+
+    let is_lost = task.identify_log(&at.topic, log, committed.map_or("", |it| &it.metadata));
+    if is_lost {
+        let loss = format!(
+            "the committed offset of {at} is from an earlier topic of this name, so the results \
+             can count records twice or lack some"
+        );
+        report_loss(shared, &loss)?;
+    }
+    Ok(is_lost)
+}
+
+async fn has_had_records(shared: &Shared, inputs: &[TopicPartition]) -> Result<bool, Error> {
+    let ends = offsets(
+        shared,
+        inputs,
+        OffsetSpec::Latest,
+        IsolationLevel::ReadUncommitted,
+    )
+    .await?;
+    Ok(ends.values().any(|end| *end > 0))
+}

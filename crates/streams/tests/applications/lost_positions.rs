@@ -1,0 +1,155 @@
+//! Committed offsets that no longer belong to the results.
+use crate::{LIMIT, Place, last, wait_for};
+use client::{Admin, TopicPartition, admin::CommittedOffset};
+use mainstem_streams::{Application, prelude::*, serde::Str};
+
+const STRICT: &[(&str, &str)] = &[("mainstem.fail.on.lost.input", "true")];
+
+/// Starts to count exactly once, without any local state.
+async fn start(place: &Place, more: &[(&str, &str)]) -> Application {
+    let builder = StreamsBuilder::new();
+    builder
+        .stream("in", Consumed::with(Str, Str))
+        .group_by_key(Grouped::with(Str, Str))
+        .count(Materialized::named("counts").without_cache())
+        .to_stream()
+        .map_values(|_, count| count.to_string())
+        .to("out", Produced::with(Str, Str));
+    let pairs = [&[("processing.guarantee", "exactly_once_v2")], more].concat();
+    crate::start(&builder.build().unwrap(), place.config("app"), &pairs).await
+}
+
+/// Sends a new key, and returns the count of `a` once that key is counted.
+async fn count_after(place: &Place, key: &str) -> String {
+    place.send("in", [(key.into(), "x".into())]).await;
+    let out = place
+        .read_until("out", |out| last(out, key).is_some())
+        .await;
+    last(&out, "a").unwrap().to_owned()
+}
+
+/// An application has counted one `a`, and has stopped.
+async fn after_first_run() -> (Place, Admin) {
+    let place = Place::new().await;
+    place.create("in", 1).await;
+    place.create("out", 1).await;
+    let application = start(&place, &[]).await;
+    assert_eq!(count_after(&place, "a").await, "1");
+    application.stop().await.unwrap();
+
+    let admin = Admin::new(&place.cluster);
+    (place, admin)
+}
+
+async fn wait_for_report(application: &Application) {
+    wait_for("the loss is reported", || {
+        application
+            .handle()
+            .skipped_records()
+            .remove("lostPositions")
+    })
+    .await;
+}
+
+async fn committed(admin: &Admin) -> CommittedOffset {
+    let offsets = admin
+        .list_group_offsets(&["app".into()], true)
+        .await
+        .only()
+        .unwrap();
+    offsets.committed.into_values().next().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn state_without_offsets_is_a_loss_until_it_is_accepted() {
+    let (place, admin) = after_first_run().await;
+    let without_loss = committed(&admin).await.metadata.len();
+    admin.delete_group("app").await.unwrap();
+
+    for key in ["b", "c"] {
+        let application = start(&place, &[]).await;
+        count_after(&place, key).await;
+        wait_for_report(&application).await;
+        application.stop().await.unwrap();
+    }
+
+    let now = testkit::now_ms().to_string();
+    let application = start(&place, &[("mainstem.accept.lost.input.until.ms", &now)]).await;
+    count_after(&place, "d").await;
+    application.stop().await.unwrap();
+    assert_eq!(committed(&admin).await.metadata.len(), without_loss);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_strict_application_stops_before_it_counts_twice_and_runs_after_a_reset() {
+    let (place, admin) = after_first_run().await;
+    admin.delete_group("app").await.unwrap();
+
+    let application = start(&place, STRICT).await;
+    let error = application
+        .run_until(tokio::time::sleep(LIMIT))
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("has state, but"), "{error}");
+    assert_eq!(place.read("out").await.len(), 1);
+
+    admin.delete_topic("app-counts-changelog").await.unwrap();
+    let application = start(&place, STRICT).await;
+    assert_eq!(count_after(&place, "b").await, "1");
+    application.stop().await.unwrap();
+}
+
+/// A power cut leaves this, because it keeps transactions and can lose plain records.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_input_that_has_lost_its_end_is_not_counted_again() {
+    let (place, admin) = after_first_run().await;
+    let beyond = CommittedOffset {
+        offset: 50,
+        ..committed(&admin).await
+    };
+    let offsets = [(TopicPartition::new("in", 0), beyond)].into();
+    admin
+        .alter_group_offsets("app", &offsets)
+        .await
+        .only()
+        .unwrap();
+
+    let application = start(&place, &[]).await;
+    wait_for_report(&application).await;
+    testkit::eventually_async("the new position is committed", || async {
+        (committed(&admin).await.offset == 1).then_some(())
+    })
+    .await;
+    assert_eq!(count_after(&place, "b").await, "1");
+    application.stop().await.unwrap();
+}
+
+/// `mainstem backup restore-topic` commits the saved metadata, and a reset commits none.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_offset_of_an_earlier_topic_is_a_loss_unless_a_person_has_set_it() {
+    for is_restored in [true, false] {
+        let (mut place, admin) = after_first_run().await;
+        let mut saved = committed(&admin).await;
+        admin.delete_topic("in").await.unwrap();
+        place.create("in", 1).await;
+        place = Place::at(place.address, place._broker, place.prefix).await;
+        place.send("in", [("a".into(), "x".into())]).await;
+
+        if !is_restored {
+            saved.metadata.clear();
+        }
+        let offsets = [(TopicPartition::new("in", 0), saved)].into();
+        admin
+            .alter_group_offsets("app", &offsets)
+            .await
+            .only()
+            .unwrap();
+
+        let application = start(&place, if is_restored { &[] } else { STRICT }).await;
+        assert_eq!(count_after(&place, "b").await, "1");
+        if is_restored {
+            wait_for_report(&application).await;
+        }
+        application.stop().await.unwrap();
+    }
+}
