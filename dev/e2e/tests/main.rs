@@ -17,6 +17,7 @@ mod controllers;
 mod damage;
 mod damaged_metadata;
 mod documented_metrics;
+mod failing_disks;
 mod failover;
 mod features;
 mod fetch;

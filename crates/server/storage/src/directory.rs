@@ -227,6 +227,10 @@ impl Directory {
         }
     }
 
+    pub(crate) fn is_full(&self) -> bool {
+        self.full.lock().is_some()
+    }
+
     /// Says so when a disk that was full has room again.
     pub(crate) fn look_for_room(&self) {
         let mut full = self.full.lock();

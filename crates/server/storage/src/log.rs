@@ -119,6 +119,8 @@ pub struct Log {
     closed: AtomicBool,
     /// A copy of it grows in another directory. Set under the first lock.
     is_moving: AtomicBool,
+    /// An append has found the disk full, since somebody has last asked.
+    pub(crate) has_met_full_disk: AtomicBool,
     /// The first offset of each [`LogPin`]. No other lock is taken under it.
     pins: Mutex<Vec<Arc<AtomicI64>>>,
     this: Weak<Log>,

@@ -12,6 +12,8 @@
 //!
 //! The metadata publisher moves partitions between these roles.
 mod alter_partition;
+mod disk_watch;
+mod failing_disks;
 mod fetchers;
 mod followers;
 mod hand_over;
@@ -52,6 +54,7 @@ impl LeaderTasks {
         vec![
             tasks::spawn(self.clone().alter_partitions()),
             tasks::spawn(self.clone().check_followers()),
+            tasks::spawn(self.clone().leave_failing_disks()),
             tasks::spawn(self.hand_over_damaged()),
         ]
     }

@@ -126,7 +126,9 @@ impl Log {
         let staged = self.stage_replicated(&mut writer, &config, &mut group, batches, now_ms);
         // The batches before a bad one are still written.
         let written = self.write_group(&mut writer, &config, group, now_ms);
-        staged.and(written)?;
+        staged
+            .and(written)
+            .inspect_err(|error| self.note_failed_append(error))?;
         Ok(self.log_end_offset())
     }
 
@@ -163,6 +165,9 @@ impl Log {
 
         let written = self.write_group(&mut writer, &config, group, now_ms);
         apply_write_result(&mut results, &mut in_group, &written);
+        for error in results.iter().filter_map(|result| result.as_ref().err()) {
+            self.note_failed_append(error);
+        }
         results
     }
 

@@ -259,6 +259,7 @@ impl Log {
             verifications: Mutex::default(),
             closed: AtomicBool::new(false),
             is_moving: AtomicBool::new(false),
+            has_met_full_disk: AtomicBool::new(false),
             pins: Mutex::default(),
             this: this.clone(),
         });

@@ -6,7 +6,8 @@
 //! is missing. Without another in-sync replica it goes on to lead, because nobody else has all that
 //! was acknowledged.
 //!
-//! A leader that its followers do not reach hands over in the same way.
+//! A leader that its followers do not reach hands over in the same way, and so does one whose
+//! disk is full or stalled.
 use super::{Key, LeaderTasks};
 use crate::{context::tasks, partitions::partition::Partition};
 use ::metadata::{Changes, DirectoryId, MetadataImage};
