@@ -1,5 +1,5 @@
 //! The controller notices the end of a broker at once. No session times out in these tests.
-use crate::monitored::{ENDLESS_SESSION, Node, cluster, voters};
+use crate::monitored::{ENDLESS_SESSION, Node, SHORT_SESSION, cluster, voters};
 use protocol::{
     BrokerHeartbeatRequest, BrokerRegistrationRequest, DescribeClusterRequest, ErrorCode,
     OffsetFetchRequest, ProduceRequest,
@@ -244,4 +244,30 @@ fn a_restarted_broker_replaces_its_registration_and_a_copy_does_not() {
         };
         assert_eq!(ErrorCode(wire.ask(4, &next).error_code), expected);
     }
+}
+
+#[test]
+fn offsets_of_a_quiet_group_are_served_while_no_controller_leads() {
+    let mut nodes = cluster(3, 1, &[SHORT_SESSION]);
+    for topic in ["t", "__consumer_offsets"] {
+        nodes[&2].create(topic, &[&[2, 3]], &[]);
+    }
+    let mut wire = nodes[&2].connect();
+    eventually("the offset is committed", || {
+        let response = wire.ask(7, &commit_request("g", "t", 0, 5));
+        (response.topics[0].partitions[0].error_code == 0).then_some(())
+    });
+
+    nodes.remove(&1);
+    nodes[&2].wait_for_metric("mainstem_broker_session_expired", 1.0);
+
+    let request = OffsetFetchRequest {
+        group_id: text("g"),
+        topics: None,
+        ..Default::default()
+    };
+    let offset = eventually("the offset is fetched", || {
+        Some(wire.ask(7, &request).topics.first()?.partitions[0].committed_offset)
+    });
+    assert_eq!(offset, 5);
 }

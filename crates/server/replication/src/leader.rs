@@ -103,7 +103,7 @@ struct FollowerState {
     log_start: Option<Offset>,
     /// When it fetched last, and where the leader's log ended then.
     last_fetch: Option<(Instant, Offset)>,
-    /// When it did before that.
+    /// When its request before that was last read.
     fetch_before: Option<Instant>,
     /// The latest time at which it had everything.
     caught_up_at: Option<Instant>,
@@ -136,7 +136,6 @@ impl FollowerState {
             _ => None,
         };
         self.caught_up_at = self.caught_up_at.max(caught_up_at);
-        self.fetch_before = self.last_fetch.map(|(at, _)| at);
         self.last_fetch = Some((now, leader_end));
         self.end = Some(offset);
     }
@@ -407,6 +406,10 @@ impl Leader {
 
         if request < follower.request {
             return Progress::default();
+        }
+        // A request that waits is read again, which proves nothing new about its sender.
+        if request > follower.request {
+            follower.fetch_before = follower.last_fetch.map(|(at, _)| at);
         }
         follower.request = request;
         follower.fetched(offset, self.end, now);

@@ -28,6 +28,7 @@ pub(crate) async fn confirm(lease: &Lease, partition: &Partition) -> bool {
             return false;
         }
         lease.request_renewal(start);
+        partition.include_in_next_fetches();
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -417,14 +417,20 @@ fn followers_that_fetch_do_not_lead() {
     .leader(start);
     assert!(!leader.all_fetched_since(start));
 
-    for (id, ms, expected) in [(2, 6, false), (3, 6, false), (2, 7, false), (3, 8, true)] {
+    for (id, request, ms, expected) in [
+        (2, 1, 6, false),
+        (3, 1, 6, false),
+        (2, 2, 7, false),
+        (3, 1, 7, false),
+        (3, 2, 8, true),
+    ] {
         let from = replica(id);
         let fetch = FollowerFetch {
             from,
             offset: Offset(10),
             log_start: Offset(0),
             is_proven: true,
-            request: 0,
+            request,
         };
         let _ = leader.fetched(&fetch, &brokers, at(ms));
         assert_eq!(

@@ -116,6 +116,12 @@ impl Partition {
             .is_some_and(|leader| leader.all_fetched_since(time))
     }
 
+    /// Makes the followers' next fetches count for this partition. Their sessions leave it out
+    /// while it has no new records.
+    pub(crate) fn include_in_next_fetches(&self) {
+        self.followers.mark_all();
+    }
+
     /// The offset below which no live replica has records any more. `None` while one has not said
     /// that, or another broker leads.
     pub(crate) fn low_watermark(&self, image: &MetadataImage) -> Option<Offset> {
