@@ -25,7 +25,10 @@ use host::threads::TaskThread;
 use messages::{Inbox, Request};
 use parking_lot::Mutex;
 use status::Status;
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use telemetry::{Encoder, Kind};
 use tier::custody::Purpose;
 
@@ -176,8 +179,12 @@ impl Backups {
     /// Returns the value for a key that the coordinator has sent, or `mainstem backup now`.
     pub(crate) async fn answer(&self, key: &str) -> Option<String> {
         if let Some(request) = backup::on_demand::Request::parse(key) {
-            let now_ms = host::clock::now_ms();
-            return Some(self.status.lock().demand_point(request, now_ms).to_string());
+            return Some(
+                self.status
+                    .lock()
+                    .demand_point(request, Instant::now())
+                    .to_string(),
+            );
         }
 
         let response = self.inbox.call(Request::parse(key)?).await;

@@ -150,7 +150,7 @@ impl Coordinator {
         }
 
         tracing::debug!(number, bytes = point.bytes, "a restore point is written");
-        self.status.lock().newest = Some(point.clone());
+        self.status.lock().note_point(begun, &point);
         self.expire(&point).await;
         Ok(())
     }

@@ -19,7 +19,11 @@ pub(super) const FAILURE_TOLERANCE: Duration = Duration::from_secs(10);
 pub(crate) struct Status {
     interval: Duration,
     started_ms: i64,
+    /// The same moment as `started_ms`.
+    started: Option<Instant>,
     pub(super) newest: Option<Point>,
+    /// When this process began its last point, and the response that announces it.
+    own_point: Option<(Instant, Response)>,
     pub(super) points: usize,
     /// Whether the bucket was found to be this cluster's.
     pub(super) is_own_bucket: bool,
@@ -39,6 +43,7 @@ impl Status {
         Self {
             interval,
             started_ms,
+            started: Some(Instant::now()),
             newest,
             ..Self::default()
         }
@@ -65,25 +70,45 @@ impl Status {
         }
     }
 
+    pub(super) fn note_point(&mut self, begun: Instant, point: &Point) {
+        let written = Response::Written {
+            number: point.number,
+            lacks: point.describe_lacks().unwrap_or_default(),
+        };
+        self.own_point = Some((begun, written));
+        self.newest = Some(point.clone());
+    }
+
+    /// Returns a time in milliseconds since 1970, as if nobody had set the clock since the start.
+    fn steady_ms(&self, at: Instant) -> i64 {
+        let elapsed = self.started.map_or(Duration::ZERO, |started| at - started);
+        self.started_ms
+            .saturating_add(i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX))
+    }
+
     /// Starts a restore point at once, or says whether there is one since the first request.
-    pub(super) fn demand_point(&self, request: Request, now_ms: i64) -> Response {
-        let Request::Poll { since_ms } = request else {
-            self.demanded.notify_one();
-            return Response::Waiting {
-                since_ms: now_ms,
-                failure: String::new(),
-            };
+    ///
+    /// The time in a point cannot tell that: after the clock is set back, old points seem new.
+    pub(super) fn demand_point(&self, request: Request, now: Instant) -> Response {
+        let now_ms = self.steady_ms(now);
+        let since_ms = match request {
+            Request::Poll { since_ms } if since_ms <= now_ms => since_ms,
+            // A time in the future is from an earlier coordinator.
+            Request::Poll { .. } | Request::Start => {
+                self.demanded.notify_one();
+                return Response::Waiting {
+                    since_ms: now_ms,
+                    failure: String::new(),
+                };
+            }
         };
 
         match self
-            .newest
+            .own_point
             .as_ref()
-            .filter(|point| point.time_ms >= since_ms)
+            .filter(|(begun, _)| self.steady_ms(*begun) >= since_ms)
         {
-            Some(point) => Response::Written {
-                number: point.number,
-                lacks: point.describe_lacks().unwrap_or_default(),
-            },
+            Some((_, written)) => written.clone(),
             None => Response::Waiting {
                 since_ms,
                 failure: self.failure.clone().unwrap_or_default(),
@@ -167,5 +192,38 @@ impl Status {
             "Attempts at a restore point that were dropped.",
             self.failed_attempts,
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_point_that_began_after_the_request_answers_it() {
+        let mut status = Status::new(Duration::from_secs(60), 0, None);
+        let started = status.started.unwrap();
+        let at = |ms| started + Duration::from_millis(ms);
+        let waiting = |since_ms| Response::Waiting {
+            since_ms,
+            failure: String::new(),
+        };
+        let written = Response::Written {
+            number: 2,
+            lacks: String::new(),
+        };
+        assert_eq!(status.demand_point(Request::Start, at(10)), waiting(10));
+
+        for (begun_ms, since_ms, expected) in [
+            (9, 10, waiting(10)),
+            (11, 10, written.clone()),
+            (11, 9000, waiting(20)),
+        ] {
+            status.own_point = Some((at(begun_ms), written.clone()));
+            assert_eq!(
+                status.demand_point(Request::Poll { since_ms }, at(20)),
+                expected
+            );
+        }
     }
 }
