@@ -96,6 +96,8 @@ def manifests(_packages: Path) -> None:
     for values in ({}, SECURITY | {"console": {"replicas": 0}}):
         assert all(manifest["metadata"]["name"] != "shop-console" for manifest in render(values))
     assert "15432" not in helm({}, "template") and "-psql" in helm({"psql": True}, "template")
+    spread = "topologyKey: topology.kubernetes.io/zone"
+    assert spread not in helm({}, "template") and spread in helm({"zones": True}, "template")
     for reason, values in WRONG_VALUES.items():
         refused(reason, render, values)
 
@@ -161,6 +163,10 @@ def secured(packages: Path) -> None:
             assert password("admin") not in container.run("grep", "-r", "", "/etc/mainstem"), (
                 container.host
             )
+
+    brokers = node.run("mainstem", "cluster", "info", "-o", "json")
+    for zone in ("zone-0", "zone-1", "zone-2"):
+        contains(brokers, zone)
 
     # A program outside gets a user, and reads from every broker.
     node.run("mainstem", "user", "create", "shop", "--password-stdin", stdin="tea-and-cake\n")

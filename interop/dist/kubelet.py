@@ -120,6 +120,7 @@ def value_of(variable: Manifest, pod: Pod) -> str:
         "metadata.name": pod.host.name,
         "status.podIP": pod.host.address,
         "metadata.labels['apps.kubernetes.io/pod-index']": str(pod.index),
+        "metadata.labels['topology.kubernetes.io/zone']": f"zone-{pod.index % 3}",
     }
     return fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
 

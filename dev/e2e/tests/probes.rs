@@ -198,3 +198,26 @@ fn a_broker_tells_where_consumers_stop() {
         (problems(&node, 1) == "damaged t 0 1 1").then_some(())
     });
 }
+
+#[test]
+fn a_probe_can_wait_until_a_restarted_broker_has_caught_up() {
+    const PROBE: &str = "/readyz?replicas=in-sync";
+    let mut nodes = cluster(2, 1, &[]);
+    nodes[&1].create("followed", &[&[1, 2]], &[]);
+    nodes[&1].wait_until_writable("followed");
+    let mut follower = nodes.remove(&2).unwrap();
+    follower.stop();
+    nodes[&1].wait_until_writable("followed");
+
+    crate::failing_disks::fill(&follower.disk);
+    follower.start();
+    follower.wait_until_ready();
+    let (status, body) = follower.get(PROBE).unwrap();
+    assert!(status == 503 && body.contains("catching up"), "{body}");
+
+    follower.disk.repair();
+    eventually("the broker has caught up", || {
+        follower.get(PROBE).filter(|(status, _)| *status == 200)
+    });
+    assert_eq!(follower.partition("followed").unwrap().isr_nodes.len(), 2);
+}

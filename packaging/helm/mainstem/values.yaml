@@ -10,6 +10,10 @@ nodes: 3
 # More brokers, whose ids begin at 100. Decommission the highest ones before you lower the number.
 brokers: 0
 
+# Spreads pods and replicas over zones, and lets a consumer with `client.rack=ZONE` read in its own.
+# Brokers learn their zone from their pod's label topology.kubernetes.io/zone. Without it, only the pods are spread.
+zones: false
+
 storage:
   size: 50Gi
   # Default: that of the Kubernetes cluster.
@@ -55,7 +59,7 @@ external:
 nodeSelector: {}
 tolerations: []
 affinity: {}
-# Default: spread over machines where that is possible.
+# Default: spread over machines, and with `zones` over zones, where that is possible.
 topologySpreadConstraints: []
 priorityClassName: ""
 serviceAccountName: ""

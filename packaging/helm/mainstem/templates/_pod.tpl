@@ -24,12 +24,18 @@ topologySpreadConstraints:
   {{- range .values.topologySpreadConstraints }}
   - {{ toJson . }}
   {{- else }}
+  {{- $keys := list "kubernetes.io/hostname" }}
+  {{- if $.root.Values.zones }}
+  {{- $keys = append $keys "topology.kubernetes.io/zone" }}
+  {{- end }}
+  {{- range $keys }}
   - maxSkew: 1
-    topologyKey: kubernetes.io/hostname
+    topologyKey: {{ . }}
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
       matchLabels:
         {{- include "mainstem.selector" $ | nindent 8 }}
+  {{- end }}
   {{- end }}
 securityContext:
   {{- with .values.podSecurityContext }}
@@ -111,6 +117,10 @@ command: {{ .command | default (list "mainstem") | toJson }}
 {{- if eq .component "cluster" }}
 - name: POD_INDEX
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+{{- if .root.Values.zones }}
+- name: POD_ZONE
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+{{- end }}
 {{- if include "mainstem.secured" .root }}
 # Has the administrator's profile, for `kubectl exec POD -- mainstem ...`.
 - {name: XDG_CONFIG_HOME, value: /etc/mainstem/private/profiles}

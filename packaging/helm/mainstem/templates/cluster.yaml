@@ -92,6 +92,10 @@ spec:
           args:
             - server
             - /etc/mainstem/settings/$(POD_NAME).properties
+            {{- if $.Values.zones }}
+            - --override=broker.rack=$(POD_ZONE)
+            - --override=replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector
+            {{- end }}
             {{- include "mainstem.overrides" (dict "flag" "--override=" "settings" $.Values.settings) | indent 12 }}
           env:
             - {name: CLUSTER_ID, value: {{ $clusterId | quote }}}
@@ -104,8 +108,9 @@ spec:
             httpGet: {port: 9644, path: /livez}
             timeoutSeconds: 5
             failureThreshold: 6
+          # The disruption budget and rolling updates go by readiness, so a pod that still copies must not have it.
           readinessProbe:
-            httpGet: {port: 9644, path: /readyz}
+            httpGet: {port: 9644, path: "/readyz?replicas=in-sync"}
             timeoutSeconds: 5
             periodSeconds: 5
         {{- end }}

@@ -1,7 +1,8 @@
 //! The admin port: is it alive, is it ready, what does it count.
 //!
 //! `/livez` answers as long as the process serves at all. `/readyz` says whether clients can be
-//! sent here, with the reasons if not. `/metrics` is Prometheus text. The port binds to loopback
+//! sent here, with the reasons if not. With `?replicas=in-sync` it also waits until the replicas
+//! have caught up after the start. `/metrics` is Prometheus text. The port binds to loopback
 //! unless told otherwise and changes nothing: it has no route that writes. `mainstem.http.*` gives
 //! it TLS and a login.
 //!
@@ -12,12 +13,12 @@ mod login;
 
 use crate::{
     api::services::Services,
-    context::{error::StartError, security::providers},
+    context::{NodeContext, error::StartError, security::providers},
     server::scrape,
 };
 use axum::{
     Json, extract,
-    http::{StatusCode, header},
+    http::{StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
 use config::{Properties, ServerConfig};
@@ -26,7 +27,10 @@ use parking_lot::Mutex;
 use std::{
     future, io,
     net::{SocketAddr, TcpListener},
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 use web::{Dialect, Need, Operation, Routes, Security, SecuritySettings};
 
@@ -91,6 +95,32 @@ pub(super) struct AdminPort {
 struct NodeStatus {
     stage: Mutex<Stage>,
     services: OnceLock<Arc<Services>>,
+    /// It stays set. Otherwise a burst of records could make all brokers unready at once, and new
+    /// clients would find none.
+    has_caught_up: AtomicBool,
+}
+
+impl NodeStatus {
+    /// Whether all replicas of this broker have been in sync together since its start.
+    fn has_caught_up(&self) -> bool {
+        let has_caught_up = self.has_caught_up.load(Relaxed)
+            || self
+                .services
+                .get()
+                .is_some_and(|services| is_in_sync(&services.node));
+        self.has_caught_up.fetch_or(has_caught_up, Relaxed);
+        has_caught_up
+    }
+}
+
+/// Leaves out replicas that a move is adding, and those without a leader to copy from.
+fn is_in_sync(node: &NodeContext) -> bool {
+    let id = node.node_id;
+    node.image()
+        .topics()
+        .flat_map(|topic| topic.partitions.values())
+        .filter(|partition| partition.leader.is_some() && partition.replicas.contains(&id))
+        .all(|partition| partition.isr.contains(&id) || partition.adding_replicas.contains(&id))
 }
 
 impl AdminPort {
@@ -203,8 +233,8 @@ fn routes(status: Arc<NodeStatus>, security: Security) -> Routes {
         .map(|router| router.fallback(unknown).with_state(status))
 }
 
-async fn readyz(extract::State(node): extract::State<Arc<NodeStatus>>) -> Response {
-    let reasons = match node
+async fn readyz(extract::State(node): extract::State<Arc<NodeStatus>>, uri: Uri) -> Response {
+    let mut reasons = match node
         .services
         .get()
         .filter(|services| services.node.is_running())
@@ -212,6 +242,12 @@ async fn readyz(extract::State(node): extract::State<Arc<NodeStatus>>) -> Respon
         Some(services) => services.reasons_not_ready(),
         None => vec![node.stage.lock().reason()],
     };
+
+    let mut parameters = uri.query().unwrap_or_default().split('&');
+    let awaits_replicas = parameters.any(|parameter| parameter == "replicas=in-sync");
+    if awaits_replicas && reasons.is_empty() && !node.has_caught_up() {
+        reasons.push("the broker's replicas are catching up");
+    }
 
     let (code, status) = match reasons.is_empty() {
         true => (StatusCode::OK, "ready"),
