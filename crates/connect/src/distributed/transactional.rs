@@ -435,6 +435,7 @@ impl Sender {
                 };
                 let delivery = sent.await.map_err(refused)?;
                 self.context.sent(offset.is_some());
+                self.context.note_processed();
                 self.size += 1;
                 if let Some(sent) = &mut self.sent {
                     sent.push((partition.clone(), offset.clone(), delivery.clone()));

@@ -1,5 +1,6 @@
 //! Pure: whether a task gets its work done. Its status and its metrics both come from here.
 
+use super::failures::Stage;
 use crate::progress::{Progress, SILENCE_TIMEOUT};
 use connect_api::status::WaitKind;
 use std::time::{Duration, Instant};
@@ -8,6 +9,8 @@ use std::time::{Duration, Instant};
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A new sink has looked its topics up after this time.
 const LOOKUP_TIME: Duration = Duration::from_secs(5);
+/// So many bad records in a row point at the connector's settings, and not at the records.
+const MAX_SKIPS_IN_A_ROW: u64 = 100;
 /// The status keeps so many of the worker's warnings.
 const MAX_WARNINGS: usize = 10;
 
@@ -46,6 +49,16 @@ pub(crate) struct Health {
     failures: [Option<(Instant, String)>; 2],
     /// What the worker has noticed. It outlives restarts of the task.
     warnings: Vec<Warning>,
+    skips: Option<SkipStreak>,
+}
+
+/// The records that were skipped since the last one that was processed.
+#[derive(Clone, Copy, Debug)]
+struct SkipStreak {
+    since: Instant,
+    count: u64,
+    /// Where the last one has failed.
+    stage: Stage,
 }
 
 #[derive(Clone, Debug)]
@@ -129,6 +142,20 @@ impl Health {
         *failure = error.map(|error| (since, error));
     }
 
+    pub(crate) fn note_skip(&mut self, now: Instant, stage: Stage) {
+        let skips = self.skips.get_or_insert(SkipStreak {
+            since: now,
+            count: 0,
+            stage,
+        });
+        skips.count += 1;
+        skips.stage = stage;
+    }
+
+    pub(crate) fn end_skips(&mut self) {
+        self.skips = None;
+    }
+
     pub(crate) fn warn(&mut self, text: String, expiry: Option<Instant>) {
         self.warnings.retain(|known| known.text != text);
         if self.warnings.len() == MAX_WARNINGS {
@@ -168,6 +195,18 @@ impl Health {
             .find(|(at, _)| now >= *at + FAILURE_TIMEOUT)
         {
             return Some(format!("another attempt: {error}"));
+        }
+
+        // The good records of a batch count only when they are written, which takes a moment.
+        if let Some(skips) = self.skips
+            && skips.count >= MAX_SKIPS_IN_A_ROW
+            && now >= skips.since + FAILURE_TIMEOUT
+        {
+            return Some(format!(
+                "a record that it can process; it has skipped {MAX_SKIPS_IN_A_ROW} or more in a \
+                 row, the last at the stage {}",
+                skips.stage.name()
+            ));
         }
 
         // A task that was paused has not listened.

@@ -396,6 +396,7 @@ impl Sink {
 
         self.uncommitted += self.batch.len() as u64;
         self.context.metrics.active.set(self.uncommitted);
+        let has_written = self.batch.len() > reply.rejected.len();
         let first = reply.rejected.iter().map(|(place, _)| *place).min();
         for (place, error) in reply.rejected {
             let failure = Failure {
@@ -408,6 +409,10 @@ impl Sink {
                 self.note_taken_before(first.unwrap_or(0));
                 return Err(error);
             }
+        }
+
+        if has_written {
+            self.context.note_processed();
         }
 
         self.send_dead_letters().await?;
@@ -471,7 +476,7 @@ impl Sink {
                     });
                     self.raw.push(read);
                 }
-                Ok(None) => {}
+                Ok(None) => self.context.note_processed(),
                 Err(failure) => self.reject(Some(raw), failure)?,
             }
         }

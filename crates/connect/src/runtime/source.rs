@@ -327,7 +327,10 @@ impl Sender {
                     self.send(record, (&partition, offset.as_ref()), &memory)
                         .await?
                 }
-                Preparation::Dropped => None,
+                Preparation::Dropped => {
+                    self.context.note_processed();
+                    None
+                }
                 Preparation::Refused(letter) => {
                     self.refused.extend(letter);
                     None
@@ -434,6 +437,7 @@ impl Sender {
         let advanced =
             deliveries.advance(|sent, partition, offset| match sent.delivery.outcome()? {
                 Ok(metadata) => {
+                    context.note_processed();
                     if let Some(written) = written {
                         written.push(WrittenRecord::new(
                             partition.clone(),
@@ -562,6 +566,26 @@ pub(crate) fn place(partition: &SourcePartition, offset: Option<&SourceOffset>) 
     }
 }
 
+/// Whether the producer or Kafka has refused just this record. After any other error, such as a
+/// missing right or an outage, skipping would drop good records.
+fn is_fault_of_record(error: &client::Error) -> bool {
+    use client::ErrorCode;
+    const CODES: [ErrorCode; 6] = [
+        ErrorCode::MESSAGE_TOO_LARGE,
+        ErrorCode::RECORD_LIST_TOO_LARGE,
+        ErrorCode::INVALID_RECORD,
+        ErrorCode::CORRUPT_MESSAGE,
+        ErrorCode::INVALID_TIMESTAMP,
+        // A router can take the name from a field.
+        ErrorCode::INVALID_TOPIC_EXCEPTION,
+    ];
+    match error {
+        client::Error::RecordTooLarge { .. } | client::Error::UnknownPartition { .. } => true,
+        client::Error::Refused { code, .. } => CODES.contains(code),
+        _ => false,
+    }
+}
+
 pub(crate) fn not_sent(error: &client::Error) -> Failure {
     let is_topic_refused = error.code().is_some_and(|code| {
         [
@@ -584,7 +608,7 @@ pub(crate) fn not_sent(error: &client::Error) -> Failure {
     if std::error::Error::source(error).is_some() {
         said = said.because(error.clone());
     }
-    if is_topic_refused {
+    if !is_fault_of_record(error) {
         said = said.unrelated_to_record();
     }
 

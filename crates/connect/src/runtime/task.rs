@@ -265,7 +265,18 @@ impl Context {
         }
 
         self.metrics.errors.skipped.increment();
+        self.metrics
+            .health()
+            .note_skip(std::time::Instant::now(), failure.stage);
         Ok(())
+    }
+
+    /// Notes that a record was written, or filtered out on purpose.
+    pub(crate) fn note_processed(&self) {
+        // Most tasks cannot skip, and take no lock for each record.
+        if self.policy.skips {
+            self.metrics.health().end_skips();
+        }
     }
 }
 

@@ -8,6 +8,7 @@ mod group;
 mod losses;
 mod plugins;
 mod requests;
+mod tolerance;
 
 use connect::{Connect, config_def::Settings, control::Problem, herder::State};
 use plugins::World;
@@ -41,7 +42,11 @@ impl Fixture {
 
     /// `delay_ms` is how long a new group waits for members.
     fn with_delay(delay_ms: &str) -> Self {
-        let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", delay_ms)]);
+        Self::with_broker(&[("group.initial.rebalance.delay.ms", delay_ms)])
+    }
+
+    fn with_broker(broker_settings: &[(&str, &str)]) -> Self {
+        let broker = TestBroker::with(broker_settings);
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("offsets").display().to_string();
         let settings = settings(&[

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use std::{ops::Range, sync::atomic::Ordering::SeqCst};
 
 impl Fixture {
-    async fn cluster(&self) -> Cluster {
+    pub(super) async fn cluster(&self) -> Cluster {
         Cluster::connect(self.settings["bootstrap.servers"].as_str())
             .await
             .unwrap()
@@ -46,7 +46,7 @@ impl Fixture {
             .unwrap();
     }
 
-    async fn has_taken(&self, numbers: Range<u64>) {
+    pub(super) async fn has_taken(&self, numbers: Range<u64>) {
         eventually_async("the last number", || async {
             self.world
                 .taken()
@@ -57,7 +57,7 @@ impl Fixture {
         assert_eq!(self.world.taken(), numbers.collect::<Vec<_>>());
     }
 
-    async fn has_metric(&self, name: &str, connector: &str, value: u64) {
+    pub(super) async fn has_metric(&self, name: &str, connector: &str, value: u64) {
         let line = format!(
             "mainstem_connect_task_{name}{{connector=\"{connector}\",task=\"0\"}} {value}\n"
         );
