@@ -20,6 +20,8 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 /// The member of a key that names the topic of a reset. It is null for a reset of all topics.
 const RESET: &str = "reset";
 const DEFAULTS: &str = "defaults";
+/// The member of a key that names a topic for which a sink has committed an offset.
+const COMMITTED: &str = "committed_topic";
 const MAX_ATTEMPTS: u32 = 10;
 const BACKOFF: Duration = Duration::from_secs(1);
 
@@ -130,11 +132,7 @@ impl<'a> Losses<'a> {
             if key.contains_key(RESET)
                 && let Some(number) = integer(&value, "number")
             {
-                let partition = integer(&key, "partition").and_then(|it| i32::try_from(it).ok());
-                let at = text(&key, RESET)
-                    .zip(partition)
-                    .map(|(topic, partition)| TopicPartition::new(topic.as_str(), partition));
-                resets.insert(at, number);
+                resets.insert(partition(&key, RESET), number);
             }
         }
         Ok(resets)
@@ -190,6 +188,31 @@ impl<'a> Losses<'a> {
                 ("topic_id", topic_id.clone().into()),
             ]);
             changes.push((document([("topic", (&**topic).into())]).into(), Some(ids)));
+        }
+        self.change(changes).await
+    }
+
+    /// Returns the partitions for which a sink has committed, each with the id of its topic then.
+    pub(crate) async fn committed_partitions(&self) -> Result<HashMap<TopicPartition, String>> {
+        let mut partitions = HashMap::new();
+        for (key, value) in self.entries().await? {
+            partitions.extend(partition(&key, COMMITTED).zip(text(&value, "topic_id")));
+        }
+        Ok(partitions)
+    }
+
+    pub(crate) async fn store_committed_partitions(
+        &self,
+        partitions: &[(TopicPartition, String)],
+    ) -> Result<()> {
+        let mut changes = Changes::new();
+        for (at, topic_id) in partitions {
+            let key = document([
+                (COMMITTED, (*at.topic).into()),
+                ("partition", at.partition.into()),
+            ]);
+            let value = document([("topic_id", topic_id.as_str().into())]);
+            changes.push((key.into(), Some(value)));
         }
         self.change(changes).await
     }
@@ -280,6 +303,12 @@ impl Loss {
 
 fn text(document: &Document, key: &str) -> Option<String> {
     document.get(key)?.as_str().map(str::to_owned)
+}
+
+/// Reads a partition from a key that names its topic in this member.
+fn partition(key: &Document, topic_member: &str) -> Option<TopicPartition> {
+    let index = i32::try_from(integer(key, "partition")?).ok()?;
+    Some(TopicPartition::new(text(key, topic_member)?, index))
 }
 
 fn integer(document: &Document, key: &str) -> Option<i64> {

@@ -7,6 +7,7 @@
 
 mod gaps;
 mod logs;
+mod lost_offsets;
 mod skips;
 
 pub(crate) use logs::Logs;
@@ -94,6 +95,8 @@ pub(crate) struct Sink {
     resets: OffsetResets,
     /// The partitions whose position comes from a person or a tool, and not from a task.
     moved: BTreeSet<TopicPartition>,
+    /// The partitions of which the worker's store knows that they have a commit.
+    remembered: BTreeSet<TopicPartition>,
     looks_at: Parts,
     max_batch_records: usize,
     /// Records that were read and are not converted yet.
@@ -144,6 +147,7 @@ impl Sink {
             partitions: BTreeSet::new(),
             resets,
             moved: BTreeSet::new(),
+            remembered: BTreeSet::new(),
             looks_at,
             max_batch_records,
             read,
@@ -626,6 +630,7 @@ impl Sink {
                 self.uncommitted = self.taken.iter().map(behind).sum();
                 self.context.metrics.active.set(self.uncommitted);
                 self.committed.extend(new);
+                Box::pin(self.remember_commits()).await;
             }
             // Another member may have the partitions now. It begins at the last commit.
             Err(error) => tracing::warn!(task = %self.context.id, %error, "cannot commit offsets"),
@@ -673,6 +678,7 @@ impl Sink {
         )
         .await?;
         Box::pin(self.check_skips(consumer, &begin)).await?;
+        Box::pin(self.check_lost_offsets(partitions, &begin)).await?;
 
         for (at, offset) in begin.iter().filter(|(at, _)| partitions.contains(at)) {
             // The commit also has the leader epoch, by which the consumer checks it.

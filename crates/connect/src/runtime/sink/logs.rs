@@ -86,7 +86,7 @@ impl Logs {
             .map_or(0, |topic| topic.partitions.len())
     }
 
-    fn identity(&self, topic: &str) -> TopicIdentity {
+    pub(super) fn identity(&self, topic: &str) -> TopicIdentity {
         let topic_id = self
             .ids
             .get(topic)

@@ -341,3 +341,35 @@ async fn a_sink_skips_to_its_own_offset_only_if_the_log_has_its_last_record() {
             .await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sink_warns_of_missing_offsets_unless_they_were_reset() {
+    for is_reset in [false, true] {
+        let mut place = Fixture::new();
+        place.produce(0..5).await;
+        place.collect("t", &[]).await;
+        place.has_taken(0..5).await;
+        place.restart().await;
+
+        if is_reset {
+            let config = settings(&[("connector.class", "Collect"), ("topics", "t")]);
+            place
+                .connect
+                .create("collect", config, connect::herder::Target::Stopped)
+                .await
+                .unwrap();
+            place.connect.alter_offsets("collect", None).await.unwrap();
+            place.restart().await;
+        } else {
+            let admin = Admin::new(&place.cluster().await);
+            admin.delete_group("connect-collect").await.unwrap();
+        }
+
+        place.world.taken.lock().unwrap().clear();
+        place.collect("t", &[]).await;
+        place.has_taken(0..5).await;
+        place
+            .has_metric("warnings", "collect", (!is_reset).into())
+            .await;
+    }
+}
