@@ -16,6 +16,7 @@ pub(crate) mod definition;
 mod describe;
 mod error;
 mod functions;
+pub(crate) mod indexes;
 mod insert;
 mod memory;
 pub(crate) mod object_changes;

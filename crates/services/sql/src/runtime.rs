@@ -1,6 +1,7 @@
 //! What queries of all kinds need: state, memory, and the handling of bad records.
 
 pub(crate) mod failure_policy;
+pub(crate) mod indexed_rows;
 pub(crate) mod observer;
 pub(crate) mod outage;
 pub(crate) mod processing_log;

@@ -1,8 +1,8 @@
 //! What a connection needs of its server. All methods may block.
 use crate::{QueryProgress, SessionState};
 use query::{
-    Column, Error, Options, Result, Scan, ScanRequest, SpillSpace, Table, Value, View,
-    definition::Kind,
+    Column, Direction, Error, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, Table,
+    Value, View, definition::Kind,
 };
 use sql_plan::functions::Functions;
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
@@ -172,6 +172,21 @@ pub trait Database: Send + Sync {
         None
     }
 
+    /// Returns the orders in which a relation keeps its rows.
+    fn indexes(&self, _table: &Table) -> Vec<query::Index> {
+        Vec::new()
+    }
+
+    /// Returns the reader of one of these, as [`query::Environment::open_index`] does.
+    fn open_index(
+        self: Arc<Self>,
+        table: &Table,
+        _index: &query::Index,
+    ) -> Result<Arc<dyn IndexReader>> {
+        let message = format!("{} has no index", table.name);
+        Err(Error::new(query::SqlState::FEATURE_NOT_SUPPORTED, message))
+    }
+
     /// Estimates the rows of a stream, to order joins.
     fn estimated_rows(&self, _table: &Table) -> Result<Option<u64>> {
         Ok(None)
@@ -233,6 +248,8 @@ pub struct Index {
     pub is_unique: bool,
     /// The positions of its columns in the relation.
     pub columns: Vec<usize>,
+    /// How each of them is sorted.
+    pub directions: Vec<Direction>,
 }
 
 /// A login that has succeeded.

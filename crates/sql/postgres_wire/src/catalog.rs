@@ -17,8 +17,8 @@ pub use sessions::SessionState;
 use crate::{Database, Relation};
 use parking_lot::Mutex;
 use query::{
-    Catalog, Cursor, Environment, Options, Result, Scan, ScanRequest, SpillSpace, Statement, Table,
-    Type, Value, View, definition::TEMPORARY,
+    Catalog, Cursor, Environment, Index, IndexReader, Options, Result, Scan, ScanRequest,
+    SpillSpace, Statement, Table, Type, Value, View, definition::TEMPORARY,
 };
 use relations::system_relations;
 use rows::{CatalogScan, RowBuilder, SharedRows};
@@ -295,6 +295,10 @@ impl Catalog for Context {
         self.database.estimated_rows(table)
     }
 
+    fn indexes(&self, table: &Table) -> Vec<Index> {
+        self.database.indexes(table)
+    }
+
     fn check_planning(&self) -> Result<()> {
         self.database.check_interrupt()
     }
@@ -315,6 +319,10 @@ impl Environment for Context {
             self.system_rows(&request.table)?,
             request,
         )))
+    }
+
+    fn open_index(&self, table: &Table, index: &Index) -> Result<Arc<dyn IndexReader>> {
+        Arc::clone(&self.database).open_index(table, index)
     }
 
     fn call(&self, name: &str, arguments: &[Value]) -> Result<Value> {

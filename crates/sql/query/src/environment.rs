@@ -1,6 +1,6 @@
 //! What the caller provides: tables, their rows, further functions, and the settings of the
 //! session.
-use crate::{Result, Type, Value, Zone};
+use crate::{Index, IndexReader, Result, Type, Value, Zone, error::fail};
 use serde::{Deserialize, Serialize};
 use sql_plan::functions::Functions;
 use std::sync::Arc;
@@ -32,6 +32,12 @@ pub trait Catalog {
         Ok(None)
     }
 
+    /// Returns the orders that [`Environment::open_index`] has for a table. Among equally good
+    /// ones, a query takes the first.
+    fn indexes(&self, _table: &Table) -> Vec<Index> {
+        Vec::new()
+    }
+
     /// Fails if the query was canceled or has timed out. It is called from time to time while a
     /// long query is planned.
     fn check_planning(&self) -> Result<()> {
@@ -43,6 +49,12 @@ pub trait Catalog {
 pub trait Environment: Send + Sync {
     /// Starts to read a table. A query can read a table several times.
     fn scan(&self, request: &ScanRequest) -> Result<Box<dyn Scan>>;
+
+    /// Returns the reader of one of [`Catalog::indexes`]. A query opens all that it may need before
+    /// it reads any table.
+    fn open_index(&self, table: &Table, _index: &Index) -> Result<Arc<dyn IndexReader>> {
+        fail!(FEATURE_NOT_SUPPORTED, "{} has no index", table.name)
+    }
 
     /// Runs a function of [`Catalog::functions`]. Arguments may be NULL.
     ///

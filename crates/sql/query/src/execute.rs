@@ -11,7 +11,9 @@ mod distinct;
 mod evaluate;
 mod frame;
 mod index;
+mod index_scan;
 mod join;
+mod key_ranges;
 mod memo;
 mod memory;
 mod newest;
@@ -57,6 +59,7 @@ pub(crate) struct Execution {
     operand_bytes: usize,
     /// The hash table of each [`Step::Index`], once it has been built.
     indexes: Vec<Option<Arc<index::Index>>>,
+    index_reads: index_scan::IndexReads,
     memo: memo::Memo,
     /// By the index of the subquery whose last run has left them.
     large_sets: BTreeMap<usize, summary::LargeSet>,
@@ -81,6 +84,7 @@ impl Execution {
             constant_memory: Reservation::new(&session.memory),
             operand_bytes: 0,
             indexes: vec![None; program.index_count],
+            index_reads: index_scan::IndexReads::default(),
             memo: memo::Memo::new(program.queries.len()),
             large_sets: BTreeMap::new(),
             offset_range: None,
@@ -103,6 +107,8 @@ impl Execution {
 
     /// Evaluates the eager constants, and opens the statement's own query.
     pub(crate) fn start(&mut self) -> Result<Rows> {
+        self.open_indexes()?;
+
         let program = Arc::clone(&self.program);
         for index in &program.eager_constants {
             self.constant(*index)?;

@@ -25,6 +25,7 @@ mod environment;
 mod error;
 mod execute;
 mod functions;
+mod index;
 mod plan;
 mod statement;
 mod syntax;
@@ -36,10 +37,13 @@ pub use environment::{
 };
 pub use error::{Error, Result, SqlState};
 pub use functions::reference;
+pub use index::{Index, IndexColumn, IndexKind, IndexReader, KeyRange, ScanDirection};
 pub use statement::{Cursor, STACK_BYTES, Statement, prepare};
 pub use syntax::{
     Token, TokenKind, definition, parse_type, quote_identifier, reserved_words, tokenize,
 };
+
+pub use syntax::tree::Direction;
 
 #[cfg(test)]
 mod tests;

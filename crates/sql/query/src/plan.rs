@@ -2,25 +2,30 @@
 //! or a sort.
 //!
 //! The binder builds a plan as the query was written. [`optimize`] then pushes conditions down,
-//! orders joins, drops unused columns and hoists constants.
+//! orders joins, drops unused columns, hoists constants and chooses indexes.
 mod alternatives;
 mod bounds;
 pub(crate) mod conditions;
 pub(crate) mod constants;
 mod explain;
 mod expr;
+mod index_choice;
+mod index_scans;
 pub(crate) mod inference;
 mod joins;
 mod pruning;
 mod pushdown;
 mod quantified;
+mod restrictions;
 mod row_order;
 mod sizes;
 
 pub(crate) use bounds::{Bound, bounds};
 pub(crate) use expr::{Comparison, Expr, Op};
+pub(crate) use index_choice::{IndexScan, TableIndex};
 pub(crate) use pushdown::optimize;
 pub(crate) use quantified::Summary;
+pub(crate) use restrictions::{Candidate, Equality, Inequality};
 
 use crate::{
     Table,
@@ -51,6 +56,8 @@ pub(crate) struct Program {
     pub index_count: usize,
     /// The estimated rows of the streams that are joined, by OID.
     pub table_rows: BTreeMap<u32, u64>,
+    /// The indexes of all tables that are scanned.
+    pub table_indexes: Vec<TableIndex>,
 }
 
 impl Program {
@@ -91,6 +98,11 @@ pub(crate) struct Plan {
     pub live: Vec<Slot>,
     /// Whether later steps take all its rows, and in any order.
     pub may_reorder: bool,
+    /// How a scan reads its table, if it uses an index.
+    pub index_scan: Option<Arc<IndexScan>>,
+    /// An index gives this step its rows in the order of so many keys of a sort. Unless it is that
+    /// sort, it must keep the order.
+    pub sorted_keys: usize,
 }
 
 /// What a plan does, and what its expressions mean.
@@ -116,6 +128,9 @@ pub(crate) enum Step {
     Join(JoinKind),
     /// Keeps its input in a hash table until an outer column changes. Returns the rows for which
     /// the first half of the expressions equals the second half, which reads only outer columns.
+    ///
+    /// A second input finds those rows without the hash table, by an index of their table. It may
+    /// leave out the rows that a filter right above this step rejects.
     Index {
         id: usize,
         outer: Vec<Slot>,

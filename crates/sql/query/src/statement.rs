@@ -30,6 +30,7 @@ pub fn prepare(
     drop(query);
 
     program.estimate_tables(catalog)?;
+    program.find_indexes(catalog);
     plan::optimize(&mut program);
     Ok(Statement {
         program: Arc::new(program),

@@ -1,5 +1,6 @@
 //! One execution of an ad-hoc query: the tables that its caller may see, and its limits.
 
+mod indexes;
 pub(crate) mod planning;
 mod scan;
 mod view_scan;
@@ -27,13 +28,14 @@ use crate::{
     text::{SourceKind, quoted},
     topology::random_seed,
 };
+use indexes::ViewIndex;
 use parking_lot::Mutex;
 use postgres_wire::{
     Database, PUBLIC, QueryProgress, Relation, SessionState, Signal, TOPICS, ViewDetails, codes,
 };
 use query::{
-    Error, Options, Result, Scan, ScanRequest, SpillSpace, SqlState, Table, Zone,
-    definition::TEMPORARY,
+    Error, Index, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, SqlState, Table,
+    Zone, definition::TEMPORARY,
 };
 use scan::RecordScan;
 use std::{
@@ -592,7 +594,7 @@ impl Database for Execution {
             && let Some(definition) = &view.definition
         {
             self.access.caller.audit_read(&definition.topic);
-            return Ok(self.snapshot(view.id, definition)?.scan(request));
+            return self.snapshot(view.id, definition)?.rows.scan();
         }
 
         let table = self.source_of(&request.table);
@@ -609,6 +611,15 @@ impl Database for Execution {
             )?)));
         }
         Ok(Box::new(RecordScan::open(table, request, self)?))
+    }
+
+    fn indexes(&self, table: &Table) -> Vec<Index> {
+        self.view_of(table)
+            .map_or(Vec::new(), |view| view.row_orders())
+    }
+
+    fn open_index(self: Arc<Self>, table: &Table, index: &Index) -> Result<Arc<dyn IndexReader>> {
+        Ok(Arc::new(ViewIndex::open(self, table, index)?))
     }
 
     fn check_interrupt(&self) -> Result<()> {

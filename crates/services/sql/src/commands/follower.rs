@@ -125,7 +125,7 @@ impl CommandFollower {
         let generations = engine
             .materialized_views()
             .into_iter()
-            .map(|view| materialized::context::namespace(&view.definition));
+            .flat_map(|view| materialized::context::kept_namespaces(&view));
         self.services.storage.keep_only(
             engine
                 .plans()

@@ -2,7 +2,7 @@
 //!
 //! A view refers to what it reads by a [`Target`], and never by a name that somebody else could
 //! take. Commands store these types as JSON.
-use super::definition::Definition;
+use super::{definition::Definition, indexes::Index};
 use postgres_wire::{PUBLIC, table_oid};
 use query::{
     Column, Table, Type,
@@ -132,20 +132,13 @@ pub(crate) enum Target {
     },
 }
 
-/// What is only recorded, for the tools that read the catalog.
+/// What changes none of its rows.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Notes {
     pub comment: String,
     pub column_comments: BTreeMap<String, String>,
     pub indexes: BTreeMap<String, Index>,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Index {
-    pub is_unique: bool,
-    pub columns: Vec<String>,
 }
 
 impl View {

@@ -1,10 +1,13 @@
 //! What all materialized views of a server share, and the names of what they keep.
-use super::copy::ResultCopy;
+use super::copy::{IndexList, ResultCopy};
 use crate::{
     context::{catalog::SharedEngine, environment::Environment},
-    engine::definition::{Definition, RecordSource},
+    engine::{
+        Engine,
+        definition::{Definition, RecordSource, ViewRole, WantedView},
+    },
     persistent::applications::{Applications, Queries},
-    runtime::{outage::RegistryWait, services::Services},
+    runtime::{outage::RegistryWait, services::Services, storage::Replaceable},
 };
 use client::{Admin, Cluster};
 use incremental::ViewPlan;
@@ -80,11 +83,11 @@ impl ViewContext {
     pub(super) fn copy(&self, view: &Definition) -> Arc<ResultCopy> {
         let open = || {
             let topic = self.result_log(&view.id);
-            Arc::new(ResultCopy::new(
-                self.cluster(),
-                &topic,
-                &self.services.storage,
-            ))
+            let namespace = Replaceable::new(&self.services.storage, copy_namespace(&view.id));
+            let engine = Arc::clone(&self.engine);
+            let id = view.id.clone();
+            let indexes = move || declared_indexes(&engine.current(), &id);
+            Arc::new(ResultCopy::new(self.cluster(), &topic, namespace, indexes))
         };
         Arc::clone(
             self.copies
@@ -93,10 +96,42 @@ impl ViewContext {
                 .or_insert_with(open),
         )
     }
+
+    /// Deletes the copy of a view's result log, also one that only an earlier run has read.
+    pub(super) fn discard_copy(&self, id: &str) {
+        // Under the lock, so that no new copy takes the namespace before it is free.
+        let mut copies = self.copies.lock();
+        match copies.remove(id) {
+            Some(copy) => copy.discard(),
+            None => self.services.storage.remove(&copy_namespace(id)),
+        }
+    }
+}
+
+fn declared_indexes(engine: &Engine, id: &str) -> IndexList {
+    (engine.objects().views.values())
+        .filter(|view| view.definition.as_ref().is_some_and(|it| it.id == id))
+        .flat_map(|view| view.row_orders())
+        .filter(query::Index::is_secondary)
+        .map(|index| index.columns)
+        .collect()
+}
+
+/// Returns the parts of the server's state that a generation still needs after a restart.
+pub(crate) fn kept_namespaces(view: &WantedView) -> Vec<String> {
+    let mut names = vec![namespace(&view.definition)];
+    if view.role != ViewRole::Suspended {
+        names.push(copy_namespace(&view.definition.id));
+    }
+    names
+}
+
+fn copy_namespace(id: &str) -> String {
+    format!("materialized/{id}/copy")
 }
 
 /// Returns where a generation has its state in the server's.
-pub(crate) fn namespace(view: &Definition) -> String {
+pub(super) fn namespace(view: &Definition) -> String {
     format!("materialized/{}/{}", view.id, view.generation)
 }
 

@@ -221,7 +221,7 @@ impl Generation {
 
         // The content must stay until the workers have compared their rows with it.
         if let Some(content) = take_over(&self.context, &self.view).await? {
-            gate.get_or_init(|| content.state.clone());
+            gate.get_or_init(|| content.namespace.state.clone());
             let began = Instant::now();
             while !self.has_published().await {
                 pause(began).await;

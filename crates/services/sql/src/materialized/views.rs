@@ -2,7 +2,7 @@
 use super::{
     brokers::{NOT_READY, pause},
     context::ViewContext,
-    copy::ViewSnapshot,
+    copy::{IndexList, ViewSnapshot},
     generation::{Generation, Target},
 };
 use crate::engine::definition::{Definition, ViewRole, ViewSource, WantedView};
@@ -69,6 +69,9 @@ impl MaterializedViews {
             all.clear();
         }
 
+        let mut dropped = BTreeSet::from_iter(entries.keys().map(|(id, _)| id.clone()));
+        dropped.extend(self.context.copies.lock().keys().cloned());
+
         let mut unwanted = std::mem::take(entries);
         for wanted in &all {
             let key = key_of(&wanted.definition);
@@ -85,11 +88,13 @@ impl MaterializedViews {
             let is_last = all.iter().all(|it| it.definition.id != id);
             entry.target.send_replace(Target::Forget { is_last });
         }
-        all.retain(|it| it.role != ViewRole::Suspended);
-        self.context
-            .copies
-            .lock()
-            .retain(|id, _| all.iter().any(|it| it.definition.id == *id));
+
+        for wanted in all.iter().filter(|it| it.role != ViewRole::Suspended) {
+            dropped.remove(&wanted.definition.id);
+        }
+        for id in dropped {
+            self.context.discard_copy(&id);
+        }
     }
 
     fn start(&self, wanted: &WantedView) -> Entry {
@@ -106,7 +111,8 @@ impl MaterializedViews {
     /// Lets all views commit and leave their groups, so that other servers take over at once.
     pub(crate) async fn close(&self) {
         let entries = self.entries.lock().take().unwrap_or_default();
-        let tasks: Vec<_> = entries.into_values().map(|entry| entry.task).collect();
+        let mut tasks: Vec<_> = entries.into_values().map(|entry| entry.task).collect();
+        tasks.extend((self.context.copies.lock().values()).filter_map(|it| it.stop_following()));
         let _ = timeout(STOP_TIMEOUT, join_all(tasks)).await;
     }
 
@@ -185,15 +191,28 @@ impl MaterializedViews {
         Ok(())
     }
 
-    /// Returns the latest epoch. It waits for a backfill, and for an epoch that is partly written.
-    pub(crate) async fn snapshot(&self, view: &Definition) -> Result<ViewSnapshot> {
+    /// Begins to build the new indexes of a view, and to delete those that are dropped.
+    pub(crate) fn update_indexes(&self, view: &Definition) {
+        self.context.copy(view).follow();
+    }
+
+    /// Returns the latest epoch. It waits for a backfill, for an epoch that is partly written, and
+    /// until these indexes are built.
+    pub(crate) async fn snapshot(
+        &self,
+        view: &Definition,
+        indexes: &IndexList,
+    ) -> Result<ViewSnapshot> {
         let began = Instant::now();
         loop {
             let generation = self.current(view)?;
             let running = generation
                 .check()
                 .and_then(|()| self.check_upstream(&generation.view));
-            if let Some(mut snapshot) = self.context.copy(view).snapshot(view).await? {
+
+            let copy = self.context.copy(view);
+            copy.follow();
+            if let Some(mut snapshot) = copy.snapshot(view, indexes).await? {
                 let stale = |error: Error| format!("the rows may be out of date, because {error}");
                 snapshot.warnings.extend(running.err().map(stale));
                 return Ok(snapshot);

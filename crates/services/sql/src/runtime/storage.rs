@@ -2,6 +2,10 @@
 //! each user.
 //!
 //! The folder is opened when the first query needs it. Everything in it can be rebuilt from Kafka.
+mod replaceable;
+
+pub(crate) use replaceable::{Lease, Replaceable};
+
 use crate::{cluster::interface::explain, context::blocking::blocking};
 use base::CollectOrdered;
 use parking_lot::Mutex;

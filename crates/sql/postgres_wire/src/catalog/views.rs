@@ -5,7 +5,7 @@ use super::{
     table_oid,
 };
 use crate::{Index, Relation, ViewDetails};
-use query::{Result, Table, Value, definition::Kind, quote_identifier};
+use query::{Direction, Result, Table, Value, definition::Kind, quote_identifier};
 
 pub(super) fn add_details(
     name: &str,
@@ -60,6 +60,7 @@ fn add_index(name: &str, relation: &Relation, index: &Index, rows: &mut RowBuild
                 index.columns.iter().map(|it| (it + 1).value()),
             ));
             let zeros = Value::array(vec![Value::Int(0); width]);
+            let options = Value::array(index.directions.iter().copied().map(option_bits).collect());
             let classes = Value::array(vec![Value::Int(10_000); width]);
             rows.columns("indisprimary=f indimmediate=t indisvalid=t indisready=t indislive=t");
             rows.columns(
@@ -75,7 +76,7 @@ fn add_index(name: &str, relation: &Relation, index: &Index, rows: &mut RowBuild
                 &numbers,
                 &zeros,
                 &classes,
-                &zeros,
+                &options,
             ]);
         }
         "pg_indexes" => {
@@ -107,8 +108,23 @@ fn definition(relation: &Relation, index: &Index, is_qualified: bool) -> String 
     let unique = if index.is_unique { "UNIQUE " } else { "" };
     let name = quote_identifier(&index.name);
     let table = relation.name_in_schema(&relation.table.name, is_qualified);
-    let columns = column_names(&relation.table, index).join(", ");
+
+    let mut columns = column_names(&relation.table, index);
+    for (column, direction) in columns.iter_mut().zip(&index.directions) {
+        *column += match (direction.is_descending, direction.nulls_first) {
+            (false, false) => "",
+            (false, true) => " NULLS FIRST",
+            (true, true) => " DESC",
+            (true, false) => " DESC NULLS LAST",
+        };
+    }
+    let columns = columns.join(", ");
     format!("CREATE {unique}INDEX {name} ON {table} USING btree ({columns})")
+}
+
+/// Returns an element of `pg_index.indoption`.
+fn option_bits(direction: Direction) -> Value {
+    Value::Int(i64::from(direction.is_descending) | (i64::from(direction.nulls_first) << 1))
 }
 
 impl Context {

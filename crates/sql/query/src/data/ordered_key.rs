@@ -10,7 +10,8 @@ use schema::data::Decimal;
 /// Ends a list or a string. It sorts before any further element.
 const END: u8 = 0;
 const NULL_FIRST: u8 = 1;
-const NOT_NULL: u8 = 2;
+/// Begins the key of each value but NULL, in both directions.
+pub(crate) const NOT_NULL: u8 = 2;
 const NULL_LAST: u8 = 3;
 
 /// Appends the key of some values, in ascending order with NULL last.

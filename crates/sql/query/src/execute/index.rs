@@ -121,6 +121,13 @@ impl HashedRows {
 impl Execution {
     /// Returns the rows of an index that match the current outer row.
     pub(super) fn lookup(&mut self, plan: &Arc<Plan>) -> Result<Rows> {
+        if let (Step::Index { id, .. }, [_, by_index]) = (&plan.step, plan.inputs.as_slice())
+            && self.indexes[*id].is_none()
+            && self.prefers_lookup(by_index)?
+        {
+            return self.open(by_index, None);
+        }
+
         let index = self.index(plan)?;
         let mut next = self.first_match(plan, &index)?;
         if next.is_none() {

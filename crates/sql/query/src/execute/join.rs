@@ -51,7 +51,7 @@ impl Execution {
             return Ok(rows);
         };
 
-        let mut may_sort = !lookup.exprs.is_empty();
+        let mut may_sort = !lookup.exprs.is_empty() && join.sorted_keys == 0;
         let mut lookups = 0;
         Ok(Box::new(move |run| {
             lookups += 1;

@@ -26,6 +26,15 @@ impl Execution {
             }
         }
 
+        // A scan may ignore constraints, so each row is checked against all conditions. Those with
+        // subqueries come last.
+        let first_subquery = plan.exprs.iter().position(Expr::probes_subquery);
+        let cheap_count = first_subquery.unwrap_or(plan.exprs.len());
+        if let Some(scan) = &plan.index_scan {
+            let rows = self.index_rows(Arc::clone(plan), Arc::clone(scan), cheap_count)?;
+            return Ok(self.check_subqueries(rows, plan, cheap_count));
+        }
+
         // The slots of a scan are consecutive, so a column's index is its distance from the first.
         let first = plan.slots.first().copied().unwrap_or(0);
         let mut constraints = Vec::new();
@@ -61,10 +70,6 @@ impl Execution {
         };
         let mut scan = self.session.environment.scan(&request)?;
 
-        // A scan may ignore constraints, so each row is checked against all conditions. Those with
-        // subqueries come last.
-        let first_subquery = plan.exprs.iter().position(Expr::probes_subquery);
-        let cheap_count = first_subquery.unwrap_or(plan.exprs.len());
         let shared = Arc::clone(plan);
         let rows: Rows = Box::new(move |run| {
             while scan.next(&mut run.slots[first..first + shared.slots.len()])? {

@@ -21,6 +21,9 @@ impl Execution {
             Some(newest) => newest,
             None => self.open(&plan.inputs[0], None)?,
         };
+        if let Some(limit) = limit.filter(|_| plan.sorted_keys > 0) {
+            input = first_with_ties(input, plan.exprs[..plan.sorted_keys].to_vec(), limit);
+        }
         self.sort_rows(&mut input, &plan.live, &plan.exprs, order, limit)
     }
 
@@ -49,6 +52,23 @@ impl Execution {
         }
         Ok(sorted_rows(sorter.finish(&self.session)?, live.to_vec()))
     }
+}
+
+/// Ends an input that is sorted by some keys after `limit` rows and those that tie with the last.
+fn first_with_ties(mut input: Rows, keys: Vec<Expr>, limit: usize) -> Rows {
+    let mut count = 0;
+    let mut last_keys = Vec::new();
+    Box::new(move |run| {
+        if !input(run)? {
+            return Ok(false);
+        }
+
+        count += 1;
+        if count == limit {
+            last_keys = run.evaluate_all(&keys)?;
+        }
+        Ok(count <= limit || run.evaluate_all(&keys)? == last_keys)
+    })
 }
 
 /// Writes the first values of each row to these slots.

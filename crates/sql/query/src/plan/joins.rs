@@ -3,12 +3,16 @@
 //! The first input is streamed and the others are kept, so the longest stream goes first. After
 //! that the order is the written one, except that an input with an equality goes before one with
 //! another condition, and that before a cross join.
+//!
+//! Indexes overrule that: an input with few rows goes first if all others can be looked up from it.
 use super::{
     Comparison, Expr, Op, Plan, Program, Slot, Slots, Step,
     alternatives::alternatives,
     conditions::{conjuncts, extract, extract_keys, factored},
+    index_choice::WantedOrder,
     inference::{carry_constants, rejects_nulls},
     pushdown::Frequency,
+    restrictions::Place,
     sizes::filtered_rows,
 };
 use crate::syntax::tree::JoinKind;
@@ -16,6 +20,9 @@ use std::{cmp::Reverse, mem::take, sync::Arc};
 
 /// With more inputs than this left, the written order stays.
 const MAX_REORDERED_INPUTS: usize = 20;
+
+/// Trying each input as the start of a chain of lookups takes cubic time.
+const MAX_LOOKUP_INPUTS: usize = 10;
 
 /// One of the relations of a tree of inner joins.
 struct Input {
@@ -86,6 +93,7 @@ impl Program {
             && !needs_alternatives
             && self.stream_rows(&right) > self.stream_rows(&left)
             && right.outer_slots().is_empty()
+            && !self.can_look_up(&right, &on, &nullable)
         {
             let right_conditions = extract(&mut on, &|condition| {
                 !condition.is_volatile() && condition.reads_only(&nullable)
@@ -168,6 +176,12 @@ impl Program {
             return index;
         }
 
+        if available.is_empty()
+            && let Some(index) = self.start_of_lookups(inputs, conditions, pending)
+        {
+            return index;
+        }
+
         let priority = |input: &Input| {
             if available.is_empty() {
                 let filters = conditions.iter().filter(|it| it.reads_only(&input.own));
@@ -178,8 +192,11 @@ impl Program {
                     && !condition
                         .reads(&|slot| pending.contains(&slot) && !input.own.contains(&slot))
             });
+            let has_index = self.can_look_up(&input.plan, conditions, pending);
             links
-                .map(|link| u64::from(link.op == Op::Compare(Comparison::Equal)))
+                .map(|link| {
+                    2 * u64::from(link.op == Op::Compare(Comparison::Equal)) + u64::from(has_index)
+                })
                 .max()
         };
 
@@ -193,6 +210,75 @@ impl Program {
             .filter(|index| is_ready(&inputs[*index]))
             .min_by_key(|index| Reverse(priority(&inputs[*index])))
             .unwrap_or(0)
+    }
+
+    /// Returns the input with the strictest conditions, among those from which indexes lead to all
+    /// others.
+    fn start_of_lookups(
+        &self,
+        inputs: &[Input],
+        conditions: &[Expr],
+        pending: &Slots,
+    ) -> Option<usize> {
+        if self.table_indexes.is_empty() || inputs.len() > MAX_LOOKUP_INPUTS {
+            return None;
+        }
+
+        let strictness = |input: &Input| {
+            let mut reads_no_table = true;
+            input.plan.visit(&mut |plan| {
+                reads_no_table &= !matches!(plan.step, Step::Scan(_) | Step::CommonTable(_));
+            });
+            let place = Place {
+                rows: &input.plan,
+                unknown: pending,
+            };
+            let indexed = self.choose_index(place, conditions, &WantedOrder::default());
+            let has_equality = conditions.iter().any(|condition| {
+                condition.op == Op::Compare(Comparison::Equal)
+                    && condition.reads_columns()
+                    && condition.reads_only(&input.own)
+            });
+            (
+                reads_no_table,
+                indexed.map(|(merit, _)| merit),
+                has_equality,
+            )
+        };
+
+        (0..inputs.len())
+            .filter(|index| inputs[*index].outer.is_empty())
+            .map(|index| (index, strictness(&inputs[index])))
+            .filter(|(_, strictness)| *strictness > Default::default())
+            .filter(|(index, _)| self.reaches_all(*index, inputs, conditions, pending))
+            .min_by_key(|(_, strictness)| Reverse(*strictness))
+            .map(|(index, _)| index)
+    }
+
+    /// Whether the other inputs can be looked up one after the other, beginning with this one.
+    fn reaches_all(
+        &self,
+        first: usize,
+        inputs: &[Input],
+        conditions: &[Expr],
+        pending: &Slots,
+    ) -> bool {
+        let mut rest = Vec::from_iter(inputs);
+        let mut unknown = pending.clone();
+        let mut next = Some(first);
+        while let Some(index) = next {
+            unknown = &unknown - &rest.remove(index).own;
+            next = rest
+                .iter()
+                .position(|it| self.can_look_up(&it.plan, conditions, &unknown));
+        }
+        rest.is_empty()
+    }
+
+    /// Whether an index finds the rows of a plan from those of the inputs before it.
+    fn can_look_up(&self, rows: &Plan, conditions: &[Expr], unknown: &Slots) -> bool {
+        self.choose_index(Place { rows, unknown }, conditions, &WantedOrder::default())
+            .is_some_and(|(_, scan)| scan.reads_outer_row())
     }
 }
 

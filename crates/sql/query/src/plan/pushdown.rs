@@ -8,6 +8,7 @@ use super::{
     Expr, Plan, Program, Step, Usage,
     alternatives::alternatives,
     conditions::{conjuncts, extract, extract_for_input, extract_keys, extract_on_keys, factored},
+    index_scans::Reader,
     row_order::mark_reorderable,
 };
 use crate::Type;
@@ -46,6 +47,10 @@ pub(crate) fn optimize(program: &mut Program) {
 
         let mut needed = program.queries[index].outputs.iter().copied().collect_set();
         program.prune(&mut plan, &mut needed);
+        if !program.table_indexes.is_empty() {
+            program.use_indexes(&mut plan, Reader::All);
+        }
+
         let is_statement = index + 1 == program.queries.len();
         mark_reorderable(&mut plan, is_statement);
         program.queries[index].plan = Arc::new(plan);

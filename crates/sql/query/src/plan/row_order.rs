@@ -23,6 +23,7 @@ pub(super) fn mark_reorderable(plan: &mut Plan, is_free: bool) -> bool {
         _ => (false, false),
     };
 
+    is_unordered &= plan.sorted_keys == 0;
     for input in &mut plan.inputs {
         is_unordered &= mark_reorderable(Arc::make_mut(input), are_inputs_free);
     }

@@ -114,7 +114,11 @@ impl Parser<'_> {
 
     fn sort_key(&mut self) -> Result<SortKey> {
         let node = self.expression()?;
+        let direction = self.direction();
+        Ok(SortKey { node, direction })
+    }
 
+    pub(super) fn direction(&mut self) -> Direction {
         let says_ascending = self.eat("asc") || self.eat("using <");
         let is_descending = !says_ascending && (self.eat("desc") || self.eat("using >"));
         // By default NULL is greater than all values.
@@ -122,11 +126,10 @@ impl Parser<'_> {
             .choose(&[("nulls first", true), ("nulls last", false)])
             .unwrap_or(is_descending);
 
-        let direction = Direction {
+        Direction {
             is_descending,
             nulls_first,
-        };
-        Ok(SortKey { node, direction })
+        }
     }
 
     fn union(&mut self) -> Result<Query> {

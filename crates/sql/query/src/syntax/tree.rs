@@ -96,9 +96,12 @@ pub(crate) struct SortKey {
     pub direction: Direction,
 }
 
+/// How one key is sorted. The default is ascending, with NULL last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Direction {
+pub struct Direction {
+    /// Whether larger values come first.
     pub is_descending: bool,
+    /// Whether NULL comes before all values.
     pub nulls_first: bool,
 }
 

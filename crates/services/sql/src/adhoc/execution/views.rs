@@ -6,7 +6,7 @@ use crate::{
         definition::Definition,
         objects::{Target, View, ViewId},
     },
-    materialized::copy::ViewSnapshot,
+    materialized::copy::{IndexList, ViewSnapshot},
     rights::{
         access::Access,
         roles::{Roles, role_of},
@@ -31,6 +31,8 @@ pub(super) struct ViewReads {
     sources: Mutex<BTreeMap<Target, Arc<SourceTable>>>,
     /// All scans of a materialized view see the same epoch.
     snapshots: Mutex<BTreeMap<ViewId, ViewSnapshot>>,
+    /// The indexes that those snapshots must have.
+    pub needed_indexes: Mutex<BTreeMap<ViewId, IndexList>>,
 }
 
 impl ViewReads {
@@ -206,9 +208,16 @@ impl Execution {
             }
         }
 
+        let indexes = self
+            .views
+            .needed_indexes
+            .lock()
+            .entry(id)
+            .or_default()
+            .clone();
         let snapshot = self
             .control
-            .wait_checking(views.snapshot(definition), &|| self.check())??;
+            .wait_checking(views.snapshot(definition, &indexes), &|| self.check())??;
         for warning in &snapshot.warnings {
             self.control.warnings.push(warning.clone());
         }
@@ -249,6 +258,7 @@ impl Execution {
             name: name.clone(),
             is_unique: index.is_unique,
             columns: index.columns.iter().filter_map(position).collect(),
+            directions: index.all_directions(),
         });
 
         ViewDetails {

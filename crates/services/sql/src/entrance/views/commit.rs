@@ -76,6 +76,7 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
             .audit_step(true, || crate::text::without_literals(&edit.statement));
     }
 
+    start_index_builds(client, committed.objects(), scope.objects());
     for view in &defined {
         await_rows(client, view).inspect_err(|_| {
             client.warn(format!(
@@ -85,6 +86,19 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
         })?;
     }
     Ok(())
+}
+
+/// A server builds an index for its first reader at the latest. This one begins at once.
+fn start_index_builds(client: &Client, committed: &Objects, edited: &Objects) {
+    for view in edited.views.values() {
+        let has_other_indexes = match committed.views.get(&view.id) {
+            Some(earlier) => earlier.notes.indexes != view.notes.indexes,
+            None => !view.notes.indexes.is_empty(),
+        };
+        if has_other_indexes && let Some(definition) = &view.definition {
+            client.adhoc.materialized.update_indexes(definition);
+        }
+    }
 }
 
 /// Returns a materialized view without a definition that reads no other such view.
@@ -305,7 +319,7 @@ fn await_rows(client: &Client, view: &View) -> Result<()> {
 
     // A table keeps its errors for ever, while a view heals when its rows are corrected.
     if definition.is_frozen {
-        control.wait(adhoc.materialized.snapshot(definition))??;
+        control.wait(adhoc.materialized.snapshot(definition, &Vec::new()))??;
     } else if let count @ 1.. = control
         .wait(adhoc.materialized.status(definition))?
         .failing_rows

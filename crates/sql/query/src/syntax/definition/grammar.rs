@@ -180,13 +180,8 @@ impl Parser<'_> {
             self.name()?;
         }
 
-        let columns = self.list_in_parentheses(|parser| {
-            let column = parser.name()?;
-            if !parser.eat("asc") {
-                parser.eat("desc");
-            }
-            Ok(column)
-        })?;
+        let keys = self.list_in_parentheses(|parser| Ok((parser.name()?, parser.direction())))?;
+        let (columns, directions) = keys.into_iter().unzip();
         self.refuse(&["include", "where", "with"])?;
         Ok(CreateIndex {
             name,
@@ -194,6 +189,7 @@ impl Parser<'_> {
             existing,
             is_unique,
             columns,
+            directions,
         })
     }
 

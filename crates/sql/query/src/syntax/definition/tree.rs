@@ -174,6 +174,8 @@ pub struct CreateIndex {
     pub is_unique: bool,
     /// The names of its columns.
     pub columns: Vec<String>,
+    /// How each of them is sorted.
+    pub directions: Vec<crate::Direction>,
 }
 
 /// A change of one object.

@@ -2,8 +2,9 @@
 use super::{Editor, require_column, require_kind, unsupported};
 use crate::{
     engine::{
+        indexes::Index,
         object_changes::duplicate,
-        objects::{Index, Notes, View, ViewQuery, ksql_name},
+        objects::{Notes, View, ViewQuery, ksql_name},
     },
     topology::random_seed,
 };
@@ -239,7 +240,12 @@ impl Editor<'_> {
             .iter()
             .try_for_each(|name| require_column(&view, name))?;
 
-        let default = || format!("{}_{}_idx", view.name, create.columns.join("_"));
+        let index = Index {
+            is_unique: create.is_unique,
+            columns: create.columns.clone(),
+            directions: create.directions.clone(),
+        };
+        let default = || self.default_index_name(&view, &index);
         let name = Name {
             schema: Some(view.schema.clone()),
             name: create.name.clone().unwrap_or_else(default),
@@ -251,18 +257,34 @@ impl Editor<'_> {
             return Err(duplicate(&name.name));
         }
 
-        self.scope.client.warn(
-            "an index is only recorded: it makes no query faster, and enforces no uniqueness",
-        );
-        view.notes.indexes.insert(
-            name.name.clone(),
-            Index {
-                is_unique: create.is_unique,
-                columns: create.columns.clone(),
-            },
-        );
+        if create.is_unique {
+            let warning = "an index on a materialized view enforces no uniqueness";
+            self.scope.client.warn(warning);
+        }
+        view.notes.indexes.insert(name.name.clone(), index);
         self.objects.put(view);
-        Ok(format!("Recorded the index {name}."))
+        Ok(format!("Created the index {name}."))
+    }
+
+    /// Returns PostgreSQL's name for an index. It has a number if a different index has the name.
+    fn default_index_name(&self, view: &View, index: &Index) -> String {
+        let is_usable = |name: &String| match view.notes.indexes.get(name) {
+            Some(known) => {
+                known.columns == index.columns && known.all_directions() == index.directions
+            }
+            None => {
+                let schema = Some(view.schema.clone());
+                let name = name.clone();
+                self.view_with_index(&Name { schema, name }).is_none()
+            }
+        };
+
+        let first = format!("{}_{}_idx", view.name, index.columns.join("_"));
+        let numbered = (1..).map(|number: u32| format!("{first}{number}"));
+        std::iter::once(first.clone())
+            .chain(numbered)
+            .find(is_usable)
+            .expect("some name is free")
     }
 }
 

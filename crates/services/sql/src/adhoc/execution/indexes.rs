@@ -1,0 +1,62 @@
+//! The indexes of materialized views, as one query reads them.
+use super::Execution;
+use crate::engine::objects::View;
+use query::{Error, Index, IndexReader, KeyRange, Result, Scan, ScanDirection, SqlState, Table};
+use std::sync::{Arc, OnceLock};
+
+/// It takes the view's snapshot only for its first row. By then the query has opened all its
+/// indexes, and a view that it never reads cannot fail it.
+pub(super) struct ViewIndex {
+    execution: Arc<Execution>,
+    view: Arc<View>,
+    index: Index,
+    reader: OnceLock<Arc<dyn IndexReader>>,
+}
+
+impl ViewIndex {
+    pub(super) fn open(execution: Arc<Execution>, table: &Table, index: &Index) -> Result<Self> {
+        let Some(view) = execution
+            .view_of(table)
+            .filter(|it| it.definition.is_some())
+        else {
+            let message = format!("{} has just changed; try again", table.name);
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+        };
+        if index.is_secondary() {
+            let mut needed = execution.views.needed_indexes.lock();
+            needed
+                .entry(view.id)
+                .or_default()
+                .push(index.columns.clone());
+        }
+
+        Ok(Self {
+            view: Arc::clone(&execution.engine.objects().views[&view.id]),
+            execution,
+            index: index.clone(),
+            reader: OnceLock::new(),
+        })
+    }
+
+    fn reader(&self) -> Result<&Arc<dyn IndexReader>> {
+        if let Some(reader) = self.reader.get() {
+            return Ok(reader);
+        }
+
+        let definition = (self.view.definition.as_ref()).expect("`open` has checked it");
+        self.execution.access.caller.audit_read(&definition.topic);
+        let snapshot = self.execution.snapshot(self.view.id, definition)?;
+        let reader = snapshot.rows.reader(&self.index)?;
+        Ok(self.reader.get_or_init(|| reader))
+    }
+}
+
+impl IndexReader for ViewIndex {
+    fn scan(&self, range: &KeyRange, direction: ScanDirection) -> Result<Box<dyn Scan>> {
+        self.reader()?.scan(range, direction)
+    }
+
+    fn row_count(&self) -> Result<u64> {
+        self.reader()?.row_count()
+    }
+}

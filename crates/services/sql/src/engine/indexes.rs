@@ -1,0 +1,58 @@
+//! The indexes of the catalog, and the orders of rows that follow from them.
+use super::objects::View;
+use query::{Direction, IndexColumn, IndexKind, Table};
+use serde::{Deserialize, Serialize};
+
+/// What `CREATE INDEX` has declared. Commands store it as JSON.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Index {
+    /// It is only recorded, because a view cannot refuse a row.
+    pub is_unique: bool,
+    pub columns: Vec<String>,
+    /// One for each column. Release 0.2.0 has stored none, and its indexes are ascending.
+    #[serde(default)]
+    pub directions: Vec<Direction>,
+}
+
+impl Index {
+    /// Returns how each column is sorted.
+    pub(crate) fn all_directions(&self) -> Vec<Direction> {
+        let mut directions = self.directions.clone();
+        directions.resize(self.columns.len(), Direction::default());
+        directions
+    }
+
+    /// Returns `None` if the table lacks one of the columns.
+    fn columns_in(&self, table: &Table) -> Option<Vec<IndexColumn>> {
+        let resolve = |(name, direction): (&String, Direction)| {
+            let position = table.columns.iter().position(|it| it.name == *name)?;
+            Some(IndexColumn::new(table, position, direction))
+        };
+        (self.columns.iter().zip(self.all_directions()))
+            .map(resolve)
+            .collect()
+    }
+}
+
+impl View {
+    /// Returns the orders in which its rows are stored. An index that repeats the first columns of
+    /// the key adds none.
+    pub(crate) fn row_orders(&self) -> Vec<query::Index> {
+        if self.definition.is_none() {
+            return Vec::new();
+        }
+
+        let table = self.table();
+        let key = query::Index::of_key(&table);
+        let declared = self.notes.indexes.iter().filter_map(|(name, index)| {
+            let columns = index.columns_in(&table)?;
+            let repeats_key = key
+                .as_ref()
+                .is_some_and(|key| key.columns.starts_with(&columns));
+            let kind = IndexKind::Secondary(name.clone());
+            (!repeats_key).then_some(query::Index { kind, columns })
+        });
+        key.iter().cloned().chain(declared).collect()
+    }
+}
