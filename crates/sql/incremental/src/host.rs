@@ -20,6 +20,9 @@ pub trait State {
 
     /// Returns the first `limit` entries with `from <= key < to`, in ascending order.
     fn scan(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>>;
+
+    /// Returns the last `limit` entries with `from <= key < to`, in descending order.
+    fn scan_backward(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>>;
 }
 
 /// Receives the output of a task.

@@ -31,7 +31,7 @@ mod task;
 
 pub use change::decode_row;
 pub use host::{Error, Output, Progress, Sink, State};
-pub use plan::{PlanOptions, Stage, ViewPlan, compile};
+pub use plan::{PlanOptions, Plans, Stage, ViewPlan, compile};
 pub use query::algebra::{Source, encode_key, encode_row};
 pub use source_filter::SourceFilter;
 pub use task::Task;

@@ -7,6 +7,7 @@ mod exchange;
 mod failures;
 mod group;
 mod join;
+mod percentile;
 mod publish;
 mod stateless;
 mod threshold;

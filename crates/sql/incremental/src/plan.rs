@@ -12,8 +12,8 @@ use crate::{
     table::push_columns,
 };
 use query::{
-    Catalog, Column, Options, Table, Type, Value, Zone,
-    algebra::{self, Graph, Operation, RowEvaluator, Source, has_one_form},
+    Catalog, Column, Options, SqlState, Table, Type, Value, Zone,
+    algebra::{self, Graph, Operation, RowEvaluator, Rules, Source, has_one_form},
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, sync::Arc};
@@ -29,6 +29,16 @@ pub struct PlanOptions<'a> {
     pub is_append_only: &'a dyn Fn(&Table) -> bool,
 }
 
+/// The plans of one query.
+#[derive(Clone, Debug)]
+pub struct Plans {
+    /// The one for a new view.
+    pub best: ViewPlan,
+    /// The one that release 0.2.0 has made. A view that has it need not be rebuilt, which would lose
+    /// the records that its sources no longer have.
+    pub original: ViewPlan,
+}
+
 /// Plans a query as a materialized view, or says why it cannot be one.
 ///
 /// It needs [`query::STACK_BYTES`] of stack, and relies on the key of each table being unique.
@@ -37,8 +47,24 @@ pub fn compile(
     catalog: &dyn Catalog,
     options: &Options,
     plan: &PlanOptions<'_>,
-) -> query::Result<ViewPlan> {
-    let graph = algebra::translate(sql, catalog, options, plan.is_append_only)?;
+) -> query::Result<Plans> {
+    let with_rules = |rules| {
+        let graph = algebra::translate(sql, catalog, options, plan.is_append_only, rules)?;
+        plan_of(graph, options, plan)
+    };
+    let original = with_rules(Rules::Original)?;
+
+    // Consumers of the topic rely on its key, so no optimization may change that. Nor may one make a
+    // plan too large.
+    let best = match with_rules(Rules::EarlyReduction) {
+        Ok(best) if best.0.key == original.0.key => best,
+        Err(error) if error.code() == SqlState::QUERY_CANCELED => return Err(error),
+        _ => original.clone(),
+    };
+    Ok(Plans { best, original })
+}
+
+fn plan_of(graph: Graph, options: &Options, plan: &PlanOptions<'_>) -> query::Result<ViewPlan> {
     let key = choose_key(&graph);
     let partitions = plan.partitions.max(1);
     let layout = placement::place(&graph, &key, partitions)?;
@@ -152,6 +178,18 @@ impl ViewPlan {
             .for_each(|column| column.origin = None);
 
         serde_json::to_string(&content).expect("a plan has only operations that can be stored")
+    }
+
+    /// Whether both compute the same in the same way. Their warnings may differ between releases.
+    pub fn runs_like(&self, other: &Self) -> bool {
+        let without_warnings = |plan: &Self| {
+            let content = Content {
+                warnings: Vec::new(),
+                ..Content::clone(&plan.0)
+            };
+            Self(Arc::new(content)).to_stored()
+        };
+        without_warnings(self) == without_warnings(other)
     }
 
     /// Reads the result of [`Self::to_stored`].

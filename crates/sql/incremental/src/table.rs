@@ -12,6 +12,7 @@ use query::{
     Value,
     algebra::{SortKey, encode_key, encode_row},
 };
+use std::ops::Range;
 
 /// The number of entries that a scan reads before it knows their size.
 const FIRST_PAGE: usize = if cfg!(test) { 2 } else { 16 };
@@ -157,9 +158,9 @@ impl dyn State + '_ {
 
 /// Reads a range of keys in pages. Entries that it has returned may be changed meanwhile.
 pub(crate) struct Scan {
-    /// Where the next page starts, if there is one.
-    from: Option<Vec<u8>>,
-    to: Vec<u8>,
+    /// The keys of the following pages.
+    unread: Range<Vec<u8>>,
+    is_backward: bool,
     page: std::vec::IntoIter<Entry>,
     page_size: usize,
 }
@@ -167,8 +168,8 @@ pub(crate) struct Scan {
 impl Scan {
     pub(crate) fn range(from: Vec<u8>, to: Vec<u8>) -> Self {
         Self {
-            from: (from < to).then_some(from),
-            to,
+            unread: from..to,
+            is_backward: false,
             page: Vec::new().into_iter(),
             page_size: FIRST_PAGE,
         }
@@ -186,17 +187,33 @@ impl Scan {
         Self::range(prefix.to_vec(), after_prefix(prefix))
     }
 
+    /// Makes it begin at the end of its range.
+    pub(crate) fn backward(self) -> Self {
+        Self {
+            is_backward: true,
+            ..self
+        }
+    }
+
     pub(crate) fn next(&mut self, state: &mut dyn State) -> Result<Option<Entry>> {
-        if self.page.as_slice().is_empty()
-            && let Some(from) = self.from.take()
-        {
-            let page = state.scan(&from, &self.to, self.page_size)?;
+        if self.page.as_slice().is_empty() && !self.unread.is_empty() {
+            let Range { start, end } = std::mem::take(&mut self.unread);
+            let page = if self.is_backward {
+                state.scan_backward(&start, &end, self.page_size)?
+            } else {
+                state.scan(&start, &end, self.page_size)?
+            };
+
             if let Some((last, _)) = page.get(self.page_size - 1) {
                 let bytes: usize = page
                     .iter()
                     .map(|(key, value)| key.len() + value.len())
                     .sum();
-                self.from = Some(after(last));
+                self.unread = if self.is_backward {
+                    start..last.clone()
+                } else {
+                    after(last)..end
+                };
                 self.page_size = (self.page_size * BUFFER_BYTES / bytes).clamp(1, MAX_PAGE);
             }
             self.page = page.into_iter();

@@ -1,6 +1,7 @@
 mod clock;
 mod cluster;
 mod database;
+mod percentile;
 mod source_filter;
 
 use crate::{
@@ -202,6 +203,9 @@ fn a_change_costs_the_same_at_ten_times_the_size() {
         "SELECT id, (SELECT max(ratio) FROM users u WHERE u.n = v.n) FROM visits v",
         "SELECT id FROM users ORDER BY n LIMIT 1000 OFFSET 10",
         "SELECT * FROM (SELECT id, rank() OVER (ORDER BY n) r FROM users) s WHERE r < 10",
+        "SELECT id, rank() OVER (ORDER BY n) r FROM users ORDER BY r, id LIMIT 10",
+        "SELECT id, row_number() OVER (ORDER BY -n DESC) FROM users ORDER BY -n DESC LIMIT 10",
+        "WITH s AS (SELECT id, dense_rank() OVER (ORDER BY n) r FROM users) TABLE s ORDER BY r LIMIT 9",
         "SELECT id, avg(n) OVER (ORDER BY n, id ROWS 2 PRECEDING) FROM users",
     ] {
         // Longer keys fill the buffers a little earlier.
@@ -326,6 +330,7 @@ fn a_plan_keeps_its_time_zone_and_a_newer_one_is_refused() {
         };
         let stored = compile("SELECT 1", &database, &options, &settings)
             .unwrap()
+            .best
             .to_stored();
 
         let midnight = |zone: &Zone| Value::Timestamp(0).to_text(Type::TimestampTz, zone);

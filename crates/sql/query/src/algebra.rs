@@ -13,9 +13,11 @@ mod clock;
 mod clock_bound;
 mod decorrelation;
 mod expression;
+mod first_ranks;
 mod grouping;
 mod joins;
 mod operation;
+mod percentile;
 mod planner;
 mod properties;
 mod pruning;
@@ -39,6 +41,7 @@ pub use operation::{
     Aggregate, Aggregation, Join, JoinKey, JoinType, Method, Operation, SortKey, Threshold, Top,
     Window,
 };
+pub use percentile::Percentile;
 pub use properties::{Node, has_one_form, map_columns};
 
 use crate::{Catalog, Column, Options, Result, Table, bind, syntax};
@@ -68,17 +71,28 @@ pub struct Source {
     pub is_append_only: bool,
 }
 
+/// The optimizations of a translation. Earlier ones stay, because a stored view is recognized by its
+/// plan when its statement is repeated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rules {
+    /// Those of release 0.2.0.
+    Original,
+    /// Also drops rows before a window or a join that later steps would drop.
+    EarlyReduction,
+}
+
 /// Parses and binds a query, and translates it. Needs [`STACK_BYTES`](crate::STACK_BYTES).
 pub fn translate(
     sql: &str,
     catalog: &dyn Catalog,
     options: &Options,
     is_append_only: &dyn Fn(&Table) -> bool,
+    rules: Rules,
 ) -> Result<Graph> {
     let query = syntax::parse_query(sql)?;
     let (program, description) = bind::bind(&query, &[], catalog, options)?;
 
-    let mut planner = Planner::new(&program, catalog, options, is_append_only);
+    let mut planner = Planner::new(&program, catalog, options, is_append_only, rules);
     let statement = program.statement();
     let relation = planner.lower(&statement.plan, Vec::new(), None)?;
     let outputs = relation.positions(&statement.outputs);

@@ -160,6 +160,16 @@ impl WorkerContext<'_> {
         Box::new(stores.scan(self.store, from, Some(to), Order::Ascending))
     }
 
+    /// Like [`Self::scan`], in descending order.
+    pub fn scan_backward<'s>(
+        &'s self,
+        from: &Bytes,
+        to: &Bytes,
+    ) -> Box<dyn Iterator<Item = Entry> + 's> {
+        let stores = &self.engine.stores;
+        Box::new(stores.scan(self.store, from, Some(to), Order::Descending))
+    }
+
     /// Hands the changes of the store to its changelog. Returns by how many bytes they make its
     /// keys and values grow. Only a checkpoint may call it, after its last deletion.
     pub fn flush_store(&mut self) -> Result<i64, Error> {

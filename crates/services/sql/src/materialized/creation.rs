@@ -35,6 +35,8 @@ pub(crate) const PROTECT_HISTORY: &str = "mainstem.sql.views.protect.history";
 /// What a statement asks for.
 pub(crate) struct NewView {
     pub plan: ViewPlan,
+    /// The plan that the first release with views has made of the same query.
+    pub original_plan: ViewPlan,
     /// One for each source of the plan.
     pub sources: Vec<ViewSource>,
     pub options: ViewOptions,
@@ -70,6 +72,13 @@ impl MaterializedViews {
                 max_state_bytes: new.options.max_state_bytes,
                 ..Definition::clone(previous)
             };
+            if !previous.plan.computes_like(&new.plan) {
+                warnings.push(
+                    "the view keeps its state and the plan of an earlier release; a replacement \
+                     with another query or other partitions gets a cheaper plan"
+                        .to_owned(),
+                );
+            }
             return Ok((resumed, warnings));
         }
 
@@ -108,6 +117,7 @@ impl MaterializedViews {
     fn should_resume(&self, previous: &Definition, new: &NewView, would_lose: bool) -> bool {
         let meaning = Meaning {
             plan: &new.plan,
+            original_plan: &new.original_plan,
             sources: &new.sources,
             options: &new.options,
             is_frozen: new.is_frozen,

@@ -10,6 +10,7 @@ use incremental::ViewPlan;
 /// What decides the rows of a new view.
 pub(super) struct Meaning<'a> {
     pub plan: &'a ViewPlan,
+    pub original_plan: &'a ViewPlan,
     pub sources: &'a [ViewSource],
     pub options: &'a ViewOptions,
     pub is_frozen: bool,
@@ -25,15 +26,21 @@ pub(super) enum Difference {
 }
 
 pub(super) fn difference(previous: &Definition, new: &Meaning<'_>) -> Difference {
+    // A view of an earlier release has that release's plan for the same query.
+    let from_best = difference_with(previous, new, new.plan);
+    from_best.min(difference_with(previous, new, new.original_plan))
+}
+
+fn difference_with(previous: &Definition, new: &Meaning<'_>, plan: &ViewPlan) -> Difference {
     let is_alike = !(previous.is_frozen || new.is_frozen)
-        && previous.plan.computes_like(new.plan)
+        && previous.plan.computes_like(plan)
         && previous.formats == new.options.formats()
         && previous.skips_errors == new.options.skips_errors;
     if !is_alike {
         return Difference::Meaning;
     }
 
-    let of_plans = if previous.plan.to_stored() == new.plan.to_stored() {
+    let of_plans = if previous.plan.runs_like(plan) {
         Difference::None
     } else {
         Difference::UnreadColumns

@@ -5,6 +5,7 @@
 use super::{
     Context, Operator, failure_row,
     group::{Group, Outcome, arguments},
+    percentile::Ranks,
 };
 use crate::{
     change::{BUFFER_BYTES, ByteMap, Change, ENTRY_BYTES, Row, decode_row, multiply},
@@ -18,6 +19,10 @@ use query::{
     Value,
     algebra::{Aggregate, Aggregation, Method, encode_key, row_bytes},
 };
+use std::collections::btree_map::Entry;
+
+/// One scan reads a smaller group, which is cheaper than moving the cursors of a percentile.
+const MIN_RANKED_ROWS: i64 = if cfg!(test) { 3 } else { 32 };
 
 pub(super) struct AggregateOperator {
     key_columns: Vec<usize>,
@@ -114,7 +119,12 @@ impl AggregateOperator {
                         state.add(&ranked(prefix()), *weight)?;
                     }
                 }
-                Method::AllRows(_) => _ = state.add(&ranked(prefix()), *weight)?,
+                Method::AllRows(_) => {
+                    state.add(&ranked(prefix()), *weight)?;
+                    if let Some(ranks) = group.ranks.get_mut(&index) {
+                        ranks.add(&ranked(Vec::new()), &arguments, *weight);
+                    }
+                }
             }
         }
         Ok(())
@@ -137,7 +147,19 @@ impl AggregateOperator {
                     &self.values_of(key, index),
                     context.state,
                 )?),
+                Method::AllRows(_)
+                    if let Some(function) = aggregate.percentile()
+                        && group.row_count() >= MIN_RANKED_ROWS =>
+                {
+                    let prefix = self.values_of(key, index);
+                    let ranks = match group.ranks.entry(index) {
+                        Entry::Occupied(known) => known.into_mut(),
+                        Entry::Vacant(place) => place.insert(Ranks::of(&prefix, context)?),
+                    };
+                    ranks.result(function, &prefix, context.state)?
+                }
                 Method::AllRows(function) => {
+                    group.ranks.remove(&index);
                     let rows = all_rows(aggregate, &self.values_of(key, index), context)?;
                     context.evaluator.aggregate(function, &rows)
                 }

@@ -1,4 +1,5 @@
 //! The entry that an aggregation stores for each group.
+use super::percentile::Ranks;
 use crate::{
     change::{Row, bytes_of, decode_fields, encoded},
     front::Front,
@@ -8,7 +9,7 @@ use query::{
     Value,
     algebra::{Aggregate, Totals},
 };
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeMap};
 
 const DAMAGED: Error = Error::Corrupt("a group cannot be read");
 
@@ -20,6 +21,8 @@ pub(super) struct Group {
     pub totals: Vec<Totals>,
     /// Likewise, where the values of each `min` and `max` begin.
     pub fronts: Vec<Front>,
+    /// For the percentiles of a large group, by the index of their aggregate.
+    pub ranks: BTreeMap<usize, Ranks>,
     /// What was last emitted for the group.
     pub outcome: Outcome,
 }
@@ -53,6 +56,7 @@ impl Group {
             forms: Vec::new(),
             totals: vec![Totals::default(); aggregate_count],
             fronts: vec![Front::default(); aggregate_count],
+            ranks: BTreeMap::new(),
             outcome: Outcome::Nothing,
         }
     }
@@ -63,6 +67,10 @@ impl Group {
             return Err(Error::Corrupt("a group has lost more rows than it had"));
         }
         Ok(self.forms.first().map(|(form, _)| form.as_slice()))
+    }
+
+    pub(super) fn row_count(&self) -> i64 {
+        self.forms.iter().map(|(_, count)| count).sum()
     }
 
     pub(super) fn count_rows(&mut self, key: &[Value], weight: i64) {
@@ -88,7 +96,18 @@ impl Group {
         };
         let forms = Value::Array(self.forms.iter().flat_map(form).collect());
         let totals = Value::Array(self.totals.iter().map(Totals::to_value).collect());
-        let fronts = Value::Array(self.fronts.iter().map(Front::to_value).collect());
+
+        // Release 0.2.0 ignores what follows the fronts, and drops it when it changes a group. So
+        // ranks are never out of date, also if a task moves between releases.
+        let ranks = (self.ranks.iter())
+            .flat_map(|(index, ranks)| [Value::Int(*index as i64), ranks.to_value()]);
+        let fronts = Value::Array(
+            self.fronts
+                .iter()
+                .map(Front::to_value)
+                .chain(ranks)
+                .collect(),
+        );
         let [row, failure] = self.outcome.to_fields();
         encoded(&[forms, totals, fronts, row, failure])
     }
@@ -105,6 +124,13 @@ impl Group {
         for (front, stored) in group.fronts.iter_mut().zip(fronts.items()) {
             *front = Front::from_value(stored);
         }
+
+        let ranks = fronts.items().get(aggregate_count..).unwrap_or_default();
+        for [index, stored] in ranks.as_chunks::<2>().0 {
+            let ranks = Ranks::from_value(stored).ok_or(DAMAGED)?;
+            group.ranks.insert(index.as_int() as usize, ranks);
+        }
+
         group.outcome = match (row, failure) {
             (Value::Array(row), _) => Outcome::Row(row.to_vec()),
             (_, Value::Array(failure)) => Outcome::Failure(failure.to_vec()),

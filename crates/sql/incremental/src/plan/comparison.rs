@@ -6,7 +6,8 @@ use std::sync::Arc;
 impl ViewPlan {
     /// Whether both do the same with the same columns, whatever other columns their tables have.
     pub fn computes_like(&self, other: &Self) -> bool {
-        self.without_unread_columns().to_stored() == other.without_unread_columns().to_stored()
+        self.without_unread_columns()
+            .runs_like(&other.without_unread_columns())
     }
 
     /// The steps need no change, because a scan returns only the columns that are read.

@@ -160,9 +160,9 @@ fn warning(node: &Node, graph: &Graph) -> Option<&'static str> {
         Operation::Aggregate(Aggregation { aggregates, .. })
             if aggregates
                 .iter()
-                .any(|it| matches!(it.method, Method::AllRows(_))) =>
+                .any(|it| matches!(it.method, Method::AllRows(_)) && it.percentile().is_none()) =>
         {
-            "An aggregate such as string_agg or percentile_cont reads its whole group at each \
+            "An aggregate such as string_agg or array_agg reads its whole group at each \
              change, and that group must fit into memory."
         }
         _ => return None,

@@ -34,13 +34,27 @@ impl State for Store {
     }
 
     fn scan(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>> {
-        let range = self.entries.range(from.to_vec()..to.to_vec()).take(limit);
-        let page: Vec<_> = range
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect();
-        self.accesses += 1 + page.len();
-        Ok(page)
+        let range = self.entries.range(from.to_vec()..to.to_vec());
+        Ok(self.counted(copied(range.take(limit))))
     }
+
+    fn scan_backward(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>> {
+        let range = self.entries.range(from.to_vec()..to.to_vec());
+        Ok(self.counted(copied(range.rev().take(limit))))
+    }
+}
+
+impl Store {
+    fn counted(&mut self, page: Vec<Entry>) -> Vec<Entry> {
+        self.accesses += 1 + page.len();
+        page
+    }
+}
+
+fn copied<'a>(entries: impl Iterator<Item = (&'a Vec<u8>, &'a Vec<u8>)>) -> Vec<Entry> {
+    entries
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect()
 }
 
 /// Decides when tasks are disturbed, and collects their output.

@@ -1,5 +1,5 @@
 //! Tables in memory, which the executor of ad-hoc queries reads as the judge.
-use crate::{PlanOptions, ViewPlan, change::Row, compile};
+use crate::{PlanOptions, Plans, ViewPlan, change::Row, compile};
 use query::{
     Catalog, Column, Environment, Options, Result, Scan, ScanRequest, Table, Type, Value, Zone,
 };
@@ -48,6 +48,10 @@ impl Database {
     }
 
     pub(super) fn plan(&self, sql: &str, partitions: u32) -> Result<ViewPlan> {
+        Ok(self.plans(sql, partitions)?.best)
+    }
+
+    pub(super) fn plans(&self, sql: &str, partitions: u32) -> Result<Plans> {
         let is_append_only = &|table: &Table| table.key.is_empty();
         compile(
             sql,

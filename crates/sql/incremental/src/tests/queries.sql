@@ -35,6 +35,10 @@ SELECT round(var_samp(ratio)::numeric, 7), round(covar_pop(ratio, n)::numeric, 7
 SELECT sum(CASE n WHEN 1 THEN 'NaN' WHEN 2 THEN 'Infinity' WHEN 3 THEN '-Infinity' ELSE ratio END) FROM users GROUP BY id / 2
 SELECT n, count(DISTINCT word), sum(DISTINCT price), sum(DISTINCT ratio), array_agg(DISTINCT id % 3) FROM users GROUP BY n
 SELECT string_agg(word, ',' ORDER BY id DESC), percentile_cont(0.5) WITHIN GROUP (ORDER BY n), bit_xor(n) FROM users
+SELECT percentile_disc(ARRAY[1, 0.3, NULL, 0]) WITHIN GROUP (ORDER BY u.word DESC) FROM users u, visits v, events e
+SELECT u.id % 2 k, percentile_cont(0.25) WITHIN GROUP (ORDER BY u.id * v.n) FILTER (WHERE v.id > 1) FROM users u, visits v GROUP BY 1
+SELECT percentile_disc((SELECT max(n + 1) / 4.0 FROM visits WHERE id < 2)) WITHIN GROUP (ORDER BY price) FROM users
+SELECT id, (SELECT percentile_cont(v.id / 8.0) WITHIN GROUP (ORDER BY n * interval '1 hour') FROM users) FROM visits v
 SELECT array_agg(id) FROM (SELECT id FROM users ORDER BY n, id) s
 SELECT sum(10 / n) FILTER (WHERE n <> 0) FROM users
 SELECT n, word, grouping(n, word), sum(n), count(*) FROM users GROUP BY CUBE (n, word)
@@ -83,6 +87,13 @@ SELECT id FROM users ORDER BY n FETCH FIRST 2 ROWS WITH TIES
 SELECT DISTINCT ON (word) word, id FROM users ORDER BY word, price DESC, id
 SELECT * FROM (SELECT id, row_number() OVER (PARTITION BY n ORDER BY ratio, id) r FROM events) s WHERE r <= 2
 SELECT * FROM (SELECT id, dense_rank() OVER w d, rank() OVER w FROM users WINDOW w AS (ORDER BY n)) s WHERE d < 3
+SELECT id, rank() OVER (ORDER BY n DESC) r FROM users ORDER BY r, id LIMIT 2 OFFSET 1
+SELECT id, rank() OVER (ORDER BY n) r FROM users ORDER BY r DESC, id LIMIT 2
+SELECT id, dense_rank() OVER (PARTITION BY word ORDER BY n) r FROM events ORDER BY n, id DESC LIMIT 3
+SELECT n, row_number() OVER (ORDER BY n) r FROM events ORDER BY n FETCH FIRST 2 ROWS WITH TIES
+SELECT id, rank() OVER w r, count(*) OVER w c FROM users WINDOW w AS (ORDER BY n) ORDER BY r, id LIMIT 2
+SELECT * FROM (SELECT id, rank() OVER (ORDER BY n) r FROM users) s WHERE id > 3 ORDER BY r, id LIMIT 2
+WITH s AS (SELECT id, n, rank() OVER (ORDER BY n) r FROM users) SELECT id, r FROM s ORDER BY n, id LIMIT 3
 SELECT id, lag(n) OVER w, lead(word, 2) OVER w FROM events WINDOW w AS (ORDER BY price, id)
 SELECT id, sum(n) OVER (ORDER BY word DESC, id ROWS 1 PRECEDING) FROM users
 SELECT n, lag(n) OVER (ORDER BY n) FROM users

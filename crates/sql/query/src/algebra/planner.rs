@@ -3,7 +3,7 @@
 //! Nodes have positions for columns, while the bound query has slots. A [`Relation`] connects the
 //! two. So a node can be read under different names, as a table in a self-join is.
 use super::{
-    Expression, Node, Operation, RowEvaluator, SortKey, Source,
+    Expression, Node, Operation, RowEvaluator, Rules, SortKey, Source,
     clock::{is_clock, misused_clock},
     has_one_form,
     scalar::{check_repeatable, column, columns, needs_operation, null, renumber},
@@ -78,6 +78,7 @@ fn position(slots: &[Slot], slot: Slot) -> usize {
 /// Translates one program. Each module adds the methods for one kind of step.
 pub(super) struct Planner<'a> {
     pub program: &'a Program,
+    pub rules: Rules,
     pub nodes: Vec<Node>,
     pub sources: Vec<Source>,
     /// The common tables that are read several times, once they are translated.
@@ -98,6 +99,7 @@ impl<'a> Planner<'a> {
         catalog: &'a dyn Catalog,
         options: &Options,
         is_append_only: &'a dyn Fn(&Table) -> bool,
+        rules: Rules,
     ) -> Self {
         let mut inexact_slots = Slots::new();
         for query in &program.queries {
@@ -108,6 +110,7 @@ impl<'a> Planner<'a> {
 
         Self {
             program,
+            rules,
             nodes: Vec::new(),
             sources: Vec::new(),
             common_tables: BTreeMap::new(),

@@ -191,15 +191,11 @@ impl Planner<'_> {
     /// Finds a condition such as `row_number() OVER (...) <= 3`. Later rows can then be dropped
     /// before the window, if none of its functions reads them.
     fn rank_limit(&mut self, plan: &Plan, conditions: &[Expr]) -> Option<(WindowFunction, i64)> {
-        let ranking = |expr: &Expr| match expr.operands[0].function().body {
-            Body::Window(
-                function @ (WindowFunction::RowNumber
-                | WindowFunction::Rank
-                | WindowFunction::DenseRank),
-            ) => Some(function),
-            _ => None,
-        };
-        let functions: Vec<_> = plan.exprs.iter().map(ranking).collect::<Option<_>>()?;
+        let functions: Vec<_> = plan
+            .exprs
+            .iter()
+            .map(ranking_function)
+            .collect::<Option<_>>()?;
 
         conditions.iter().find_map(|condition| {
             let (rank, comparison, bound) = sides(condition, &|rank, _| rank.slot().is_some())?;
@@ -215,6 +211,18 @@ impl Planner<'_> {
             };
             Some((functions[index], count.max(0)))
         })
+    }
+}
+
+/// Returns the function of an [`Op::Window`], if that depends on no later row.
+pub(super) fn ranking_function(expr: &Expr) -> Option<WindowFunction> {
+    match expr.operands[0].function().body {
+        Body::Window(
+            function @ (WindowFunction::RowNumber
+            | WindowFunction::Rank
+            | WindowFunction::DenseRank),
+        ) => Some(function),
+        _ => None,
     }
 }
 

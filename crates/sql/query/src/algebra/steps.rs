@@ -64,7 +64,11 @@ impl Planner<'_> {
             | Step::Limit
             | Step::Window
             | Step::Aggregate { .. } => {
-                let passing = extract_passing(plan, &mut conditions);
+                let mut passing = extract_passing(plan, &mut conditions);
+                if domain.is_none() {
+                    passing.extend(self.implied_rank_bound(plan));
+                }
+
                 let mut input = self.lower(&plan.inputs[0], passing, domain)?;
                 match &plan.step {
                     Step::Project => self.extend(&mut input, plan.exprs.clone(), &plan.slots)?,

@@ -10,12 +10,14 @@ use bytes::Bytes;
 use incremental::{Output, Progress, Sink, State, Task};
 use query::Value;
 use std::{
+    ops::Range,
     sync::Arc,
     time::{Duration, Instant},
 };
-use streams::{BoxError, WorkerContext};
+use streams::{BoxError, WorkerContext, backend::Order};
 
 type OperatorResult<T> = std::result::Result<T, incremental::Error>;
+type Page = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// A task pauses after so much output or time, so that its worker can commit.
 const MAX_RUN_BYTES: usize = 4 << 20;
@@ -109,17 +111,27 @@ impl State for StageState<'_, '_> {
         self.context.put(&key, None).map_err(host_error)
     }
 
-    fn scan(
-        &mut self,
-        from: &[u8],
-        to: &[u8],
-        limit: usize,
-    ) -> OperatorResult<Vec<(Vec<u8>, Vec<u8>)>> {
-        let [start, end] = [from, to].map(|key| Bytes::from(Area::Stage.key(self.number, key)));
-        let prefix = start.len() - from.len();
+    fn scan(&mut self, from: &[u8], to: &[u8], limit: usize) -> OperatorResult<Page> {
+        self.page(from..to, limit, Order::Ascending)
+    }
+
+    fn scan_backward(&mut self, from: &[u8], to: &[u8], limit: usize) -> OperatorResult<Page> {
+        self.page(from..to, limit, Order::Descending)
+    }
+}
+
+impl StageState<'_, '_> {
+    fn page(&self, keys: Range<&[u8]>, limit: usize, order: Order) -> OperatorResult<Page> {
+        let [start, end] =
+            [keys.start, keys.end].map(|key| Bytes::from(Area::Stage.key(self.number, key)));
+        let prefix = start.len() - keys.start.len();
+        let scan = match order {
+            Order::Ascending => self.context.scan(&start, &end),
+            Order::Descending => self.context.scan_backward(&start, &end),
+        };
 
         let mut entries = Vec::new();
-        for entry in self.context.scan(&start, &end).take(limit) {
+        for entry in scan.take(limit) {
             let (key, value) = entry.map_err(host_error)?;
             entries.push((key[prefix..].to_vec(), value.into()));
         }

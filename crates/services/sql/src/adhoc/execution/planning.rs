@@ -9,7 +9,7 @@ use crate::{
     functions::Functions,
     text::SourceKind,
 };
-use incremental::{PlanOptions, ViewPlan};
+use incremental::{PlanOptions, Plans, ViewPlan};
 use postgres_wire::{Context, codes, shifted, system_table, without_offset};
 use query::{
     Catalog, Column, Error, Options, Result, SqlState, Table, Type, Zone,
@@ -21,6 +21,8 @@ use web::{Operation, Right};
 /// A materialized view that is ready to be defined.
 pub(crate) struct CompiledView {
     pub plan: ViewPlan,
+    /// See [`Plans::original`].
+    pub original_plan: ViewPlan,
     pub sources: Vec<ViewSource>,
 }
 
@@ -151,7 +153,10 @@ impl Execution {
             zone: Zone::parse(&view.query.zone)?,
             ..context.options()
         };
-        let plan = incremental::compile(
+        let Plans {
+            best: plan,
+            original: original_plan,
+        } = incremental::compile(
             &format!("TABLE {}", view.full_name()),
             &catalog,
             &options,
@@ -168,7 +173,11 @@ impl Execution {
             self.require(rights)?;
             sources.push(source);
         }
-        Ok(CompiledView { plan, sources })
+        Ok(CompiledView {
+            plan,
+            original_plan,
+            sources,
+        })
     }
 
     fn stored_source(&self, table: &Table) -> Result<(ViewSource, Vec<Right>)> {

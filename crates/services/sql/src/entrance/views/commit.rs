@@ -148,6 +148,7 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
         }),
         protects_history: protection.and_then(|it| it.to_ascii_lowercase().parse().ok()),
         plan: compiled.plan,
+        original_plan: compiled.original_plan,
         sources: compiled.sources,
         options,
         is_frozen: view.kind == Kind::Table,
