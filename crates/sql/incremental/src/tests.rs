@@ -1,6 +1,7 @@
 mod clock;
 mod cluster;
 mod database;
+mod join_order;
 mod percentile;
 mod source_filter;
 

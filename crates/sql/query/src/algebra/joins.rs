@@ -2,8 +2,11 @@
 //!
 //! There are no statistics. An input that is joined by a unique key goes first, because it cannot
 //! multiply the rows that later joins store. An input without an equality goes last.
+//!
+//! Among the former, one with a filter goes first, because it also drops rows. If it is reached only
+//! through another such input, as a region is through a nation, these two are joined beforehand.
 use super::{
-    Join, JoinKey, JoinType, Operation,
+    Join, JoinKey, JoinType, Operation, Rules,
     decorrelation::Dependent,
     planner::{Planner, Relation},
     scalar::{column, guarded, needs_operation, not},
@@ -20,6 +23,9 @@ use crate::{
     syntax::tree::JoinKind,
 };
 use std::mem::take;
+
+/// Looking for chains of inputs takes more than cubic time.
+const MAX_CHAINED_INPUTS: usize = 12;
 
 /// One of the relations of a tree of inner joins.
 enum Input<'p> {
@@ -39,6 +45,7 @@ struct Equality {
 /// How well an input suits as the next one, from the best.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Fit {
+    ManyToFilteredOne,
     ManyToOne,
     OneToMany,
     ManyToMany,
@@ -61,14 +68,35 @@ impl Planner<'_> {
         conditions.append(&mut carry_constants(&conditions, &conditions));
 
         let mut inputs = Vec::new();
+        let mut filtered = Slots::new();
         for plan in plans {
             let outer = plan.outer_slots();
             inputs.push(if outer.is_empty() {
                 let local = extract_local(&mut conditions, plan);
-                Input::Independent(self.lower(plan, local, None)?)
+                let has_filter =
+                    !local.is_empty() || plan.spine().any(|it| matches!(it.step, Step::Filter));
+                let rows = self.lower(plan, local, None)?;
+                if has_filter {
+                    filtered.extend(&rows.slots);
+                }
+                Input::Independent(rows)
             } else {
                 Input::Lateral(plan, outer)
             });
+        }
+
+        // In another order, a condition sees other rows, and could fail for one of them.
+        if self.rules < Rules::EarlyReduction
+            || domain.is_some()
+            || !conditions.iter().all(compares_columns)
+        {
+            filtered.clear();
+        }
+        while let Some((near, far)) = self.filtered_chain(&inputs, &conditions, &filtered) {
+            let end = inputs.remove(far);
+            if let Input::Independent(rows) = &mut inputs[near - usize::from(far < near)] {
+                self.join_input(rows, end, &mut conditions)?;
+            }
         }
 
         let mut joined = match domain {
@@ -78,8 +106,8 @@ impl Planner<'_> {
                 Input::Lateral(..) => unreachable!("the first input can read only a domain"),
             },
         };
-        while let Some(next) =
-            (0..inputs.len()).min_by_key(|index| self.fit(&joined, &inputs[*index], &conditions))
+        while let Some(next) = (0..inputs.len())
+            .min_by_key(|index| self.fit(&joined, &inputs[*index], &conditions, &filtered))
         {
             self.count(inputs.len())?;
             self.join_input(&mut joined, inputs.remove(next), &mut conditions)?;
@@ -123,7 +151,42 @@ impl Planner<'_> {
         self.filter(joined, ready)
     }
 
-    fn fit(&self, joined: &Relation, input: &Input<'_>, conditions: &[Expr]) -> Fit {
+    /// Finds an input with a filter whose only partner is itself joined by a unique key. Returns the
+    /// positions of that partner and of the input. Neither is the first.
+    fn filtered_chain(
+        &self,
+        inputs: &[Input<'_>],
+        conditions: &[Expr],
+        filtered: &Slots,
+    ) -> Option<(usize, usize)> {
+        if filtered.is_empty() || inputs.len() > MAX_CHAINED_INPUTS {
+            return None;
+        }
+        let fit = |from: usize, to: usize| match &inputs[from] {
+            _ if from == to => Fit::CrossProduct,
+            Input::Independent(rows) => self.fit(rows, &inputs[to], conditions, filtered),
+            Input::Lateral(..) => Fit::NotReady,
+        };
+
+        (1..inputs.len()).find_map(|far| {
+            let partners = (0..inputs.len()).filter(|it| fit(*it, far) != Fit::CrossProduct);
+            let [near @ (1..)] = Vec::from_iter(partners)[..] else {
+                return None;
+            };
+            let is_chain = fit(near, far) == Fit::ManyToFilteredOne
+                && (0..inputs.len()).any(|it| it != far && fit(it, near) <= Fit::ManyToOne);
+            is_chain.then_some((near, far))
+        })
+    }
+
+    /// `filtered` has the slots of the inputs with a filter.
+    fn fit(
+        &self,
+        joined: &Relation,
+        input: &Input<'_>,
+        conditions: &[Expr],
+        filtered: &Slots,
+    ) -> Fit {
         let right = match input {
             Input::Independent(right) => right,
             Input::Lateral(_, outer) if outer.iter().all(|slot| joined.slots.contains(slot)) => {
@@ -143,7 +206,11 @@ impl Planner<'_> {
         if pairs.is_empty() {
             Fit::CrossProduct
         } else if self.is_unique_in(right, &slots(1)) {
-            Fit::ManyToOne
+            if sides[1].is_disjoint(filtered) {
+                Fit::ManyToOne
+            } else {
+                Fit::ManyToFilteredOne
+            }
         } else if self.is_unique_in(joined, &slots(0)) {
             Fit::OneToMany
         } else {
@@ -338,6 +405,16 @@ fn flatten<'p>(plan: &'p Plan, inputs: &mut Vec<&'p Plan>, conditions: &mut Vec<
 fn extract_local(conditions: &mut Vec<Expr>, plan: &Plan) -> Vec<Expr> {
     let own = plan.written_slots();
     extract(conditions, &|condition| condition.reads_only(&own))
+}
+
+/// Whether a condition only compares two columns, which cannot fail.
+fn compares_columns(condition: &Expr) -> bool {
+    let is_column = |operand: &Expr| {
+        let mut operand = operand.clone();
+        remove_needless_cast(&mut operand);
+        operand.slot().is_some()
+    };
+    matches!(condition.op, Op::Compare(_)) && condition.operands.iter().all(is_column)
 }
 
 fn equality(condition: &Expr, [left, right]: &[Slots; 2]) -> Option<Equality> {
