@@ -87,6 +87,18 @@ class Materialized(Case):
         )
         self.assertEqual(sql("SELECT total FROM paired WHERE team IN ('b', 'd')"), [(7,)])
 
+    def test_only_internal_topics_are_compressed(self) -> None:
+        table = accounts(server(), "wordy")
+        table.write([{"id": n, "team": "x" * 1000} for n in range(1000)])
+        sql("CREATE MATERIALIZED VIEW packed WITH (partitions = 2) AS SELECT id, team FROM wordy")
+
+        prefix = statuses(server())["packed"]["group"].rpartition(".")[0]
+        topics = json.loads(command("topic", "list", "--internal", "-o", "json"))
+        sizes = {it["name"]: it["size_bytes"] for it in topics}
+        internal = [size for name, size in sizes.items() if name.startswith(prefix)]
+        self.assertGreater(sizes["packed"], 1_000_000)
+        self.assertEqual([size < 300_000 for size in internal], [True] * 3, internal)
+
     def test_a_swap_writes_only_the_difference(self) -> None:
         accounts(server(), "swapped")
         sql("CREATE MATERIALIZED VIEW few AS SELECT id, n FROM swapped WHERE id <= 3")

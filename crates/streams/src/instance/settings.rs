@@ -86,6 +86,8 @@ pub(crate) struct Tuning {
     pub(crate) instance_id: Option<String>,
     /// Inputs that begin at their log start offset, whatever `auto.offset.reset` says.
     pub(crate) read_from_start: BTreeSet<String>,
+    /// If set, the internal topics and these others are written with LZ4.
+    pub(crate) compressed_topics: Option<Vec<String>>,
     /// Where partitions without a committed offset begin.
     pub(crate) start_offsets: BTreeMap<TopicPartition, i64>,
     /// Whether the local state follows its changelogs until the first assignment.
@@ -158,6 +160,7 @@ impl Default for Tuning {
             rebalance_timeout: None,
             instance_id: None,
             read_from_start: BTreeSet::new(),
+            compressed_topics: None,
             start_offsets: BTreeMap::new(),
             follows_at_start: false,
             standbys: 0,
@@ -420,6 +423,12 @@ impl Settings {
     /// its rows, also if the stream that is joined with it begins at the end.
     pub fn read_from_start(&mut self, topic: impl Into<String>) {
         self.tuning.read_from_start.insert(topic.into());
+    }
+
+    /// Writes changelogs, repartition topics and some further topics with LZ4, unless the producer
+    /// has a compression of its own. Other topics stay readable for clients without that codec.
+    pub fn compress_internal_topics(&mut self, further: impl IntoIterator<Item = String>) {
+        self.tuning.compressed_topics = Some(further.into_iter().collect());
     }
 
     /// Lets a partition begin at an offset if the group has none for it, whatever

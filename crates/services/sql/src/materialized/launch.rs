@@ -139,6 +139,9 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
             .entry(name.to_owned())
             .or_insert_with(|| MAX_RECORD_BYTES.to_string());
     }
+    if !given.keys().any(|key| key.ends_with("compression.type")) {
+        settings.compress_internal_topics([context.result_log(&view.id)]);
+    }
     given.extend(FIXED_SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned())));
     settings
         .apply(given)

@@ -9,7 +9,10 @@ use client::{
     admin::CommittedOffset,
     group::Session,
     partition_for_key,
-    producer::{self, Delivery, Header, OwnedTransaction, Record, TransactionalProducer},
+    producer::{
+        self, Compression, Delivery, Header, OwnedTransaction, Record, TopicCodecs,
+        TransactionalProducer,
+    },
 };
 use std::collections::BTreeMap;
 
@@ -53,6 +56,10 @@ impl Channel {
                 ..shared.producer.config.clone()
             },
         );
+        if let Some(further) = &shared.tuning.compressed_topics {
+            producer.use_topic_codecs(internal_codecs(shared, further));
+        }
+
         self.writer = match guarantee {
             Guarantee::AtLeastOnce => {
                 // Without transactions, no broker keeps a former owner of a task from writing.
@@ -278,4 +285,19 @@ pub(crate) fn to_send<'a>(
         value: record.value.as_deref(),
         headers,
     }
+}
+
+fn internal_codecs(shared: &Shared, further: &[String]) -> TopicCodecs {
+    let layout = shared.layout();
+    let changelogs = layout.parts.iter().flat_map(|part| &part.changelogs);
+    let topics = changelogs
+        .map(|changelog| &*changelog.topic)
+        .chain(shared.repartitions.iter().map(|topic| &**topic))
+        .chain(further.iter().map(String::as_str));
+
+    let codecs = TopicCodecs::default();
+    for topic in topics {
+        codecs.set(topic.into(), Compression::Lz4);
+    }
+    codecs
 }
