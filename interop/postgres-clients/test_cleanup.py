@@ -1,5 +1,6 @@
 """What was deleted goes away and does not come back: the keys of tables, and topics."""
 
+import json
 import signal
 import time
 from collections.abc import Callable, Iterable
@@ -113,6 +114,28 @@ class DeletedKeys(Service):
 
         write_old_rows(self.producer, "usual", [1, 2])
         self.assertEqual(self.ids("usual"), [2])
+
+    def test_a_row_that_a_filter_rejects_takes_little_state_and_hides_older_ones(self) -> None:
+        self.server = self.start("rejected")
+        for name, partitions, bytes_per_key in [("single", 1, 0), ("double", 2, 25)]:
+            Table(name, "id INT, n INT, body VARCHAR").declare(self.server, partitions)
+            self.server.query(
+                f"CREATE MATERIALIZED VIEW {name}_ids AS SELECT id, body FROM {name} WHERE n = 1"
+            )
+            write_old_rows(self.producer, name, [0, 1])
+            self.assertEqual(self.ids(name), [0, 1])
+
+            for key in KEYS:
+                value = json.dumps({"n": 2, "body": "x" * 100})
+                self.producer.produce(name, value, str(key), partitions - 1)
+            self.producer.flush()
+            self.assertEqual(self.ids(name), [0])
+            size = statuses(self.server)[f"{name}_ids"]["stateBytes"]
+            self.assertLess(size, SMALL_STATE_BYTES + bytes_per_key * len(KEYS))
+
+            # Within one partition, the later record counts whatever its timestamp is.
+            write_old_rows(self.producer, name, [2])
+            self.assertEqual(self.ids(name), [0, 2] if partitions == 1 else [0])
 
 
 class DeletedTopics(Service):

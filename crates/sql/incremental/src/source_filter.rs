@@ -34,7 +34,8 @@ struct TestedColumn {
 
 impl SourceFilter {
     /// Returns the filter of a source, unless the view needs all its rows. It needs those of a
-    /// table, because each replaces an earlier one.
+    /// table, because each replaces an earlier one; [`Task::rejects`](crate::Task::rejects) tests
+    /// them before they are stored.
     pub fn new(plan: &ViewPlan, source: usize, max_memory_bytes: usize) -> Option<Self> {
         let stream = plan.sources().get(source).filter(|it| it.is_append_only)?;
         let alternatives = first_conditions(plan, source)?;
@@ -74,10 +75,7 @@ impl SourceFilter {
         }
 
         self.swap_tested_values(table_row);
-        let is_rejected = self.alternatives.iter().all(|conditions| {
-            let passes = self.evaluator.satisfies(conditions, &mut self.row);
-            matches!(passes, Ok(false))
-        });
+        let is_rejected = all_reject(&self.alternatives, &mut self.row, &mut self.evaluator);
         self.swap_tested_values(table_row);
 
         self.rejected += usize::from(is_rejected);
@@ -94,8 +92,19 @@ impl SourceFilter {
     }
 }
 
+/// Whether each list has a condition that the row does not meet. A row that fails must go on, so
+/// that the view reports its error.
+pub(crate) fn all_reject(
+    alternatives: &[Vec<Expression>],
+    row: &mut Row,
+    evaluator: &mut RowEvaluator,
+) -> bool {
+    (alternatives.iter())
+        .all(|conditions| matches!(evaluator.satisfies(conditions, row), Ok(false)))
+}
+
 /// Returns the conditions of each step that reads a source, if all of these steps are filters.
-fn first_conditions(plan: &ViewPlan, source: usize) -> Option<Vec<Vec<Expression>>> {
+pub(crate) fn first_conditions(plan: &ViewPlan, source: usize) -> Option<Vec<Vec<Expression>>> {
     let steps = &plan.0.layout.steps;
     let scan = StepKind::Compute(Operation::Scan(source));
     let scan_index = steps.iter().position(|step| step.kind == scan)?;

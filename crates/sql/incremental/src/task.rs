@@ -11,11 +11,12 @@ use crate::{
     host::{Error, Progress, Result, Sink, State},
     operators::{self, Context, FAILURES, Operator, split_address},
     plan::StepKind,
+    source_filter::{all_reject, first_conditions},
 };
 use backlog::{Backlog, Ending};
 use query::{
     Value,
-    algebra::{Operation, RowEvaluator},
+    algebra::{Expression, Operation, RowEvaluator},
 };
 use std::{collections::BTreeMap, fmt, iter::repeat_n};
 
@@ -30,6 +31,8 @@ pub struct Task {
     nodes: Vec<Node>,
     /// Where the rows of each exchange of an earlier stage go.
     entrances: BTreeMap<usize, Port>,
+    /// The conditions of each operator that reads the stage's source, if all are filters.
+    source_filters: Option<Vec<Vec<Expression>>>,
     backlog: Backlog,
     evaluator: RowEvaluator,
 }
@@ -107,8 +110,17 @@ impl Task {
             backlog: Backlog::load(nodes.len(), state)?,
             nodes,
             entrances,
+            source_filters: plan.stages()[stage]
+                .source
+                .and_then(|it| first_conditions(plan, it)),
             evaluator: plan.evaluator(max_memory_bytes),
         })
+    }
+
+    /// Whether a row of the stage's source has no effect, so that it need not be pushed or kept for
+    /// its retraction. The row is left unchanged.
+    pub fn rejects(&mut self, row: &mut Vec<Value>) -> bool {
+        (self.source_filters.as_ref()).is_some_and(|all| all_reject(all, row, &mut self.evaluator))
     }
 
     /// Queues a change of the stage's source. The row has the values of

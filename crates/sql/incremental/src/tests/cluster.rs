@@ -166,7 +166,10 @@ impl Cluster {
                     .iter()
                     .map(|column| row[*column].clone());
                 let worker = self.workers.get_mut(&(stage, partition)).unwrap();
-                worker.task.push_source(values.collect(), *weight);
+                let mut row = values.collect();
+                if !worker.task.rejects(&mut row) {
+                    worker.task.push_source(row, *weight);
+                }
             }
         }
 

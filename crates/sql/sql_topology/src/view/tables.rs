@@ -1,7 +1,8 @@
 //! Turns the upserts of a table into weighted rows, for which it stores the row of each key.
 //!
 //! Partitions have no order among each other. If a key is in several, the timestamps decide, as in
-//! an ad-hoc query.
+//! an ad-hoc query. So a row that the view's filters reject leaves its key and its timestamp, unless
+//! its table has only one partition.
 use super::{
     deletions::{Deletions, ExpiryIndex, Retention},
     encoding::{Area, split_field, split_number, write_field, write_number},
@@ -16,6 +17,9 @@ const DELETION: u8 = 0;
 const LASTING_DELETION: u8 = 1;
 const ROW: u8 = 2;
 const BRIEF_DELETION: u8 = 3;
+/// Only stored, and never sent. Unlike a deletion, it does not expire. Release 0.2.0 can take
+/// over such a store, because it asks of a stored version only whether that is a [`ROW`].
+const REJECTED_ROW: u8 = 4;
 
 /// A record of a table on its way to the owner of its key.
 pub(super) struct Upsert<'a> {
@@ -51,6 +55,8 @@ impl Upsert<'_> {
 
 #[derive(Clone, Copy)]
 struct Version<'a> {
+    /// All of it, as it is stored.
+    bytes: &'a [u8],
     partition: i64,
     timestamp: i64,
     kind: u8,
@@ -58,54 +64,135 @@ struct Version<'a> {
 }
 
 impl<'a> Version<'a> {
-    fn read(mut bytes: &'a [u8]) -> Result<Self> {
+    fn read(all: &'a [u8]) -> Result<Self> {
+        let mut bytes = all;
         let partition = split_number(&mut bytes).ok_or(Error::Damaged)?;
         let timestamp = split_number(&mut bytes).ok_or(Error::Damaged)?;
         let (&kind, row) = bytes.split_first().ok_or(Error::Damaged)?;
         Ok(Self {
+            bytes: all,
             partition,
             timestamp,
             kind,
             row: (kind == ROW).then_some(row),
         })
     }
+
+    /// Returns the bytes of a version that has its place, but no row.
+    fn rejected(self) -> Bytes {
+        let mut bytes = Vec::new();
+        write_number(self.partition, &mut bytes);
+        write_number(self.timestamp, &mut bytes);
+        bytes.push(REJECTED_ROW);
+        bytes.into()
+    }
 }
 
-/// Applies the bytes of an [`Upsert`], and gives the difference to the task of its source.
-pub(super) fn apply(
-    source: usize,
-    mut upsert: &[u8],
-    task: &mut Task,
-    deletions: &mut Deletions,
-    context: &mut WorkerContext<'_>,
-) -> Result<()> {
-    let key = Area::Table.key(source, split_field(&mut upsert).ok_or(Error::Damaged)?);
-    let new = Version::read(upsert)?;
-    let stored = context.get(&key)?;
-    let old = stored.as_deref().map(Version::read).transpose()?;
+/// What the upserts of one key come to.
+#[derive(Clone, Copy)]
+enum Outcome<'a> {
+    /// All of them are older than what is stored.
+    Unchanged,
+    Row(Version<'a>),
+    Deletion(Version<'a>, Retention),
+    /// The key is deleted, and nothing needs to remember that.
+    Absent,
+}
 
-    let elsewhere = old.filter(|old| old.partition != new.partition);
-    if elsewhere.is_some_and(|old| old.timestamp > new.timestamp) {
-        return Ok(());
+impl<'a> Outcome<'a> {
+    fn of(mut current: Option<Version<'a>>, upserts: impl Iterator<Item = Version<'a>>) -> Self {
+        let mut outcome = Self::Unchanged;
+        for new in upserts {
+            let elsewhere = current.filter(|old| old.partition != new.partition);
+            outcome = match (new.kind, elsewhere) {
+                (_, Some(old)) if old.timestamp > new.timestamp => continue,
+                (ROW, _) => Self::Row(new),
+                (DELETION, None) => Self::Absent,
+                (BRIEF_DELETION, None) => Self::Deletion(new, Retention::Minimum),
+                _ => Self::Deletion(new, Retention::OfTopic),
+            };
+            current = (!matches!(outcome, Self::Absent)).then_some(new);
+        }
+        outcome
     }
+}
 
-    // An update of columns that the view does not read changes nothing.
-    let old_row = old.and_then(|old| old.row);
-    if old_row != new.row {
-        for (row, weight) in [(old_row, -1), (new.row, 1)] {
-            if let Some(row) = row {
-                task.push_source(decode_row(row)?, weight);
+/// The stored rows of one source, and the task that gets their changes.
+pub(super) struct StoredTable<'a> {
+    pub source: usize,
+    /// Whether its topic had one partition when the view was created.
+    pub has_one_partition: bool,
+    pub task: &'a mut Task,
+    pub deletions: &'a mut Deletions,
+}
+
+impl StoredTable<'_> {
+    /// Applies the bytes of some [`Upsert`]s. Each key is read and written once, in the order of the
+    /// store, and a row that is replaced within the batch goes no further.
+    pub(super) fn apply<'b>(
+        &mut self,
+        upserts: impl Iterator<Item = &'b [u8]>,
+        context: &mut WorkerContext<'_>,
+    ) -> Result<()> {
+        let mut batch = Vec::new();
+        for mut upsert in upserts {
+            let key = split_field(&mut upsert).ok_or(Error::Damaged)?;
+            batch.push((key, Version::read(upsert)?));
+        }
+
+        // The sort is stable, so the upserts of a key keep their order.
+        batch.sort_by_key(|(key, _)| *key);
+        for upserts in batch.chunk_by(|(one, _), (next, _)| one == next) {
+            let key = Area::Table.key(self.source, upserts[0].0);
+            let stored = context.get(&key)?;
+            let old = stored.as_deref().map(Version::read).transpose()?;
+
+            let versions = upserts.iter().map(|(_, version)| *version);
+            let is_contested =
+                !self.has_one_partition || versions.clone().chain(old).any(|it| it.partition > 0);
+            let outcome = Outcome::of(old, versions);
+            let new = self.push_difference(old, outcome, is_contested)?;
+
+            if new != stored {
+                context.put(&key, new.clone())?;
+            }
+            if let (Outcome::Deletion(_, retention), Some(deletion)) = (outcome, new) {
+                let source = self.source;
+                self.deletions
+                    .add(ExpiryIndex { source, retention }, &key, deletion, context)?;
             }
         }
+        Ok(())
     }
 
-    let version = Bytes::copy_from_slice(upsert);
-    let retention = match (new.kind, elsewhere) {
-        (ROW, _) => return Ok(context.put(&key, Some(version))?),
-        (DELETION, None) => return Ok(context.put(&key, None)?),
-        (BRIEF_DELETION, None) => Retention::Minimum,
-        _ => Retention::OfTopic,
-    };
-    context.put(&key, Some(version.clone()))?;
-    deletions.add(ExpiryIndex { source, retention }, &key, version, context)
+    /// Gives the change of a key to the task, and returns what to store. `is_contested` says that
+    /// another partition may have an older row of the key.
+    fn push_difference(
+        &mut self,
+        old: Option<Version<'_>>,
+        outcome: Outcome<'_>,
+        is_contested: bool,
+    ) -> Result<Option<Bytes>> {
+        let new = match outcome {
+            Outcome::Unchanged => old,
+            Outcome::Row(new) | Outcome::Deletion(new, _) => Some(new),
+            Outcome::Absent => None,
+        };
+
+        // An update of columns that the view does not read changes nothing.
+        let [old_row, new_row] = [old, new].map(|version| version?.row);
+        if old_row != new_row {
+            if let Some(row) = old_row {
+                self.task.push_source(decode_row(row)?, -1);
+            }
+            if let Some(row) = new_row {
+                let mut row = decode_row(row)?;
+                if self.task.rejects(&mut row) {
+                    return Ok(new.filter(|_| is_contested).map(Version::rejected));
+                }
+                self.task.push_source(row, 1);
+            }
+        }
+        Ok(new.map(|version| Bytes::copy_from_slice(version.bytes)))
+    }
 }

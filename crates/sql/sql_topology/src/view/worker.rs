@@ -9,7 +9,7 @@ use super::{
     report::Report,
     sources::{SourceState, Sources},
     stages::Stage,
-    tables,
+    tables::StoredTable,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -226,10 +226,17 @@ impl ViewWorker {
                 let Some(pack) = self.exchange.take(lane) else {
                     continue;
                 };
-                for (row, weight) in unpack(&pack)? {
-                    if lane < self.job.sources.len() {
-                        tables::apply(lane, row, &mut stage.task, &mut self.deletions, context)?;
-                    } else {
+                let rows = unpack(&pack)?.into_iter();
+                if let Some(source) = self.job.sources.get(lane) {
+                    let mut table = StoredTable {
+                        source: lane,
+                        has_one_partition: source.backfill_ends.len() == 1,
+                        task: &mut stage.task,
+                        deletions: &mut self.deletions,
+                    };
+                    table.apply(rows.map(|(upsert, _)| upsert), context)?;
+                } else {
+                    for (row, weight) in rows {
                         stage.task.push(row, weight)?;
                     }
                 }
