@@ -5,7 +5,7 @@
 //! bucket has several rows only within an epoch, when a new row has overtaken a retraction.
 use crate::{
     host::{Entry, Error, Result, State},
-    table::{Scan, Table, after_prefix, changed_count, count_of, encode_counts, split_row},
+    table::{Table, changed_count, count_of, encode_counts, split_row},
 };
 use base::varint::{split_varint, write_varint};
 
@@ -13,19 +13,11 @@ use base::varint::{split_varint, write_varint};
 pub(crate) struct Index {
     pub table: Table,
     pub is_unique: bool,
+    /// The key up to which a probe may read ahead. It is empty unless a large batch probes it.
+    pub read_ahead_end: Vec<u8>,
 }
 
 impl Index {
-    /// Reads the rows of a [group](Table::group), without those before the key `from`.
-    pub(crate) fn scan(&self, group: &[u8], from: &[u8], state: &mut dyn State) -> Result<Scan> {
-        if !self.is_unique {
-            return Ok(Scan::range(group.max(from).to_vec(), after_prefix(group)));
-        }
-        let mut rows = read_bucket(group, state)?;
-        rows.retain(|(key, _)| key.as_slice() >= from);
-        Ok(Scan::of(rows))
-    }
-
     /// Changes the number of copies of a row, and stores its number of matches after that.
     pub(crate) fn add(
         &self,
@@ -55,7 +47,7 @@ impl Index {
     }
 }
 
-fn read_bucket(group: &[u8], state: &mut dyn State) -> Result<Vec<Entry>> {
+pub(crate) fn read_bucket(group: &[u8], state: &mut dyn State) -> Result<Vec<Entry>> {
     let stored = state.get(group)?.unwrap_or_default();
     let mut rest = stored.as_slice();
     let mut rows = Vec::new();

@@ -25,6 +25,7 @@ mod index;
 mod operators;
 mod pending;
 mod plan;
+mod probe;
 mod source_filter;
 mod table;
 mod task;

@@ -29,6 +29,9 @@ use query::{
 };
 
 pub(crate) trait Operator: Send {
+    /// Puts a batch of changes into the order that is cheapest to apply. None of them is begun.
+    fn arrange(&mut self, _batch: &mut [Change]) {}
+
     /// Applies a change. After a pause it gets the same change again, with the cursor that it left.
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress>;
 

@@ -175,11 +175,11 @@ impl Scan {
         }
     }
 
-    /// Returns entries that have been read already.
-    pub(crate) fn of(entries: Vec<Entry>) -> Self {
+    /// Puts entries that have been read already before those of its range.
+    pub(crate) fn beginning_with(self, entries: Vec<Entry>) -> Self {
         Self {
             page: entries.into_iter(),
-            ..Self::range(Vec::new(), Vec::new())
+            ..self
         }
     }
 

@@ -42,6 +42,8 @@ struct Node {
     readers: Vec<Port>,
     /// Whether a reader touches state for each change, so that cancelling changes first pays.
     consolidates: bool,
+    /// Whether its queue has got changes since the operator last arranged it.
+    has_new_batch: bool,
 }
 
 /// One input of one node.
@@ -57,6 +59,7 @@ impl Node {
             operator,
             readers: Vec::new(),
             consolidates: false,
+            has_new_batch: false,
         }
     }
 }
@@ -134,6 +137,7 @@ impl Task {
         let port = split_address(&mut row)
             .and_then(|exchange| self.entrances.get(&exchange))
             .ok_or(Error::Corrupt("a row was sent to the wrong stage"))?;
+        self.nodes[port.node].has_new_batch = true;
         self.backlog.queues[port.node].push_back(Change {
             port: port.index,
             ..Change::new(decode_row(row)?, weight)
@@ -188,9 +192,15 @@ impl Task {
         let mut context = Context::new(state, sink, &mut self.evaluator);
 
         let index = if let Some(index) = queues.iter().rposition(|queue| !queue.is_empty()) {
+            // A queue gets changes only while none of it is begun.
+            let node = &mut self.nodes[index];
+            if std::mem::take(&mut node.has_new_batch) {
+                node.operator.arrange(queues[index].make_contiguous());
+            }
+
             while !context.is_full()
                 && let Some(change) = queues[index].front_mut()
-                && self.nodes[index].operator.apply(change, &mut context)? == Progress::Done
+                && node.operator.apply(change, &mut context)? == Progress::Done
             {
                 queues[index].pop_front();
             }
@@ -222,12 +232,8 @@ impl Task {
             work_bytes,
             ..
         } = context;
-        let Node {
-            readers,
-            consolidates,
-            ..
-        } = &self.nodes[index];
-        if *consolidates {
+        let readers = self.nodes[index].readers.clone();
+        if self.nodes[index].consolidates {
             consolidate(&mut output);
         }
         for (reader, changes) in readers.iter().zip(repeat_n(output, readers.len())) {
@@ -236,6 +242,7 @@ impl Task {
                 ..change
             };
             queues[reader.node].extend(changes.into_iter().map(addressed));
+            self.nodes[reader.node].has_new_batch = true;
         }
         queues[self.nodes.len() - 1].extend(failures);
         Ok(work_bytes)

@@ -1,3 +1,4 @@
+mod batches;
 mod clock;
 mod cluster;
 mod database;

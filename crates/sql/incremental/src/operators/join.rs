@@ -3,12 +3,18 @@
 //! Both inputs are stored by their key. A change is paired with the stored rows of the other side,
 //! and is then stored itself. A row of a preserved side also counts its matches, so that it is
 //! known when it gains its first or loses its last one.
+//!
+//! That is right in any order of the changes. So a batch is sorted by side and key, and then moves
+//! once through the stored rows of each side.
 use super::{Context, Operator};
 use crate::{
     change::{Change, multiply},
     host::{Entry, Progress, Result},
     index::Index,
-    table::{Table, after, changed_count, row_of, split_count, with_row},
+    probe::Probe,
+    table::{
+        Table, after, after_prefix, changed_count, encode_counts, row_of, split_count, with_row,
+    },
 };
 use query::{
     Value,
@@ -17,12 +23,15 @@ use query::{
 use std::iter::repeat_n;
 
 const LEFT: usize = 0;
+/// The keys of a smaller batch lie far apart, perhaps with many tombstones between them.
+const MIN_READ_AHEAD_CHANGES: usize = if cfg!(test) { 3 } else { 64 };
 
 pub(super) struct JoinOperator {
     join: Join,
     key_columns: [Vec<usize>; 2],
     /// The value of a row is the number of its copies, and that of its matches.
     rows: [Index; 2],
+    probe: Probe,
 }
 
 impl JoinOperator {
@@ -33,9 +42,18 @@ impl JoinOperator {
             rows: [0, 1].map(|side| Index {
                 table: tables[side],
                 is_unique: join.is_unique[side],
+                read_ahead_end: Vec::new(),
             }),
+            probe: Probe::default(),
             join,
         }
+    }
+
+    /// Returns the prefix of the rows of a side that have the key of a change.
+    fn group(&self, side: usize, change: &Change) -> Vec<u8> {
+        self.rows[side]
+            .table
+            .group(&change.row, &self.key_columns[change.port])
     }
 
     /// Whether the rows of a side are returned also without a match.
@@ -49,7 +67,7 @@ impl JoinOperator {
 
     /// Pairs a change with a stored row of the other side. Returns the number of matches.
     fn pair(
-        &self,
+        &mut self,
         change: &Change,
         (key, value): &Entry,
         context: &mut Context<'_>,
@@ -78,6 +96,7 @@ impl JoinOperator {
             let before = split_count(&mut counts)?;
             let matches = changed_count(before, change.weight)?;
             self.rows[side].add(key, 0, matches, context.state)?;
+            self.probe.update(key, encode_counts(&[copies, matches]));
             if before == 0 || matches == 0 {
                 self.emit_alone(side, &other, before, -copies, context);
                 self.emit_alone(side, &other, matches, copies, context);
@@ -109,6 +128,27 @@ impl JoinOperator {
 }
 
 impl Operator for JoinOperator {
+    fn arrange(&mut self, batch: &mut [Change]) {
+        // The sort is stable, so no retraction overtakes the insertion of its row. The right side
+        // goes first, or a left join would emit its new rows without partners, and retract them.
+        batch.sort_by_cached_key(|change| (change.port == LEFT, self.group(change.port, change)));
+
+        for changes in batch.chunk_by(|one, next| one.port == next.port) {
+            let last = &changes[changes.len() - 1];
+            let probed = 1 - last.port;
+            self.rows[probed].read_ahead_end = match changes.len() {
+                ..MIN_READ_AHEAD_CHANGES => Vec::new(),
+                _ => after_prefix(&self.group(probed, last)),
+            };
+        }
+    }
+
+    fn save(&mut self, _: &mut Context<'_>) -> Result<()> {
+        // An idle view should not keep these rows in memory.
+        self.probe = Probe::default();
+        Ok(())
+    }
+
     fn apply(&mut self, change: &mut Change, context: &mut Context<'_>) -> Result<Progress> {
         // A row with a NULL key never matches, and so need not be stored.
         let side = change.port;
@@ -122,9 +162,10 @@ impl Operator for JoinOperator {
             return Ok(Progress::Done);
         }
 
-        let (own, other) = (&self.rows[side], &self.rows[1 - side]);
-        let group = own.table.group(&change.row, &self.key_columns[side]);
-        let mut scan = other.scan(
+        let other = &self.rows[1 - side];
+        let group = self.group(side, change);
+        let mut scan = self.probe.scan(
+            other,
             &other.table.adopt(&group),
             &change.cursor.key,
             context.state,
@@ -142,7 +183,7 @@ impl Operator for JoinOperator {
         } else {
             0
         };
-        own.add(
+        self.rows[side].add(
             &with_row(group, &change.row),
             change.weight,
             matches,

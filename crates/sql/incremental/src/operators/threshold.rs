@@ -9,7 +9,7 @@ use super::{Context, Operator};
 use crate::{
     change::{Change, bytes_of, decode_row, encoded},
     host::{Error, Progress, Result, State},
-    index::Index,
+    index::{Index, read_bucket},
     table::{Scan, Table, after, after_prefix, count_of, row_of, with_row},
 };
 use query::{
@@ -71,6 +71,7 @@ impl ThresholdOperator {
             bounds: Index {
                 table: bounds,
                 is_unique: true,
+                read_ahead_end: Vec::new(),
             },
             status,
             boundary: bytes_of(&boundary),
@@ -135,13 +136,8 @@ impl ThresholdOperator {
             self.floor = floor.max(self.floor.take());
             boundary.max(self.floor.clone())
         } else {
-            let mut rows = self
-                .bounds
-                .scan(self.bounds.table.prefix(), &[], context.state)?;
-            let row = rows
-                .next(context.state)?
-                .map(|(key, _)| row_of(&key))
-                .transpose()?;
+            let rows = read_bucket(self.bounds.table.prefix(), context.state)?;
+            let row = rows.first().map(|(key, _)| row_of(key)).transpose()?;
             row.and_then(|mut row| self.boundary_of(row.pop()?))
         };
 

@@ -12,6 +12,7 @@ pub(super) struct Store {
     pub entries: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The number of entries that were read or written.
     pub accesses: usize,
+    pub scans: usize,
 }
 
 impl State for Store {
@@ -46,6 +47,7 @@ impl State for Store {
 
 impl Store {
     fn counted(&mut self, page: Vec<Entry>) -> Vec<Entry> {
+        self.scans += 1;
         self.accesses += 1 + page.len();
         page
     }
