@@ -30,7 +30,7 @@ pub trait Sink {
     /// Takes one output.
     fn emit(&mut self, output: Output) -> Result<()>;
 
-    /// Returns whether the task should store its unfinished work and return, as before a commit.
+    /// Returns whether the task should return with unfinished work, as before a commit.
     fn should_pause(&mut self) -> bool;
 }
 

@@ -9,7 +9,7 @@
 //! state of the inputs. Those cancel out before the result is published at the end of the epoch.
 //!
 //! Invariants: no writer retracts a row before it has inserted it. All state is in a [`State`]
-//! whenever [`Task::run`] returns. Memory does not grow with the inputs, except that one window
+//! whenever [`Task::save`] returns. Memory does not grow with the inputs, except that one window
 //! partition, or one group of an aggregate such as `string_agg`, must fit into the task's limit.
 //!
 //! Not here: topics, transactions, clocks, and when an epoch starts.

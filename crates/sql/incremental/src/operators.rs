@@ -40,8 +40,13 @@ pub(crate) trait Operator: Send {
         Ok(Progress::Done)
     }
 
-    /// Moves what it has only in memory into the state or the sink.
-    fn save(&mut self, _: &mut Context<'_>) -> Result<()> {
+    /// Gives the sink the rows that it has collected for that.
+    fn flush(&mut self, _: &mut Context<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// Writes what it has only in memory to the state.
+    fn save(&mut self, _: &mut dyn State) -> Result<()> {
         Ok(())
     }
 

@@ -9,6 +9,9 @@ use crate::{
 };
 use std::collections::BTreeMap;
 
+/// An ordinary full epoch fits. A key that spills takes more memory in the store until the commit.
+const MAX_MEMORY_BYTES: usize = if cfg!(test) { BUFFER_BYTES } else { 8 << 20 };
+
 /// All keys are added first, and are then taken in ascending order.
 pub(crate) struct Pending {
     table: Table,
@@ -53,7 +56,7 @@ impl Pending {
         });
         entry.total += weight;
 
-        if self.memory_bytes > BUFFER_BYTES {
+        if self.memory_bytes > MAX_MEMORY_BYTES {
             self.spill(state)?;
         }
         Ok(())

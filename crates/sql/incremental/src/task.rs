@@ -153,14 +153,14 @@ impl Task {
         });
     }
 
-    /// Works until nothing is queued, or until the sink asks for a pause. Either way, the state and
-    /// the sink then have everything. After a pause, nothing may be queued until it is done.
+    /// Works until nothing is queued, or until the sink asks for a pause. Either way, the sink then
+    /// has all output so far. After a pause, nothing may be queued until it is done.
     pub fn run(&mut self, state: &mut dyn State, sink: &mut dyn Sink) -> Result<Progress> {
         let mut work_bytes = 0;
         while !self.backlog.is_empty() {
             work_bytes += self.take_turn(state, sink)?;
 
-            // A pause stores the queues, which must not cost more than the work between pauses.
+            // A commit in a pause stores the queues, which must not cost more than the work before.
             if work_bytes > MIN_WORK_BYTES && sink.should_pause() {
                 break;
             }
@@ -168,14 +168,22 @@ impl Task {
 
         let mut context = Context::new(state, sink, &mut self.evaluator);
         for node in &mut self.nodes {
-            node.operator.save(&mut context)?;
+            node.operator.flush(&mut context)?;
         }
-        self.backlog.save(state)?;
         Ok(if self.backlog.is_empty() {
             Progress::Done
         } else {
             Progress::Paused
         })
+    }
+
+    /// Writes its unfinished work to the state, from which it can then be opened again. Work that
+    /// begins and ends between two calls is never stored.
+    pub fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        for node in &mut self.nodes {
+            node.operator.save(state)?;
+        }
+        self.backlog.save(state)
     }
 
     /// Returns the time, in microseconds, at which the result changes without any new input.

@@ -248,9 +248,9 @@ impl Operator for AggregateOperator {
         Ok(Progress::Done)
     }
 
-    fn save(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.write_cache(context.state)?;
-        self.changed.save(context.state)
+    fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        self.write_cache(state)?;
+        self.changed.save(state)
     }
 }
 

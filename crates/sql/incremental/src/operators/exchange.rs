@@ -87,12 +87,12 @@ impl Operator for Exchange {
 
         if self.buffer_bytes > BUFFER_BYTES {
             context.work_bytes += self.buffer_bytes;
-            self.save(context)?;
+            self.flush(context)?;
         }
         Ok(Progress::Done)
     }
 
-    fn save(&mut self, context: &mut Context<'_>) -> Result<()> {
+    fn flush(&mut self, context: &mut Context<'_>) -> Result<()> {
         self.buffer_bytes = 0;
         let mut messages = Vec::from_iter(take(&mut self.buffer));
         messages.retain(|(_, buffered)| buffered.weight != 0);
@@ -165,12 +165,12 @@ impl Operator for PartialAggregate {
         }
 
         if self.group_bytes > BUFFER_BYTES {
-            self.save(context)?;
+            self.flush(context)?;
         }
         Ok(Progress::Done)
     }
 
-    fn save(&mut self, context: &mut Context<'_>) -> Result<()> {
+    fn flush(&mut self, context: &mut Context<'_>) -> Result<()> {
         self.group_bytes = 0;
         for (key, (count, totals)) in take(&mut self.groups) {
             let mut row = decode_row(&key)?;
@@ -178,7 +178,7 @@ impl Operator for PartialAggregate {
             row.extend(totals.iter().map(Totals::to_value));
             self.exchange.apply(&mut Change::new(row, 1), context)?;
         }
-        self.exchange.save(context)
+        self.exchange.flush(context)
     }
 }
 

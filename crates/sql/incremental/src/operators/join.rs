@@ -9,7 +9,7 @@
 use super::{Context, Operator};
 use crate::{
     change::{Change, multiply},
-    host::{Entry, Progress, Result},
+    host::{Entry, Progress, Result, State},
     index::Index,
     probe::Probe,
     table::{
@@ -143,7 +143,7 @@ impl Operator for JoinOperator {
         }
     }
 
-    fn save(&mut self, _: &mut Context<'_>) -> Result<()> {
+    fn save(&mut self, _: &mut dyn State) -> Result<()> {
         // An idle view should not keep these rows in memory.
         self.probe = Probe::default();
         Ok(())

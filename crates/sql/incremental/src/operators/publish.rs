@@ -120,7 +120,7 @@ impl Operator for Publish {
         Ok(Progress::Done)
     }
 
-    fn save(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.changes.save(context.state)
+    fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        self.changes.save(state)
     }
 }

@@ -1,4 +1,4 @@
-//! The unfinished work of a task. It is stored during a pause, so that an epoch can span commits.
+//! The unfinished work of a task. It is stored for a commit, so that an epoch can span several.
 //!
 //! The stored form is one row, cut into entries that each fit into a record.
 use crate::{

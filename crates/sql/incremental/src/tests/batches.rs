@@ -1,4 +1,4 @@
-use super::{Cluster, plan, update};
+use super::{Cluster, cluster::Host, plan, update};
 
 #[test]
 fn a_join_probes_many_keys_with_one_scan() {
@@ -18,4 +18,29 @@ fn a_join_probes_many_keys_with_one_scan() {
     let scans = scans_for("visits", 500);
     assert!(scans < 20, "{scans}");
     assert_eq!(cluster.rows.values().next().unwrap()[0], 1000.into());
+}
+
+#[test]
+fn an_epoch_between_two_commits_stores_only_its_outcome() {
+    let mut cluster = Cluster::new(&plan("SELECT n, count(*) FROM events GROUP BY n", 1), None);
+    let mut workers = cluster.workers.values_mut();
+    let [source, last] = [(); 2].map(|()| workers.next().unwrap());
+    let mut host = Host::default();
+    last.store.accesses = 0;
+
+    for _ in 0..10 {
+        source.task.push_source(vec![7.into()], 1);
+        source.task.run(&mut source.store, &mut host).unwrap();
+        let Some(crate::Output::Send { row, weight, .. }) = host.outputs.pop() else {
+            panic!("the row goes to the next stage")
+        };
+        last.task.push(&row, weight).unwrap();
+        last.task.run(&mut last.store, &mut host).unwrap();
+    }
+    last.task.end_epoch(0);
+    last.task.run(&mut last.store, &mut host).unwrap();
+    last.task.save(&mut last.store).unwrap();
+
+    // The entry of the group is read once, and written once.
+    assert_eq!((host.outputs.len(), last.store.accesses), (1, 2));
 }

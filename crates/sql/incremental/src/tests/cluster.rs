@@ -60,10 +60,11 @@ fn copied<'a>(entries: impl Iterator<Item = (&'a Vec<u8>, &'a Vec<u8>)>) -> Vec<
 }
 
 /// Decides when tasks are disturbed, and collects their output.
-struct Host {
+#[derive(Default)]
+pub(super) struct Host {
     /// Without it, they are never disturbed.
     random: Option<Random>,
-    outputs: Vec<Output>,
+    pub outputs: Vec<Output>,
 }
 
 impl Host {
@@ -97,7 +98,13 @@ impl Worker {
     fn run(&mut self, plan: &ViewPlan, (stage, partition): TaskId, host: &mut Host) -> Result<()> {
         loop {
             let progress = self.task.run(&mut self.store, host)?;
-            if host.below(3) == 1 {
+
+            // A commit follows some runs, and a restart some commits.
+            let commits = host.below(2) == 1;
+            if commits {
+                self.task.save(&mut self.store)?;
+            }
+            if commits && host.below(3) > 0 {
                 self.task = Task::open(plan, stage, partition, MAX_MEMORY_BYTES, &mut self.store)?;
             }
             if progress == Progress::Done {
@@ -199,7 +206,8 @@ impl Cluster {
         }
 
         worker.task.end_epoch(time_micros);
-        worker.run(&self.plan, id, &mut self.host)
+        worker.run(&self.plan, id, &mut self.host)?;
+        worker.task.save(&mut worker.store)
     }
 
     fn deliver(&mut self, writer: TaskId, output: Output) {

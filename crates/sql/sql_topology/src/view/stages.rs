@@ -31,6 +31,8 @@ pub(super) struct Stage {
     pub task: Task,
     /// Whether it must run again before it takes more rows.
     pub is_paused: bool,
+    /// Whether it has run since it was last saved.
+    has_run: bool,
     /// The values that did not fit the view's topic, since the worker last took this count.
     pub unfit_values: i64,
 }
@@ -54,6 +56,7 @@ impl Stage {
                 &mut state,
             )?,
             is_paused: true,
+            has_run: false,
             unfit_values: 0,
         })
     }
@@ -76,6 +79,16 @@ impl Stage {
             .task
             .run(&mut StageState { number, context }, &mut sink)?;
         self.is_paused = matches!(progress, Progress::Paused);
+        self.has_run = true;
+        Ok(())
+    }
+
+    /// Stores its unfinished work, because the worker commits.
+    pub(super) fn save(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+        if std::mem::take(&mut self.has_run) {
+            let number = self.number;
+            self.task.save(&mut StageState { number, context })?;
+        }
         Ok(())
     }
 

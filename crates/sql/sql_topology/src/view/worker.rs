@@ -115,6 +115,9 @@ impl Worker for ViewWorker {
         &mut self,
         context: &mut WorkerContext<'_>,
     ) -> std::result::Result<String, BoxError> {
+        for stage in &mut self.stages {
+            stage.save(context)?;
+        }
         self.exchange.checkpoint(context)?;
 
         let control = &mut self.control;
