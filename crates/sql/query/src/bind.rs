@@ -22,6 +22,7 @@ mod select;
 mod view;
 mod window;
 mod with;
+pub(crate) mod write;
 
 use crate::{
     Catalog, Column, Options, Result, Table, Type, ViewInput,

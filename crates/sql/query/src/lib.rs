@@ -29,6 +29,7 @@ mod index;
 mod plan;
 mod statement;
 mod syntax;
+pub mod write;
 
 pub use data::{Field, Interval, Json, Type, Value, Zone};
 pub use environment::{

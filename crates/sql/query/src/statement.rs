@@ -46,6 +46,20 @@ pub struct Statement {
 }
 
 impl Statement {
+    /// Plans one of the programs of a write.
+    pub(crate) fn optimized(
+        mut program: Program,
+        description: bind::Description,
+        catalog: &dyn Catalog,
+    ) -> Result<Self> {
+        program.estimate_tables(catalog)?;
+        plan::optimize(&mut program);
+        Ok(Self {
+            program: Arc::new(program),
+            description: Arc::new(description),
+        })
+    }
+
     /// Returns the columns of its result.
     pub fn columns(&self) -> &[Column] {
         &self.description.columns

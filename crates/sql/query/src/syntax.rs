@@ -16,6 +16,7 @@ mod query;
 pub(crate) mod tree;
 mod type_name;
 mod window;
+pub(crate) mod write;
 
 pub use keywords::{quote_identifier, reserved_words};
 pub use lexer::{Token, TokenKind, tokenize};

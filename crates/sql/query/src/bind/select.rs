@@ -177,7 +177,7 @@ impl<'a> Binder<'a> {
         }
     }
 
-    fn targets(&mut self, select: &'a Select) -> Result<Targets> {
+    pub(super) fn targets(&mut self, select: &'a Select) -> Result<Targets> {
         let mut targets = Targets {
             names: Vec::new(),
             exprs: Vec::new(),

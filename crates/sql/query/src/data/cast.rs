@@ -41,6 +41,19 @@ pub(crate) fn is_implicit(from: Type, to: Type) -> bool {
     }
 }
 
+/// Whether a value can be stored in a column without an explicit cast.
+pub(crate) fn is_assignable(from: Type, to: Type) -> bool {
+    match (from, to) {
+        _ if is_implicit(from, to) || to.is_string() => true,
+        (Type::Timestamp | Type::TimestampTz, Type::Date | Type::Time | Type::Timestamp)
+        | (Type::Interval, Type::Time)
+        | (Type::Json | Type::Jsonb, Type::Json | Type::Jsonb)
+        | (Type::Oid, Type::Int4 | Type::Int8) => true,
+        (Type::Array(from), Type::Array(to)) => is_assignable(*from, *to),
+        _ => number_rank(from).is_some() && number_rank(to).is_some(),
+    }
+}
+
 pub(crate) fn exists(from: Type, to: Type) -> bool {
     match (from, to) {
         _ if is_implicit(from, to) || from.is_string() || to.is_string() => true,

@@ -232,6 +232,11 @@ impl<'a> Parser<'a> {
         Ok(items)
     }
 
+    /// Returns how far ahead the partner of an opening parenthesis is.
+    pub(super) fn closing_parenthesis(&self, ahead: usize) -> usize {
+        ahead + self.spans[self.position + ahead]
+    }
+
     /// Whether a query comes next, and not an expression or a join that starts with a subquery.
     pub(super) fn is_at_query(&self) -> bool {
         let open = (0..MAX_HEIGHT)
@@ -246,7 +251,7 @@ impl<'a> Parser<'a> {
 
         // What follows each closing parenthesis tells `(SELECT 1) UNION ...` from `(SELECT 1) + 2`.
         (0..open).all(|ahead| {
-            let after = self.peek(ahead + self.spans[self.position + ahead] + 1);
+            let after = self.peek(self.closing_parenthesis(ahead) + 1);
             matches!(
                 after,
                 ")" | "union" | "intersect" | "except" | "order" | "limit" | "offset" | "fetch"

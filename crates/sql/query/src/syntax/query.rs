@@ -12,6 +12,21 @@ use crate::{Result, Type, Value};
 impl Parser<'_> {
     /// Reads `[WITH ...] body [ORDER BY ...] [LIMIT ...]`.
     pub(super) fn query(&mut self) -> Result<Query> {
+        let (mut with, height) = self.common_tables()?;
+        let (mut query, own_height) = self.measured(|parser| {
+            let mut query = parser.nested(Self::union)?;
+            parser.order_and_limit(&mut query)?;
+            Ok(query)
+        })?;
+        self.height_above(height + own_height)?;
+
+        // A query in parentheses can have a `WITH` of its own, which comes after the outer one.
+        with.append(&mut query.with);
+        Ok(Query { with, ..query })
+    }
+
+    /// Reads `WITH`, if that comes next. Returns its queries and their height.
+    pub(super) fn common_tables(&mut self) -> Result<(Vec<CommonTable>, usize)> {
         // Each query of `WITH` can run inside the next, so their heights add up.
         let mut with = Vec::new();
         let mut height = 0;
@@ -24,16 +39,7 @@ impl Parser<'_> {
             }
         }
 
-        let (mut query, own_height) = self.measured(|parser| {
-            let mut query = parser.nested(Self::union)?;
-            parser.order_and_limit(&mut query)?;
-            Ok(query)
-        })?;
-        self.height_above(height + own_height)?;
-
-        // A query in parentheses can have a `WITH` of its own, which comes after the outer one.
-        with.append(&mut query.with);
-        Ok(Query { with, ..query })
+        Ok((with, height))
     }
 
     /// Reads `name [(columns)] AS [[NOT] MATERIALIZED] (query)`.
@@ -238,7 +244,7 @@ impl Parser<'_> {
     }
 
     /// Reads an item of the select list, and its label.
-    fn target(&mut self) -> Result<(Node, Option<String>)> {
+    pub(super) fn target(&mut self) -> Result<(Node, Option<String>)> {
         let at = self.at();
         if self.eat("*") {
             return Ok((self.node(Form::Star(Vec::new()), Vec::new(), at)?, None));
