@@ -69,6 +69,7 @@ const PLACES: &[Place] = &[
     place("sql_plan", 9, Kind::Part),
     place("query", 10, Kind::Part),
     place("incremental", 11, Kind::Part),
+    place("table", 11, Kind::Part),
     place("sql_topology", 12, Kind::Part),
     place("connector_support", 10, Kind::Part),
     place("database_connectors", 11, Kind::Part),

@@ -1,0 +1,156 @@
+//! Pure: the columns, the key and the constraints of a table. This is a stored format.
+use query::{
+    Column, Type,
+    write::{Check, ColumnRules, Rules},
+};
+use serde::{Deserialize, Serialize};
+
+/// One version of a table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Description {
+    /// Its columns, in order.
+    pub columns: Vec<TableColumn>,
+    /// The ids of the primary key's columns. Their names and types are the same in all versions.
+    pub key: Vec<u32>,
+    /// Its `CHECK` constraints.
+    pub checks: Vec<Check>,
+}
+
+/// A column of one version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TableColumn {
+    /// Counts from 1. The column keeps it when it is renamed, and no other ever gets it.
+    pub id: u32,
+    /// Its name in the rows of this version.
+    pub name: String,
+    /// The name of its type in `pg_type`.
+    #[serde(rename = "type")]
+    pub type_name: String,
+    /// PostgreSQL's type modifier, or -1.
+    pub modifier: i32,
+    /// Its default, and whether it may be NULL.
+    #[serde(flatten)]
+    pub rules: ColumnRules,
+    /// The text of its value in the rows of versions that lack it, unless that is NULL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing_value: Option<String>,
+}
+
+impl TableColumn {
+    /// Returns its type. One that this release does not know is read as text.
+    pub fn kind(&self) -> Type {
+        Type::from_name(&self.type_name).unwrap_or(Type::Text)
+    }
+
+    /// Returns it as a query sees it.
+    pub fn column(&self) -> Column {
+        Column {
+            modifier: self.modifier,
+            ..Column::new(&self.name, self.kind())
+        }
+    }
+
+    /// Whether its values mean the same on every server, and can be read back from their text.
+    pub fn is_storable(&self) -> bool {
+        let kind = match self.kind() {
+            Type::Array(element) => *element,
+            kind => kind,
+        };
+        has_canonical_text(kind)
+            || matches!(
+                kind,
+                Type::Bpchar | Type::Interval | Type::Json | Type::Jsonb
+            )
+    }
+
+    /// Whether equal values can be given equal bytes.
+    pub fn can_be_key(&self) -> bool {
+        // The length of `char(n)` fixes its padding.
+        has_canonical_text(self.kind()) || (self.kind() == Type::Bpchar && self.modifier >= 0)
+    }
+}
+
+fn has_canonical_text(kind: Type) -> bool {
+    matches!(
+        kind,
+        Type::Bool
+            | Type::Int2
+            | Type::Int4
+            | Type::Int8
+            | Type::Float4
+            | Type::Float8
+            | Type::Numeric
+            | Type::Text
+            | Type::Varchar
+            | Type::Bytea
+            | Type::Uuid
+            | Type::Date
+            | Type::Time
+            | Type::Timestamp
+            | Type::TimestampTz
+    )
+}
+
+impl Description {
+    /// Returns the positions of the primary key's columns.
+    pub fn key_positions(&self) -> Vec<usize> {
+        let position = |id: &u32| self.columns.iter().position(|it| it.id == *id);
+        self.key.iter().filter_map(position).collect()
+    }
+
+    /// Returns what a statement must check for each row.
+    pub fn rules(&self) -> Rules {
+        Rules {
+            columns: self.columns.iter().map(|it| it.rules.clone()).collect(),
+            checks: self.checks.clone(),
+        }
+    }
+}
+
+/// All descriptions that a table has had, the first of which has the number 1. Rows are never
+/// rewritten for a new version, so each of them can still be needed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Versions {
+    earlier: Vec<Description>,
+    current: Description,
+}
+
+impl Versions {
+    /// Returns those of a new table.
+    pub fn new(first: Description) -> Self {
+        Self {
+            earlier: Vec::new(),
+            current: first,
+        }
+    }
+
+    /// Returns the latest description.
+    pub fn current(&self) -> &Description {
+        &self.current
+    }
+
+    /// Returns the number of the latest description.
+    pub fn number(&self) -> u32 {
+        self.earlier.len() as u32 + 1
+    }
+
+    /// Returns all descriptions, from the first.
+    pub fn iter(&self) -> impl Iterator<Item = &Description> {
+        self.earlier.iter().chain([&self.current])
+    }
+
+    /// Returns an id that no column has had.
+    pub fn next_column_id(&self) -> u32 {
+        let ids = self.iter().flat_map(|it| &it.columns).map(|it| it.id);
+        ids.max().unwrap_or(0) + 1
+    }
+
+    /// Adds a version, unless it equals the latest.
+    pub fn push(&mut self, next: Description) {
+        if next != self.current {
+            self.earlier
+                .push(std::mem::replace(&mut self.current, next));
+        }
+    }
+}

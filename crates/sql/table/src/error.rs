@@ -1,0 +1,83 @@
+//! Why a table cannot be read or written.
+use query::SqlState;
+use streams::BoxError;
+
+/// The result of anything in this crate.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Why a table cannot be read or written.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// An outage. Nothing was committed.
+    #[error("a request to Kafka has failed")]
+    Cluster(#[from] client::Error),
+    /// The local disk has failed.
+    #[error("cannot use the local copy of a table")]
+    Disk(#[source] BoxError),
+    /// The topics no longer have the table.
+    #[error(transparent)]
+    Loss(#[from] Loss),
+    /// Another commit came first. Nothing was committed.
+    #[error("could not serialize access, because another transaction has changed a table")]
+    Conflict,
+    /// The table has got other columns since the reader has looked it up.
+    #[error("the table has just been altered")]
+    NewerVersion,
+    /// The journal no longer lists the table.
+    #[error("the table has been dropped")]
+    Dropped,
+    /// The response to a commit was lost, and so was the answer in the journal.
+    #[error("it is not known whether the transaction was committed")]
+    InDoubt(#[source] client::Error),
+    /// A key or a row exceeds its limit.
+    #[error("a {part} has {bytes} bytes as JSON, and the maximum is {limit}")]
+    TooLarge {
+        /// `key` or `row`.
+        part: &'static str,
+        /// Its size.
+        bytes: usize,
+        /// The maximum size.
+        limit: usize,
+    },
+}
+
+/// Damage that no retry repairs. Each variant with a text has the name of the topic.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Loss {
+    /// The topic is missing, or has another id.
+    #[error("the topic {0} was deleted after the table was created")]
+    Deleted(String),
+    /// Records are gone that compaction would have kept.
+    #[error("the topic {0} has lost records")]
+    Shortened(String),
+    /// Another producer has written to the topic, or the journal has lost its end.
+    #[error("the topic {0} has records that no transaction of its table has written")]
+    ForeignRecords(String),
+    /// A row or an entry of the journal does not have its format.
+    #[error("a record of the table is damaged, or a later release has written it")]
+    Unreadable,
+}
+
+impl From<Error> for query::Error {
+    fn from(error: Error) -> Self {
+        let (code, hint) = match error {
+            Error::Cluster(_) | Error::Disk(_) => {
+                ("58000", "Nothing was changed. Try again later.")
+            }
+            Error::Loss(_) => (
+                "55000",
+                "Drop the table and create it again. Until then, the schema topics shows the \
+                 records that are left.",
+            ),
+            Error::Conflict | Error::NewerVersion => ("40001", "Run the transaction again."),
+            Error::Dropped => ("42P01", "Another session has dropped it."),
+            Error::InDoubt(_) => ("40003", "Read the table to find out."),
+            Error::TooLarge { .. } => ("54000", "Store large values elsewhere."),
+        };
+
+        let first: &dyn std::error::Error = &error;
+        let causes = std::iter::successors(Some(first), |it| (*it).source());
+        let message = Vec::from_iter(causes.map(ToString::to_string)).join(": ");
+        Self::new(SqlState(code), message).with_hint(hint)
+    }
+}

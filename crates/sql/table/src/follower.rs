@@ -1,0 +1,170 @@
+//! Pure: decides what a reader of some tables reads next, and when it may show them.
+//!
+//! A reader takes a moment from the journal, and reads each table to that moment's end. But
+//! compaction may have removed a row of that moment, for the sake of a later one. The reader then
+//! counts too few records. The later row was committed with a moment, so the reader goes on to the
+//! latest moment, and repeats that until it has missed nothing on the way.
+//!
+//! The journal is compacted too, so its listed end may no longer follow a moment. A moment is known
+//! to be recent enough if it lies beyond that end, or if the journal has not grown since.
+//!
+//! An expired tombstone looks like any other compacted record. The reader must rule that out,
+//! either by the time or by [`PartitionState::rows`](crate::journal::PartitionState::rows).
+use crate::{Error, Loss, Moment, Result, TableId, TableState};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// What a reader does next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Ask for the end of the journal, and pass it to [`Follower::take_journal_end`].
+    ListJournalEnd {
+        /// Whether that must be the high watermark, and not the last stable offset. A transaction
+        /// can end in a table before it does in the journal.
+        includes_open: bool,
+    },
+    /// Read the journal, and pass its moments to [`Follower::take_moment`].
+    ReadJournal {
+        /// The position at which to ask again.
+        until: i64,
+    },
+    /// Read the tables that [`Follower::lacks_rows`], and call [`Follower::count_record`].
+    ReadRows,
+    /// The tables are at a moment.
+    Show,
+}
+
+/// How far a reader is with some tables of one journal. Materialized views store it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Follower {
+    recency: Recency,
+    has_met_compaction: bool,
+    tables: BTreeMap<TableId, Progress>,
+}
+
+/// Whether the last moment that was taken is recent enough to be shown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Recency {
+    #[default]
+    Unknown,
+    /// These ends of the journal were listed.
+    Listed {
+        first: i64,
+        latest: i64,
+    },
+    Proven,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Progress {
+    /// `None` if the last moment does not have the table.
+    target: Option<TableState>,
+    /// The records that were read, and those that are known to be compacted.
+    counted: u64,
+    /// The offset after the last record that was read.
+    next_offset: i64,
+}
+
+impl Follower {
+    /// Follows a table, from which so many records have been read or were found compacted.
+    pub fn follow(&mut self, table: TableId, counted: u64) {
+        self.tables.entry(table).or_insert(Progress {
+            counted,
+            ..Progress::default()
+        });
+    }
+
+    /// Returns the next step. A position is the offset before which everything has been read.
+    pub fn step(&self, journal_position: i64, position: &dyn Fn(&TableId) -> i64) -> Result<Step> {
+        match self.recency {
+            Recency::Listed { latest, .. } if journal_position < latest => {
+                return Ok(Step::ReadJournal { until: latest });
+            }
+            Recency::Unknown | Recency::Listed { .. } => {
+                return Ok(Step::ListJournalEnd {
+                    includes_open: self.has_met_compaction,
+                });
+            }
+            Recency::Proven => {}
+        }
+
+        let mut step = Step::Show;
+        for (table, progress) in &self.tables {
+            let target = progress.target.as_ref().ok_or(Error::Dropped)?;
+            let wanted = target.partition();
+
+            // A reader that cannot look ahead has taken a record of a later moment.
+            if progress.next_offset > wanted.end {
+                return Ok(Step::ReadJournal {
+                    until: journal_position + 1,
+                });
+            }
+            if progress.counted > wanted.records {
+                return Err(Loss::ForeignRecords(target.topic.name.clone()).into());
+            }
+
+            if position(table) < wanted.end {
+                step = Step::ReadRows;
+            } else if progress.counted < wanted.records && step == Step::Show {
+                step = Step::ListJournalEnd {
+                    includes_open: true,
+                };
+            }
+        }
+        Ok(step)
+    }
+
+    /// Takes the answer to [`Step::ListJournalEnd`].
+    pub fn take_journal_end(&mut self, end: i64, journal_position: i64) {
+        if self.recency == Recency::Proven {
+            // Whatever has replaced the missing records belongs to a moment before this end.
+            self.has_met_compaction = true;
+            for progress in self.tables.values_mut() {
+                progress.counted = progress
+                    .target
+                    .as_ref()
+                    .map_or(0, |it| it.partition().records);
+            }
+        }
+
+        self.recency = match self.recency {
+            _ if journal_position >= end => Recency::Proven,
+            Recency::Listed { first, .. } => Recency::Listed { first, latest: end },
+            Recency::Unknown | Recency::Proven => Recency::Listed {
+                first: end,
+                latest: end,
+            },
+        };
+    }
+
+    /// Makes the moment at this offset of the journal the one to reach.
+    pub fn take_moment(&mut self, offset: i64, moment: &Moment) {
+        for (table, progress) in &mut self.tables {
+            progress.target = moment.tables.get(table).cloned();
+        }
+
+        if matches!(self.recency, Recency::Listed { first, .. } if offset >= first) {
+            self.recency = Recency::Proven;
+        }
+    }
+
+    /// Whether a table is before the end of the moment to reach.
+    pub fn lacks_rows(&self, table: &TableId, position: i64) -> bool {
+        let target = self.tables.get(table).and_then(|it| it.target.as_ref());
+        target.is_some_and(|it| position < it.partition().end)
+    }
+
+    /// Counts a row or a tombstone that the reader has applied.
+    pub fn count_record(&mut self, table: &TableId, offset: i64) {
+        if let Some(progress) = self.tables.get_mut(table) {
+            progress.counted += 1;
+            progress.next_offset = offset + 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod simulation;

@@ -1,0 +1,116 @@
+//! Pure: the records of a journal. This is a stored format.
+//!
+//! A journal is a compacted topic with one partition. Its values are JSON.
+//!
+//! | key | value |
+//! |---|---|
+//! | `moment` | the latest [`Moment`]; it is the last record of each transaction |
+//! | `description/TABLE/VERSION` | a [`Description`](crate::Description), until its table is dropped |
+//!
+//! Readers skip other keys and unknown fields. A change that they must not overlook raises
+//! [`Moment::format`].
+use crate::Loss;
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, fmt};
+
+pub(crate) const MOMENT_KEY: &str = "moment";
+const FORMAT: u32 = 1;
+
+/// Identifies a table in its journal, whatever its name is.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct TableId(String);
+
+impl From<u64> for TableId {
+    fn from(number: u64) -> Self {
+        Self(format!("{number:016x}"))
+    }
+}
+
+impl fmt::Display for TableId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// A topic, as opposed to an earlier or later one of the same name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct TopicIdentity {
+    /// Its name.
+    pub name: String,
+    /// Kafka's topic id.
+    pub id: String,
+}
+
+/// A consistent state of all tables of a journal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Moment {
+    /// The version of the journal's format, and of that of the rows.
+    pub format: u32,
+    /// Counts the commits.
+    pub number: u64,
+    /// The tables that exist.
+    pub tables: BTreeMap<TableId, TableState>,
+}
+
+impl Default for Moment {
+    fn default() -> Self {
+        Self {
+            format: FORMAT,
+            number: 0,
+            tables: BTreeMap::new(),
+        }
+    }
+}
+
+impl Moment {
+    /// Reads a record of the journal. Returns `None` if it is of another kind.
+    pub fn read(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Option<Self>, Loss> {
+        if key != Some(MOMENT_KEY.as_bytes()) {
+            return Ok(None);
+        }
+
+        match serde_json::from_slice::<Self>(value.unwrap_or_default()) {
+            Ok(moment) if moment.format == FORMAT => Ok(Some(moment)),
+            _ => Err(Loss::Unreadable),
+        }
+    }
+}
+
+/// One table at a moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableState {
+    /// Where its rows are.
+    pub topic: TopicIdentity,
+    /// The number of its latest description.
+    pub version: u32,
+    /// The format has room for more partitions. This release refuses to read those.
+    pub partitions: [PartitionState; 1],
+    /// The last value of each identity column, by its id. The id 0 stands for the row numbers.
+    pub counters: BTreeMap<u32, i64>,
+}
+
+impl TableState {
+    /// Returns the state of its only partition.
+    pub fn partition(&self) -> PartitionState {
+        self.partitions[0]
+    }
+}
+
+/// One partition of a table at a moment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionState {
+    /// The offset after its last record.
+    pub end: i64,
+    /// How many records were ever committed. A reader that counts fewer has met compaction.
+    pub records: u64,
+    /// How many keys have a row. A reader that has more has missed a tombstone.
+    pub rows: u64,
+}
+
+pub(crate) fn description_key(table: &TableId, version: u32) -> String {
+    format!("description/{table}/{version}")
+}
+
+pub(crate) fn to_json(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).expect("all keys are text or numbers")
+}

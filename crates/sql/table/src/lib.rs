@@ -1,0 +1,47 @@
+//! A table in Kafka: whole rows with PostgreSQL's types, which readers see only at consistent
+//! moments.
+//!
+//! The rows of a table are a compacted topic of JSON objects ([`RowCodec`]). A group of tables has
+//! one writer at a time, and a [journal]. Each commit is one transaction of Kafka: the changed
+//! rows, and then a [`Moment`] in the journal, which says where every table of the group ends.
+//!
+//! A [`Follower`] decides what a reader reads next, and when it may show what it has. [`Reader`]
+//! keeps local copies with it, and hands out [`Snapshot`]s. A [`Draft`] puts uncommitted changes
+//! over a snapshot, and [`Writer`] commits them unless what they were computed from has changed.
+//!
+//! Invariants:
+//!
+//! - What a reader shows is the state of all its tables at one moment, also after compaction.
+//! - Commits of one journal are serializable: all writers share one transactional id.
+//! - Equal keys have equal bytes, so any consumer can keep a correct copy.
+//! - A topic that was replaced, shortened or written by somebody else is a [`Loss`].
+//!
+//! Not here: SQL, the names of tables, rights, and the creation of topics.
+#![forbid(unsafe_code)]
+#![warn(missing_docs)]
+
+mod commit;
+mod description;
+mod draft;
+mod error;
+mod follower;
+pub mod journal;
+mod log;
+mod reader;
+mod rows;
+mod snapshot;
+mod writer;
+
+pub use commit::Commit;
+pub use description::{Description, TableColumn, Versions};
+pub use draft::{Changes, Draft, DraftWriter, Undo};
+pub use error::{Error, Loss, Result};
+pub use follower::{Follower, Step};
+pub use journal::{Moment, TableId, TableState, TopicIdentity};
+pub use reader::{CopySpace, OpenSpace, Reader};
+pub use rows::{MAX_RECORD_BYTES, RowCodec, RowRecord, VERSION_HEADER, header_version};
+pub use snapshot::Snapshot;
+pub use writer::Writer;
+
+#[cfg(test)]
+mod tests;

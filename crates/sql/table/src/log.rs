@@ -1,0 +1,171 @@
+//! Reads the only partition of a journal or a table.
+use crate::{Error, Loss, Moment, Result, TopicIdentity};
+use client::{
+    Admin, Cluster, Consumer, ErrorCode, OnUnknownTopic, TopicPartition,
+    admin::{IsolationLevel, OffsetSpec},
+    consumer::{Config, ConsumedRecord, End, OnOutOfRange, Start},
+};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const FETCH_BYTES: usize = 4 << 20;
+
+/// A position that only passes a transaction marker ends no poll.
+const POLL_TIMEOUT: Duration = Duration::from_millis(2);
+
+/// After so long without a record, a reader asks whether the log still reaches its end.
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A broker may not know a new topic yet.
+const IDENTITY_ATTEMPTS: u32 = 10;
+const IDENTITY_BACKOFF: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Debug)]
+pub(crate) struct Log {
+    pub cluster: Cluster,
+    pub topic: TopicIdentity,
+}
+
+impl Log {
+    pub(crate) fn new(cluster: &Cluster, topic: &TopicIdentity) -> Self {
+        Self {
+            cluster: cluster.clone(),
+            topic: topic.clone(),
+        }
+    }
+
+    /// Fails if the topic was deleted, also if another one has its name now.
+    pub(crate) async fn check_identity(&self) -> Result<()> {
+        for _ in 0..IDENTITY_ATTEMPTS {
+            match self
+                .cluster
+                .fresh_topic(&self.topic.name, OnUnknownTopic::Fail)
+                .await
+            {
+                Ok(found) if found.id.to_string() == self.topic.id => return Ok(()),
+                Err(error) if error.code() != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+                    return Err(error.into());
+                }
+                _ => sleep(IDENTITY_BACKOFF).await,
+            }
+        }
+        Err(Loss::Deleted(self.topic.name.clone()).into())
+    }
+
+    /// Returns the high watermark, or else the last stable offset.
+    pub(crate) async fn end(&self, includes_open: bool) -> Result<i64> {
+        let isolation = if includes_open {
+            IsolationLevel::ReadUncommitted
+        } else {
+            IsolationLevel::ReadCommitted
+        };
+        let requested = [(self.partition(), OffsetSpec::Latest)].into();
+        let listed = Admin::new(&self.cluster)
+            .list_offsets(&requested, isolation)
+            .await;
+        Ok(listed.only()?.offset.unwrap_or(0))
+    }
+
+    /// Waits until readers of committed records can get as far as an offset.
+    pub(crate) async fn until_stable(&self, offset: i64) -> Result<()> {
+        let began = Instant::now();
+        while self.end(false).await? < offset {
+            if began.elapsed() >= STALL_TIMEOUT {
+                self.check_identity().await?;
+            }
+            sleep((began.elapsed() / 4).min(STALL_TIMEOUT)).await;
+        }
+        Ok(())
+    }
+
+    /// Hands on the committed records from `position` to `end`, and waits for open transactions.
+    ///
+    /// `position` follows what was handed on, also if the call fails or is dropped.
+    pub(crate) async fn read(
+        &self,
+        position: &mut i64,
+        end: i64,
+        mut apply: impl FnMut(&[ConsumedRecord]) -> Result<()>,
+    ) -> Result<()> {
+        if *position >= end {
+            return Ok(());
+        }
+
+        let mut consumer = self.consumer(*position).await?;
+        let mut last_batch = Instant::now();
+        while *position < end {
+            if let Some(batch) = consumer.poll(POLL_TIMEOUT).await? {
+                let after = batch.position_behind().offset;
+                let mut records = batch.into_records().collect::<Result<Vec<_>, _>>()?;
+                records.retain(|record| (*position..end).contains(&record.offset));
+                apply(&records)?;
+                *position = after.clamp(*position, end);
+                last_batch = Instant::now();
+            } else if let Some(next) = consumer.position(&self.partition()) {
+                *position = next.offset.clamp(*position, end);
+            }
+
+            if last_batch.elapsed() >= STALL_TIMEOUT {
+                self.check_identity().await?;
+                self.check_reaches(end).await?;
+                last_batch = Instant::now();
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn check_reaches(&self, offset: i64) -> Result<()> {
+        if self.end(true).await? < offset {
+            return Err(self.shortened());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn shortened(&self) -> Error {
+        Loss::Shortened(self.topic.name.clone()).into()
+    }
+
+    async fn consumer(&self, start: i64) -> Result<Consumer> {
+        let config = Config {
+            isolation: IsolationLevel::ReadCommitted,
+            // The counts of a moment tell whether the records before the log's start mattered.
+            on_out_of_range: OnOutOfRange::Earliest,
+            allow_auto_create_topics: false,
+            prefetch: FETCH_BYTES,
+            ..Config::default()
+        };
+        let mut consumer = Consumer::new(&self.cluster, config);
+        consumer
+            .assign(&[(self.partition(), Start::Offset(start))], End::Never)
+            .await?;
+        Ok(consumer)
+    }
+
+    fn partition(&self) -> TopicPartition {
+        TopicPartition::new(self.topic.name.as_str(), 0)
+    }
+}
+
+/// The last moment before a position in a journal.
+#[derive(Debug, Default)]
+pub(crate) struct JournalTail {
+    pub position: i64,
+    pub moment: Moment,
+    pub moment_offset: i64,
+}
+
+impl JournalTail {
+    pub(crate) async fn read(&mut self, journal: &Log, end: i64) -> Result<()> {
+        let apply = |records: &[ConsumedRecord]| {
+            for record in records {
+                if let Some(moment) = Moment::read(record.key.as_deref(), record.value.as_deref())?
+                {
+                    self.moment = moment;
+                    self.moment_offset = record.offset;
+                }
+            }
+            Ok(())
+        };
+        journal.read(&mut self.position, end, apply).await
+    }
+}

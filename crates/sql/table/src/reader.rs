@@ -1,0 +1,216 @@
+//! Keeps local copies of the tables of one journal.
+//!
+//! Nothing follows the topics in the background. Each call reads what has come since the last.
+use crate::{
+    Error, Follower, Loss, Result, RowCodec, Snapshot, Step, TableId, TableState, TopicIdentity,
+    VERSION_HEADER, header_version,
+    log::{JournalTail, Log},
+    rows::sort_key,
+    snapshot::to_entry,
+};
+use client::{Cluster, consumer::ConsumedRecord};
+use std::{collections::BTreeMap, fmt, sync::Arc};
+use streams::{BoxError, State, backend::WriteBatch};
+
+/// A copy that has missed a tombstone starts again. Another can expire even then.
+const COPY_ATTEMPTS: u32 = 3;
+
+/// An empty place for the copy of one table.
+#[derive(Debug)]
+pub struct CopySpace {
+    /// Takes the rows.
+    pub state: State,
+    /// Is dropped with the copy, and can delete it then.
+    pub guard: Box<dyn fmt::Debug + Send + Sync>,
+}
+
+/// Provides the places for copies.
+pub type OpenSpace = Box<dyn Fn() -> Result<CopySpace, BoxError> + Send + Sync>;
+
+/// Reads the tables of one journal. Its calls can be dropped at any point, and block on the disk.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct Reader {
+    journal: Log,
+    tail: JournalTail,
+    open_space: OpenSpace,
+    copies: BTreeMap<TableId, LocalCopy>,
+}
+
+struct LocalCopy {
+    space: CopySpace,
+    position: i64,
+    /// The records that it has applied, and those that are known to have been superfluous.
+    counted: u64,
+}
+
+type Tables = BTreeMap<TableId, Arc<RowCodec>>;
+
+impl Reader {
+    /// Returns a reader that has read nothing.
+    pub fn new(cluster: &Cluster, journal: &TopicIdentity, open_space: OpenSpace) -> Self {
+        Self {
+            journal: Log::new(cluster, journal),
+            tail: JournalTail::default(),
+            open_space,
+            copies: BTreeMap::new(),
+        }
+    }
+
+    /// Returns some tables at one moment, which has every commit that was acknowledged before.
+    pub async fn snapshots(&mut self, tables: &Tables) -> Result<BTreeMap<TableId, Snapshot>> {
+        self.journal.check_identity().await?;
+
+        let mut attempts = 1;
+        loop {
+            self.catch_up(tables).await?;
+
+            // Each table is looked at, so that all wrong copies start again together.
+            let found = Vec::from_iter(
+                tables
+                    .keys()
+                    .map(|id| Ok((id.clone(), self.verified_snapshot(id)?))),
+            );
+            match found.into_iter().collect() {
+                Err(Error::Loss(Loss::Shortened(_))) if attempts < COPY_ATTEMPTS => attempts += 1,
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Deletes the copies of the tables that are no longer wanted.
+    pub fn retain(&mut self, is_wanted: impl Fn(&TableId) -> bool) {
+        self.copies.retain(|id, _| is_wanted(id));
+    }
+
+    async fn catch_up(&mut self, tables: &Tables) -> Result<()> {
+        let mut follower = Follower::default();
+        for id in tables.keys() {
+            if !self.copies.contains_key(id) {
+                let space = (self.open_space)().map_err(Error::Disk)?;
+                self.copies.insert(
+                    id.clone(),
+                    LocalCopy {
+                        space,
+                        position: 0,
+                        counted: 0,
+                    },
+                );
+            }
+            follower.follow(id.clone(), self.copies[id].counted);
+        }
+        follower.take_moment(self.tail.moment_offset, &self.tail.moment);
+
+        loop {
+            let step = follower.step(self.tail.position, &|id| self.copies[id].position)?;
+            match step {
+                Step::ListJournalEnd { includes_open } => {
+                    let end = self.journal.end(includes_open).await?;
+                    if end < self.tail.position {
+                        self.journal.check_reaches(self.tail.position).await?;
+                    }
+                    follower.take_journal_end(end, self.tail.position);
+                }
+                Step::ReadJournal { until } => {
+                    self.tail.read(&self.journal, until).await?;
+                    follower.take_moment(self.tail.moment_offset, &self.tail.moment);
+                }
+                Step::ReadRows => {
+                    for (id, codec) in tables {
+                        self.read_rows(id, codec, &mut follower).await?;
+                    }
+                }
+                Step::Show => break,
+            }
+        }
+
+        // A copy must not hide that its topic is gone, which a restart would reveal.
+        for id in tables.keys() {
+            self.log_of(id).check_identity().await?;
+        }
+        Ok(())
+    }
+
+    async fn read_rows(
+        &mut self,
+        id: &TableId,
+        codec: &RowCodec,
+        follower: &mut Follower,
+    ) -> Result<()> {
+        let log = self.log_of(id);
+        let end = self.state_of(id).partition().end;
+        let copy = self
+            .copies
+            .get_mut(id)
+            .expect("each wanted table has a copy");
+        if copy.position < end {
+            log.check_identity().await?;
+        }
+
+        let apply = |records: &[ConsumedRecord]| {
+            let batch = write_batch(records, codec)?;
+            copy.space
+                .state
+                .backend()
+                .write(batch)
+                .map_err(Error::Disk)?;
+
+            copy.counted += records.len() as u64;
+            for record in records {
+                follower.count_record(id, record.offset);
+            }
+            Ok(())
+        };
+        log.read(&mut copy.position, end, apply).await
+    }
+
+    /// Returns a table that has caught up. A copy that has missed records must have as many rows
+    /// as the moment says. It has more if a tombstone has expired, and fewer if a row was deleted.
+    fn verified_snapshot(&mut self, id: &TableId) -> Result<Snapshot> {
+        let state = self.state_of(id).clone();
+        let wanted = state.partition();
+        let copy = self
+            .copies
+            .get_mut(id)
+            .expect("each wanted table has a copy");
+        let snapshot = Snapshot {
+            entries: Some(copy.space.state.backend().snapshot().into()),
+            state,
+        };
+
+        if copy.counted < wanted.records && snapshot.count_rows()? != wanted.rows {
+            self.copies.remove(id);
+            return Err(self.log_of(id).shortened());
+        }
+        copy.counted = wanted.records;
+        Ok(snapshot)
+    }
+
+    fn state_of(&self, id: &TableId) -> &TableState {
+        &self.tail.moment.tables[id]
+    }
+
+    fn log_of(&self, id: &TableId) -> Log {
+        Log::new(&self.journal.cluster, &self.state_of(id).topic)
+    }
+}
+
+fn write_batch(records: &[ConsumedRecord], codec: &RowCodec) -> Result<WriteBatch> {
+    let mut entries = BTreeMap::new();
+    for record in records {
+        let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
+        let version = header.and_then(|it| header_version(it.value.as_deref()?));
+        let (Some(version), Some(key)) = (version, &record.key) else {
+            return Err(Loss::ForeignRecords(record.at.topic.to_string()).into());
+        };
+
+        let entry = record
+            .value
+            .as_deref()
+            .map(|row| to_entry(version, key, row));
+        entries.insert(sort_key(&codec.decode_key(key)?), entry);
+    }
+    Ok(WriteBatch {
+        cleared: Vec::new(),
+        entries: entries.into_iter().collect(),
+    })
+}

@@ -1,0 +1,238 @@
+//! Pure: the records of a table's topic. This is a stored format.
+//!
+//! Key and value are JSON objects, and the value has all columns. Booleans and finite numbers are
+//! JSON's, with all their digits. Any other value is a string with PostgreSQL's text, in UTC. A
+//! deletion is a tombstone. Each record has the number of its version in a header.
+//!
+//! Without a primary key, the key is `{"_row":NUMBER}`. A row keeps that when it is updated.
+use crate::{Error, Loss, Result, Versions};
+use bytes::Bytes;
+use query::{
+    Type, Value, Zone,
+    algebra::{canonical_number, encode_key},
+};
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+
+/// The header that has the number of a record's version, in decimal digits.
+pub const VERSION_HEADER: &str = "mainstem.table.version";
+
+/// The maximum size of a row with its key. It fits Kafka's default limit of a batch.
+pub const MAX_RECORD_BYTES: usize = 1_000_000;
+
+const MAX_KEY_BYTES: usize = 8192;
+const ROW_NUMBER: &str = "_row";
+
+/// A row, or its deletion.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowRecord {
+    /// The number of the description that it follows.
+    pub version: u32,
+    /// The record's key.
+    pub key: Bytes,
+    /// `None` for a deletion.
+    pub value: Option<Bytes>,
+}
+
+impl RowRecord {
+    pub(crate) fn size(&self) -> usize {
+        self.key.len() + self.value.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+/// Reads the value of [`VERSION_HEADER`].
+pub fn header_version(header: &[u8]) -> Option<u32> {
+    str::from_utf8(header).ok()?.parse().ok()
+}
+
+/// Writes the rows of a table's latest version, and reads those of all versions as such rows.
+///
+/// Without a primary key, a row has its number after the last column.
+#[derive(Debug)]
+pub struct RowCodec {
+    versions: Versions,
+    /// The columns, and then the number of the row if the table needs that.
+    fields: Vec<(String, Type)>,
+    key: Vec<usize>,
+    /// For each version, the name that each of the present columns had in it.
+    names: Vec<Vec<Option<String>>>,
+    utc: Zone,
+}
+
+type Members<'a> = BTreeMap<String, &'a RawValue>;
+
+impl RowCodec {
+    /// Returns the codec of a table.
+    pub fn new(versions: &Versions) -> Self {
+        let columns = &versions.current().columns;
+        let mut fields = Vec::from_iter(columns.iter().map(|it| (it.name.clone(), it.kind())));
+        let mut key = versions.current().key_positions();
+        if key.is_empty() {
+            key.push(fields.len());
+            fields.push((ROW_NUMBER.to_owned(), Type::Int8));
+        }
+
+        let mut names = Vec::new();
+        for version in versions.iter() {
+            let by_id = BTreeMap::from_iter(version.columns.iter().map(|it| (it.id, &it.name)));
+            names.push(
+                columns
+                    .iter()
+                    .map(|it| by_id.get(&it.id).copied().cloned())
+                    .collect(),
+            );
+        }
+
+        Self {
+            versions: versions.clone(),
+            fields,
+            key,
+            names,
+            utc: Zone::utc(),
+        }
+    }
+
+    /// Returns the descriptions that it knows.
+    pub fn versions(&self) -> &Versions {
+        &self.versions
+    }
+
+    /// Returns the record of a row.
+    pub fn encode(&self, row: &[Value]) -> Result<RowRecord> {
+        let mut record = self.tombstone(&self.key_of(row))?;
+        let width = self.versions.current().columns.len();
+        record.value = Some(self.object(row[..width].iter().cloned().enumerate()));
+
+        check_size("row", record.size(), MAX_RECORD_BYTES)?;
+        Ok(record)
+    }
+
+    /// Returns the record that deletes the row with this key.
+    pub fn tombstone(&self, key: &[Value]) -> Result<RowRecord> {
+        let key = self.object(
+            self.key
+                .iter()
+                .copied()
+                .zip(key.iter().map(canonical_number)),
+        );
+        check_size("key", key.len(), MAX_KEY_BYTES)?;
+        Ok(RowRecord {
+            version: self.versions.number(),
+            key,
+            value: None,
+        })
+    }
+
+    /// Returns some columns of a record's row, or `None` for a deletion.
+    pub fn decode(&self, record: &RowRecord, columns: &[usize]) -> Result<Option<Vec<Value>>> {
+        let Some(value) = &record.value else {
+            return Ok(None);
+        };
+        let index = record.version.checked_sub(1).ok_or(Loss::Unreadable)?;
+        let names = self.names.get(index as usize).ok_or(Error::NewerVersion)?;
+        let members = members(value)?;
+
+        let mut row = Vec::with_capacity(columns.len());
+        for &column in columns {
+            row.push(match names.get(column) {
+                Some(Some(name)) => self.member(&members, name, column)?,
+                Some(None) => self.missing_value(column)?,
+                None => self.decode_key(&record.key)?.swap_remove(0),
+            });
+        }
+        Ok(Some(row))
+    }
+
+    pub(crate) fn decode_key(&self, key: &[u8]) -> Result<Vec<Value>> {
+        let members = members(key)?;
+        self.key
+            .iter()
+            .map(|&it| self.member(&members, &self.fields[it].0, it))
+            .collect()
+    }
+
+    pub(crate) fn key_of(&self, row: &[Value]) -> Vec<Value> {
+        self.key.iter().map(|it| row[*it].clone()).collect()
+    }
+
+    pub(crate) fn all_columns(&self) -> Vec<usize> {
+        (0..self.fields.len()).collect()
+    }
+
+    /// Returns the first column of the key, if its values can be looked up by their bytes.
+    pub(crate) fn lookup_column(&self) -> Option<usize> {
+        Some(self.key[0]).filter(|it| self.fields[*it].1 != Type::Bpchar)
+    }
+
+    fn object(&self, values: impl Iterator<Item = (usize, Value)>) -> Bytes {
+        let mut json = vec![b'{'];
+        for (column, value) in values {
+            if json.len() > 1 {
+                json.push(b',');
+            }
+            let (name, kind) = &self.fields[column];
+            write_string(name, &mut json);
+            json.push(b':');
+            self.write_value(&value, *kind, &mut json);
+        }
+        json.push(b'}');
+        json.into_boxed_slice().into()
+    }
+
+    fn write_value(&self, value: &Value, kind: Type, json: &mut Vec<u8>) {
+        let text = value.to_text(kind, &self.utc);
+        let bare = match value {
+            Value::Null => "null",
+            Value::Bool(true) => "true",
+            Value::Bool(false) => "false",
+            Value::Int(_) | Value::Numeric(_) => &text,
+            Value::Float(number) if number.is_finite() => &text,
+            _ => return write_string(&text, json),
+        };
+        json.extend_from_slice(bare.as_bytes());
+    }
+
+    fn member(&self, members: &Members<'_>, name: &str, column: usize) -> Result<Value> {
+        match members.get(name).ok_or(Loss::Unreadable)?.get() {
+            "null" => Ok(Value::Null),
+            quoted if quoted.starts_with('"') => {
+                let text: String = serde_json::from_str(quoted).map_err(|_| Loss::Unreadable)?;
+                self.parse(&text, column)
+            }
+            bare => self.parse(bare, column),
+        }
+    }
+
+    fn missing_value(&self, column: usize) -> Result<Value> {
+        let text = self.versions.current().columns[column]
+            .missing_value
+            .as_deref();
+        text.map_or(Ok(Value::Null), |text| self.parse(text, column))
+    }
+
+    fn parse(&self, text: &str, column: usize) -> Result<Value> {
+        Value::parse(text, self.fields[column].1, &self.utc).map_err(|_| Loss::Unreadable.into())
+    }
+}
+
+/// Returns bytes that sort as a key does. The key's first columns give a prefix of them.
+pub(crate) fn sort_key(key: &[Value]) -> Bytes {
+    let mut bytes = Vec::new();
+    encode_key(key, &mut bytes);
+    bytes.into_boxed_slice().into()
+}
+
+fn members(json: &[u8]) -> Result<Members<'_>, Loss> {
+    serde_json::from_slice(json).map_err(|_| Loss::Unreadable)
+}
+
+fn write_string(text: &str, json: &mut Vec<u8>) {
+    serde_json::to_writer(json, text).expect("a vector takes any text");
+}
+
+fn check_size(part: &'static str, bytes: usize, limit: usize) -> Result<()> {
+    if bytes > limit {
+        return Err(Error::TooLarge { part, bytes, limit });
+    }
+    Ok(())
+}

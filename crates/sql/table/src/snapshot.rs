@@ -1,0 +1,83 @@
+//! The rows of a table at one moment, in a local copy.
+//!
+//! The key of an entry sorts as the row's key does. Its value is the record: the version, the
+//! length of the key, the key, and the row.
+use crate::{Error, Loss, Result, RowRecord, TableState};
+use bytes::{Buf, BufMut, Bytes};
+use std::{fmt, sync::Arc};
+use streams::backend::{self, Order};
+
+/// Sorts after the key of every row.
+pub(crate) const AFTER_ALL_KEYS: Bytes = Bytes::from_static(&[u8::MAX]);
+
+/// The rows of a table at one moment. The default is a table that does not exist yet.
+#[derive(Clone, Default)]
+pub struct Snapshot {
+    pub(crate) entries: Option<Arc<dyn backend::Snapshot>>,
+    pub(crate) state: TableState,
+}
+
+impl Snapshot {
+    /// Returns what the moment says about the table.
+    pub fn state(&self) -> &TableState {
+        &self.state
+    }
+
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<RowRecord>> {
+        let Some(entries) = &self.entries else {
+            return Ok(None);
+        };
+        entries
+            .get(key)
+            .map_err(Error::Disk)?
+            .map(from_entry)
+            .transpose()
+    }
+
+    pub(crate) fn range(
+        &self,
+        from: Bytes,
+        to: Bytes,
+    ) -> impl Iterator<Item = Result<(Bytes, RowRecord)>> {
+        let found = self
+            .entries
+            .as_ref()
+            .map(|it| it.scan(from, to, Order::Ascending));
+        found.into_iter().flatten().map(|entry| {
+            let (key, value) = entry.map_err(Error::Disk)?;
+            Ok((key, from_entry(value)?))
+        })
+    }
+
+    pub(crate) fn count_rows(&self) -> Result<u64> {
+        self.range(Bytes::new(), AFTER_ALL_KEYS)
+            .map(|entry| entry.map(|_| 1))
+            .sum()
+    }
+}
+
+impl fmt::Debug for Snapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Snapshot").field(&self.state).finish()
+    }
+}
+
+pub(crate) fn to_entry(version: u32, key: &[u8], row: &[u8]) -> Bytes {
+    let mut entry = Vec::with_capacity(2 * size_of::<u32>() + key.len() + row.len());
+    entry.put_u32(version);
+    entry.put_u32(key.len() as u32);
+    entry.put_slice(key);
+    entry.put_slice(row);
+    entry.into()
+}
+
+fn from_entry(mut entry: Bytes) -> Result<RowRecord> {
+    match (entry.try_get_u32(), entry.try_get_u32()) {
+        (Ok(version), Ok(length)) if length as usize <= entry.len() => Ok(RowRecord {
+            version,
+            key: entry.split_to(length as usize),
+            value: Some(entry),
+        }),
+        _ => Err(Loss::Unreadable.into()),
+    }
+}

@@ -1,0 +1,279 @@
+//! Commits to the tables of one journal.
+//!
+//! All writers of a journal use its name as their transactional id. A writer that has initialized
+//! its producer and then read the journal knows the last moment. If another one writes after that,
+//! it has fenced this one, whose commit then fails.
+use crate::{
+    Commit, Draft, Error, Moment, Result, TopicIdentity, VERSION_HEADER,
+    commit::JournalEntries,
+    journal::{MOMENT_KEY, to_json},
+    log::{JournalTail, Log},
+};
+use client::{
+    Cluster, ErrorCode, Producer,
+    consumer::ConsumedRecord,
+    producer::{Config, Header, Record, Transaction, TransactionalProducer},
+};
+use std::{
+    hash::{BuildHasher, RandomState},
+    time::Duration,
+};
+use tokio::time::{Instant, sleep, timeout};
+
+/// How long a transaction may stay open, and how long writers may compete.
+const TIMEOUT: Duration = Duration::from_secs(30);
+const FIRST_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_BACKOFF: Duration = Duration::from_millis(500);
+
+/// Writes the tables of one journal.
+#[derive(Debug)]
+pub struct Writer {
+    journal: Log,
+    tail: JournalTail,
+    /// Is set between commits. Unless it has been fenced, `tail` has the last moment.
+    producer: Option<TransactionalProducer>,
+}
+
+enum Attempt {
+    Committed,
+    /// Nothing was committed, and the next attempt needs a new producer.
+    Aborted,
+}
+
+impl Writer {
+    /// Returns a writer, which fences no other before its first commit.
+    pub fn new(cluster: &Cluster, journal: &TopicIdentity) -> Self {
+        Self {
+            journal: Log::new(cluster, journal),
+            tail: JournalTail::default(),
+            producer: None,
+        }
+    }
+
+    /// Commits a transaction, and returns when all readers can see it.
+    ///
+    /// After an error other than [`Error::InDoubt`], nothing was committed. If the call is dropped,
+    /// the commit may still happen.
+    pub async fn commit(&mut self, commit: &Commit) -> Result<()> {
+        let began = Instant::now();
+        let mut backoff = FIRST_BACKOFF;
+        while began.elapsed() < TIMEOUT {
+            match Box::pin(self.attempt(commit)).await {
+                Ok(Attempt::Committed) => return Ok(()),
+                Ok(Attempt::Aborted) => {}
+                Err(Error::Cluster(error)) if is_fenced(&error) => {}
+                Err(error) => return Err(error),
+            }
+
+            // Two writers with the same backoff would fence each other again.
+            let percent = 50 + RandomState::new().hash_one(backoff) % 100;
+            sleep(backoff * percent as u32 / 100).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
+        }
+        Err(Error::Conflict)
+    }
+
+    async fn attempt(&mut self, commit: &Commit) -> Result<Attempt> {
+        // A producer would let the broker create a missing topic anew.
+        self.journal.check_identity().await?;
+
+        // The transaction may have read a moment that another writer has made since.
+        if self.producer.is_none() || commit.after(&self.tail.moment).is_err() {
+            self.take_over().await?;
+        }
+        let mut entries = commit.after(&self.tail.moment)?;
+
+        // The producer returns only after a success, also if this call is dropped.
+        let mut producer = self.producer.take().expect("the writer has taken over");
+        let transaction = producer.begin().await?;
+        let Some(offset) = self.send(&transaction, commit, &mut entries).await? else {
+            return Ok(Attempt::Aborted);
+        };
+
+        match transaction.commit().await {
+            Ok(()) => self.producer = Some(producer),
+            Err(error) => {
+                match timeout(2 * TIMEOUT, self.was_committed(offset, &entries.moment)).await {
+                    Ok(Ok(Some(true))) => {}
+                    Ok(Ok(Some(false))) if is_fenced(&error) => return Ok(Attempt::Aborted),
+                    Ok(Ok(Some(false))) => return Err(error.into()),
+                    _ => return Err(Error::InDoubt(error)),
+                }
+            }
+        }
+
+        self.tail = JournalTail {
+            position: offset + 1,
+            moment: entries.moment,
+            moment_offset: offset,
+        };
+        self.until_visible(commit).await;
+        Ok(Attempt::Committed)
+    }
+
+    /// Fences all other writers, and reads what they have committed.
+    async fn take_over(&mut self) -> Result<()> {
+        self.producer = None;
+
+        let config = Config {
+            transactional_id: Some(self.journal.topic.name.clone()),
+            transaction_timeout: TIMEOUT,
+            max_block: TIMEOUT,
+            linger: Duration::ZERO,
+            ..Config::default()
+        };
+        let producer = Producer::new(&self.journal.cluster, config)
+            .init_transactions()
+            .await?;
+
+        let end = self.journal.end(true).await?;
+        if end < self.tail.position {
+            return Err(self.journal.shortened());
+        }
+        self.tail.read(&self.journal, end).await?;
+        self.producer = Some(producer);
+        Ok(())
+    }
+
+    /// Sends the rows and then the moment, and returns the moment's offset. Returns `None` if a
+    /// broker had to be asked twice, and no longer knew an offset.
+    async fn send(
+        &self,
+        transaction: &Transaction<'_>,
+        commit: &Commit,
+        entries: &mut JournalEntries,
+    ) -> Result<Option<i64>> {
+        for (id, state) in &mut entries.moment.tables {
+            let Some(draft) = commit.written.get(id).filter(|it| !it.records.is_empty()) else {
+                continue;
+            };
+            let Some(last) = send_rows(transaction, &state.topic.name, draft).await? else {
+                return Ok(None);
+            };
+
+            let partition = &mut state.partitions[0];
+            if last + 1 < partition.end + draft.records.len() as i64 {
+                return Err(Log::new(&self.journal.cluster, &state.topic).shortened());
+            }
+            partition.end = last + 1;
+        }
+
+        let journal = &self.journal.topic.name;
+        for (key, value) in &entries.descriptions {
+            transaction
+                .send(record(journal, key.as_bytes(), value.as_deref()))
+                .await?;
+        }
+
+        let moment = to_json(&entries.moment);
+        let delivery = transaction
+            .send(record(journal, MOMENT_KEY.as_bytes(), Some(&moment)))
+            .await?;
+        Ok(delivery.wait().await?.offset)
+    }
+
+    /// Finds out from the journal what became of a commit that has reported an error. Returns
+    /// `None` if compaction has removed the answer.
+    async fn was_committed(&self, offset: i64, own: &Moment) -> Result<Option<bool>> {
+        self.journal.until_stable(offset + 1).await?;
+
+        let mut position = offset;
+        let mut first = None;
+        while first.is_none() {
+            let end = self.journal.end(false).await?;
+            if end <= position {
+                break;
+            }
+
+            let find = |records: &[ConsumedRecord]| {
+                for record in records {
+                    let moment = Moment::read(record.key.as_deref(), record.value.as_deref())?;
+                    first = first.or(moment.map(|it| (record.offset, it.number)));
+                }
+                Ok(())
+            };
+            self.journal.read(&mut position, end, find).await?;
+        }
+
+        Ok(match first {
+            Some((found, _)) if found == offset => Some(true),
+            Some((_, number)) if number > own.number => None,
+            _ => Some(false),
+        })
+    }
+
+    /// The coordinator confirms a commit before it has written the markers. Waiting for them here
+    /// lets readers go by the last stable offset, so that a dead writer holds up none of them.
+    async fn until_visible(&self, commit: &Commit) {
+        let mut ends = vec![(self.journal.clone(), self.tail.position)];
+        for state in commit
+            .written
+            .keys()
+            .filter_map(|id| self.tail.moment.tables.get(id))
+        {
+            ends.push((
+                Log::new(&self.journal.cluster, &state.topic),
+                state.partition().end,
+            ));
+        }
+
+        // The commit has happened, so no error may say otherwise. An outage only delays the answer.
+        for (log, end) in ends {
+            while log.until_stable(end).await.is_err() {
+                if matches!(log.check_identity().await, Err(Error::Loss(_))) {
+                    break;
+                }
+                sleep(MAX_BACKOFF).await;
+            }
+        }
+    }
+}
+
+/// Returns the offset of the last row.
+async fn send_rows(
+    transaction: &Transaction<'_>,
+    topic: &str,
+    draft: &Draft,
+) -> Result<Option<i64>> {
+    let mut last = None;
+    for row in draft.records.values() {
+        let version = row.version.to_string();
+        let headers = [Header {
+            key: VERSION_HEADER.as_bytes(),
+            value: Some(version.as_bytes()),
+        }];
+        let record = Record {
+            headers: &headers,
+            ..record(topic, &row.key, row.value.as_deref())
+        };
+        last = Some(transaction.send(record).await?);
+    }
+
+    match last {
+        Some(delivery) => Ok(delivery.wait().await?.offset),
+        None => Ok(None),
+    }
+}
+
+fn record<'a>(topic: &'a str, key: &'a [u8], value: Option<&'a [u8]>) -> Record<'a> {
+    Record {
+        topic,
+        partition: Some(0),
+        key: Some(key),
+        value,
+        ..Record::default()
+    }
+}
+
+/// Whether another writer, or the expiry of an idle transactional id, can be the cause of an error.
+fn is_fenced(error: &client::Error) -> bool {
+    const CODES: [ErrorCode; 6] = [
+        ErrorCode::PRODUCER_FENCED,
+        ErrorCode::INVALID_PRODUCER_EPOCH,
+        ErrorCode::INVALID_PRODUCER_ID_MAPPING,
+        ErrorCode::UNKNOWN_PRODUCER_ID,
+        ErrorCode::INVALID_TXN_STATE,
+        ErrorCode::TRANSACTION_ABORTABLE,
+    ];
+    error.code().is_some_and(|code| CODES.contains(&code))
+}
