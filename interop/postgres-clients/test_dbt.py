@@ -22,8 +22,11 @@ MODELS = {
     "ranks": MATERIALIZED + "select country, rank() over (order by total) from {{ ref('totals') }}",
     "countries": MATERIALIZED + "select distinct country from {{ source('public', 'orders') }}",
     "report": "select * from {{ ref('totals') }} join {{ ref('ranks') }} using (country)",
+    "reached": MATERIALIZED
+    + "select * from {{ ref('totals') }} join {{ ref('goals') }} using (country)",
     "best": "{{ config(materialized='table') }} select max(total) from {{ ref('report') }}",
 }
+GOALS = "country,goal,since\nCH,500.5,2026-01-01\nFR,,2026-02-01\n"
 PROPERTIES = """
 sources: [{name: public, tables: [{name: orders}]}]
 models:
@@ -46,6 +49,8 @@ def project(server: Server) -> Path:
     target = {"type": "postgres", "host": "127.0.0.1", "port": server.port, "threads": 4, **login}
     (home / "profiles.yml").write_text(json.dumps({"shop": {"outputs": {"default": target}}}))
     (home / "dbt_project.yml").write_text("{name: shop, profile: shop}")
+    (home / "seeds").mkdir()
+    (home / "seeds/goals.csv").write_text(GOALS)
     (home / "models").mkdir()
     (home / "models/properties.yml").write_text(PROPERTIES)
     for name, text in MODELS.items():
@@ -71,6 +76,7 @@ class Dbt(Case):
 
     def test_a_project_runs_and_runs_again(self) -> None:
         self.homes = [project(server) for server in pair()]
+        self.dbt("seed")
         self.dbt("run")
         self.dbt("test")
         self.compare()
@@ -81,6 +87,9 @@ class Dbt(Case):
         ours.query("FLUSH")
         self.assertIn(("IS", 9000, 4), ours.query("TABLE marts.report"))
         self.assertNotEqual(ours.query("TABLE marts.best"), [(9000,)])
+        for home in self.homes:
+            (home / "seeds/goals.csv").write_text(GOALS.replace("FR,", "IS,7"))
+        self.dbt("seed")
         self.dbt("run")
         self.compare()
 

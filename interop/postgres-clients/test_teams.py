@@ -38,6 +38,17 @@ STATEMENTS = [
     ),
     (TEAM, "DROP MATERIALIZED VIEW shop.kept"),
     (TEAM, "DROP VIEW shop.texts"),
+    (TEAM, "CREATE TABLE shop.goals (id int PRIMARY KEY, note text)"),
+    (set(), "CREATE TABLE goals (id int)"),
+    (TEAM, "INSERT INTO shop.goals VALUES (1, 'private')"),
+    (READERS, "SELECT * FROM shop.goals"),
+    (TEAM, "UPDATE shop.goals SET id = 2 RETURNING *"),
+    (TEAM, "ALTER TABLE shop.goals ADD n int"),
+    (TEAM, "GRANT SELECT ON shop.goals TO eve"),
+    (set(USERS), "SELECT id FROM shop.goals"),
+    (TEAM, "DELETE FROM shop.goals"),
+    (TEAM, "TRUNCATE shop.goals"),
+    (TEAM, "DROP TABLE shop.goals"),
     (TEAM, "GRANT CREATE ON SCHEMA shop TO bob"),
 ]
 AS_JSON = {

@@ -32,6 +32,7 @@ mod response;
 mod select;
 mod settings;
 mod stored_settings;
+pub(crate) mod stored_table;
 mod times;
 mod topics;
 mod views;

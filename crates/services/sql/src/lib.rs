@@ -26,6 +26,7 @@
 //! | `runtime` | What queries of all kinds need: state, memory, and the handling of bad records. |
 //! | `persistent` | Persistent queries, on this server and on the others. |
 //! | `tables` | The rows of tables, and the columns of undeclared topics. |
+//! | `stored` | The tables that statements write: their journals, topics and transactions. |
 //! | `materialized` | Runs and reads materialized views. |
 //! | `commands` | The command topic, and all statements other than SELECT and PRINT. |
 //! | `reading` | Push queries, pull queries and PRINT, in ksqlDB's dialect. |
@@ -66,6 +67,7 @@ mod request;
 mod rights;
 mod runtime;
 pub mod server;
+mod stored;
 mod tables;
 pub mod tester;
 

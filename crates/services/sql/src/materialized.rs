@@ -18,4 +18,5 @@ mod metrics;
 pub(crate) mod options;
 mod progress;
 pub(crate) mod status;
+mod table_source;
 pub(crate) mod views;

@@ -1,8 +1,10 @@
 //! What a connection needs of its server. All methods may block.
-use crate::{QueryProgress, SessionState};
+use crate::{QueryProgress, SessionState, WriteTarget, error::unsupported};
 use query::{
     Column, Direction, Error, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, Table,
-    Value, View, definition::Kind,
+    Type, Value, View,
+    definition::Kind,
+    write::{ColumnRules, WriteResult},
 };
 use sql_plan::functions::Functions;
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
@@ -43,6 +45,24 @@ pub trait Backend {
 
     /// Runs such a statement.
     fn run(&mut self, statement: &str) -> Result<Rows>;
+
+    /// Whether a statement that writes rows has PostgreSQL's dialect.
+    fn takes_write(&mut self, _target: &WriteTarget) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Describes such a statement without running it. It infers the types that are unknown.
+    fn describe_write(&mut self, _text: &str, _types: &[Type]) -> Result<WriteDescription> {
+        Err(unsupported("writing to tables"))
+    }
+
+    /// Runs such a statement. Outside a transaction block, it also commits it.
+    fn write(&mut self, _request: &WriteRequest<'_, '_>) -> Result<WriteResult> {
+        Err(unsupported("writing to tables"))
+    }
+
+    /// Starts a transaction block.
+    fn begin(&mut self) {}
 
     /// Returns the number of statements that take effect only at [`commit`](Self::commit).
     fn pending_statements(&self) -> usize {
@@ -237,6 +257,8 @@ pub struct ViewDetails {
     pub indexes: Vec<Index>,
     /// The comments on its columns, by their names.
     pub comments: BTreeMap<String, String>,
+    /// The default and the constraint of each column, if it is a table that statements write.
+    pub rules: Vec<ColumnRules>,
 }
 
 /// An index that `CREATE INDEX` has recorded.
@@ -277,6 +299,33 @@ pub struct Description {
     pub columns: Option<Vec<Column>>,
     /// Whether it changes anything outside the session.
     pub is_write: bool,
+}
+
+/// What a write in PostgreSQL's dialect takes and returns.
+#[derive(Debug)]
+pub struct WriteDescription {
+    /// The types of its parameters.
+    pub parameters: Vec<Type>,
+    /// The columns of `RETURNING`, if it has that clause.
+    pub columns: Option<Vec<Column>>,
+}
+
+/// Starts the sets of parameters with each of which a statement runs. A retry calls it again.
+pub type ParameterSets<'a> = dyn Fn() -> Box<dyn Iterator<Item = Result<Vec<Value>>> + 'a> + 'a;
+
+/// One execution of a write in PostgreSQL's dialect.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct WriteRequest<'a, 'p> {
+    /// The statement.
+    pub text: &'a str,
+    /// The types of its parameters.
+    pub types: &'a [Type],
+    /// Their values. Only `COPY` has more than one set.
+    pub parameters: &'a ParameterSets<'p>,
+    /// Fails if the client expects other columns of `RETURNING` than these.
+    pub check_columns: &'a dyn Fn(&[Column]) -> Result<()>,
+    /// The result of `now()` in its transaction block. `None` outside one.
+    pub transaction_start_micros: Option<i64>,
 }
 
 /// The result of a statement of ksqlDB's dialect.

@@ -113,7 +113,8 @@ impl Context {
         Self::of_session(database, session, now_micros)
     }
 
-    pub(crate) fn of_session(
+    /// The same for a transaction that began at this time.
+    pub fn of_session(
         database: Arc<dyn Database>,
         session: Arc<SessionState>,
         now_micros: i64,

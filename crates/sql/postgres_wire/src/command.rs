@@ -3,11 +3,13 @@ mod cursors;
 mod explain;
 mod session;
 mod tokens;
+mod write;
 
 pub(crate) use cursors::{Declare, Fetch};
 pub(crate) use explain::Explain;
 pub(crate) use session::{Assignment, Transaction};
 pub(crate) use tokens::Tokens;
+pub use write::{WriteTarget, WriteVerb};
 
 use crate::{copy::CopyFormat, error::unsupported};
 use query::{Result, definition};
@@ -15,15 +17,20 @@ use query::{Result, definition};
 const QUERY_STARTS: &str = "select with values table (";
 /// What PostgreSQL has, and ksqlDB does not.
 const OTHER_STATEMENTS: &str = "analyze call checkpoint cluster do execute import listen load lock merge notify prepare \
-     reassign reindex truncate update vacuum";
+     reassign reindex vacuum";
 const OTHER_OBJECTS: &str = "database domain extension procedure recursive role sequence temp temporary trigger unlogged \
      user";
 
-/// What to do for a statement. The first four have a [`Body`].
+/// What to do for a statement. The first five have a [`Body`].
 pub(crate) enum Command {
     Run,
     Explain(Explain),
     Copy(Box<CopyFormat>),
+    /// The table is as the client has written it.
+    CopyFrom {
+        table: String,
+        format: Box<CopyFormat>,
+    },
     Declare(Declare),
     Fetch(Fetch),
     /// Without a name, it means all. So do the next three.
@@ -64,6 +71,16 @@ pub fn is_query(text: &str) -> bool {
     Tokens::new(text).is_any(QUERY_STARTS)
         && emit_offset(text).is_none()
         && split(text).nth(1).is_none()
+        && WriteTarget::of(text).is_none()
+}
+
+/// Returns the query of a statement that is `EXPLAIN` and such a query.
+pub fn explained_query(text: &str) -> Option<&str> {
+    let mut tokens = Tokens::new(text);
+    tokens
+        .eat("explain")
+        .then(|| &text[tokens.offset..])
+        .filter(|query| is_query(query))
 }
 
 /// Parses a statement about schemas or views. Returns `None` for any other, and mostly needs only
@@ -135,8 +152,9 @@ pub(crate) fn parse(mut whole: Tokens<'_>) -> Result<(Command, Option<Body>)> {
             Command::Explain(explain)
         }
         "copy" => {
-            body = Some(crate::copy::parse_source(tokens)?);
-            Command::Copy(Box::new(CopyFormat::parse(tokens)?))
+            let (command, query) = crate::copy::parse(tokens)?;
+            body = Some(query);
+            command
         }
         "declare" => {
             let declare = Declare::parse(tokens)?;

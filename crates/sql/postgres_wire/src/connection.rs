@@ -7,6 +7,7 @@ mod prepare;
 mod session;
 mod startup;
 mod transaction;
+mod write;
 
 use crate::{
     Backend,

@@ -1,6 +1,10 @@
-//! `COPY ... TO STDOUT`: its syntax and its three formats.
+//! `COPY`: its syntax, and the output in its three formats.
+mod input;
+
+pub(crate) use input::CopyRows;
+
 use crate::{
-    command::{Body, Tokens},
+    command::{Body, Command, Tokens},
     error::unsupported,
     message::{Output, RowEncoder},
     settings::{invalid_value, is_utf8, parse_bool},
@@ -11,8 +15,8 @@ use query::{Column, Error, Result, SqlState, Value};
 /// The signature, no flags, and no extension.
 const BINARY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 
-/// Parses all before the options, and returns the query.
-pub(crate) fn parse_source(tokens: &mut Tokens<'_>) -> Result<Body> {
+/// Parses what follows `COPY`. The query gives the rows to send, or the columns to receive.
+pub(crate) fn parse(tokens: &mut Tokens<'_>) -> Result<(Command, Body)> {
     let in_parentheses = |tokens: &mut Tokens<'_>| {
         let start = tokens.offset;
         tokens.skip_to(")");
@@ -23,12 +27,14 @@ pub(crate) fn parse_source(tokens: &mut Tokens<'_>) -> Result<Body> {
         tokens.require(")").map(|()| body)
     };
 
+    let mut target = None;
     let body = if tokens.eat("(") {
         in_parentheses(tokens)?
     } else {
         let start = tokens.offset;
         tokens.names(".")?;
         let table = &tokens.text[start..tokens.offset];
+        target = Some(table.to_owned());
         let columns = if tokens.eat("(") {
             in_parentheses(tokens)?.text
         } else {
@@ -40,20 +46,23 @@ pub(crate) fn parse_source(tokens: &mut Tokens<'_>) -> Result<Body> {
         }
     };
 
-    if tokens.is_any("from") {
-        return Err(unsupported("COPY FROM")
-            .with_hint("Use INSERT, or `mainstem produce`.")
+    let target = target.filter(|_| tokens.eat("from"));
+    if target.is_none() {
+        tokens.require("to")?;
+    }
+    if !tokens.eat(if target.is_some() { "stdin" } else { "stdout" }) {
+        let error = unsupported("COPY with a file or a program of the server");
+        return Err(error
+            .with_hint("Use TO STDOUT or FROM STDIN, or \\copy in psql.")
             .at(tokens.offset));
     }
 
-    tokens.require("to")?;
-    if !tokens.eat("stdout") {
-        let error = unsupported("COPY to a file or a program of the server");
-        return Err(error
-            .with_hint("Use TO STDOUT, or \\copy in psql.")
-            .at(tokens.offset));
+    let format = Box::new(CopyFormat::parse(tokens)?);
+    match target {
+        Some(_) if format.force_quote.is_some() => Err(unsupported("FORCE_QUOTE in COPY FROM")),
+        Some(table) => Ok((Command::CopyFrom { table, format }, body)),
+        None => Ok((Command::Copy(format), body)),
     }
-    Ok(body)
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]

@@ -14,6 +14,7 @@ pub mod codes {
     pub const CONNECTION_FAILURE: SqlState = SqlState("08006");
     pub const PROTOCOL_VIOLATION: SqlState = SqlState("08P01");
     pub const INVALID_BINARY_REPRESENTATION: SqlState = SqlState("22P03");
+    pub const BAD_COPY_FILE_FORMAT: SqlState = SqlState("22P04");
     pub const ACTIVE_TRANSACTION: SqlState = SqlState("25001");
     pub const READ_ONLY_TRANSACTION: SqlState = SqlState("25006");
     pub const NO_ACTIVE_TRANSACTION: SqlState = SqlState("25P01");

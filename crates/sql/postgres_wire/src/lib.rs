@@ -9,7 +9,7 @@
 //! connection keep has a limit. Describe runs nothing. Queries of the catalog are ordinary queries:
 //! none is recognized by its text.
 //!
-//! Not here: `COPY FROM`, replication, notifications, and cursors that move backward.
+//! Not here: replication, notifications, and cursors that move backward.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -26,13 +26,15 @@ mod names;
 mod settings;
 
 pub use backend::{
-    Backend, CancelKey, Database, Description, Event, Index, Login, Relation, Rows, Signal,
-    Subscription, ViewDetails,
+    Backend, CancelKey, Database, Description, Event, Index, Login, ParameterSets, Relation, Rows,
+    Signal, Subscription, ViewDetails, WriteDescription, WriteRequest,
 };
 pub use catalog::{
     Context, DATABASE, PUBLIC, QueryProgress, SessionState, TOPICS, is_built_in_schema,
     system_table, table_oid,
 };
-pub use command::{is_query, only_reads_views, parse_definition};
+pub use command::{
+    WriteTarget, WriteVerb, explained_query, is_query, only_reads_views, parse_definition,
+};
 pub use connection::{Connection, Next};
 pub use error::{codes, shifted, without_offset};

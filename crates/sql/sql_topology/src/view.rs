@@ -13,6 +13,7 @@
 //! Invariants:
 //!
 //! - At a marker, the result log has the query's result for a prefix of every source partition.
+//! - In the stored tables of one journal, those prefixes end at the same moment.
 //! - A commit can come at any point of an epoch, because the checkpoint stores where it stands.
 //! - A worker sends all copies of a barrier in one transaction, and passes it only when it has
 //!   everybody's. So in every inbox, the messages of an epoch lie behind all of the one before.
@@ -23,6 +24,7 @@ mod encoding;
 mod error;
 mod exchange;
 mod job;
+mod moments;
 mod public;
 mod publisher;
 mod report;
@@ -33,8 +35,8 @@ mod tables;
 mod worker;
 
 pub use job::{
-    Decoded, Fault, Gate, Horizon, JobSource, LatestHorizon, MakeDecoder, RowDecoder, SourceFormat,
-    SourceRow, TableHorizon, ViewJob,
+    Decoded, Fault, Gate, Horizon, JobSource, LatestHorizon, ListEnd, MakeDecoder, RowDecoder,
+    SourceFormat, SourceRow, TableHorizon, TableSource, ViewJob,
 };
 pub use public::{PublicCodec, PublicLayout};
 pub use report::Report;
@@ -44,7 +46,7 @@ use streams::{BoxError, Topology, Worker, WorkerContext};
 
 /// Makes the topology of one generation of a view. It must run with exactly-once processing.
 pub fn topology(job: &Arc<ViewJob>) -> Result<Topology, streams::Error> {
-    let sources = BTreeSet::from_iter(job.sources.iter().map(|it| it.topic.as_str()));
+    let sources = BTreeSet::from_iter(job.sources.iter().flat_map(JobSource::topics));
     let shared = Arc::clone(job);
     let open = move |context: &mut WorkerContext<'_>| -> Result<Box<dyn Worker>, BoxError> {
         Ok(Box::new(worker::ViewWorker::open(&shared, context)?))

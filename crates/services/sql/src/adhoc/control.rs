@@ -13,6 +13,7 @@ use crate::{
         reply::Warnings,
     },
     rights::access::Access,
+    stored::transaction::TableTransaction,
 };
 use parking_lot::Mutex;
 use postgres_wire::{QueryProgress, codes};
@@ -50,6 +51,7 @@ pub(crate) struct Control {
     /// The materialized views that were flushed since the session's last write, if it has written.
     pub flushed_views: Mutex<Option<BTreeSet<ViewId>>>,
     pub temporary_views: Mutex<Vec<Arc<View>>>,
+    pub tables: Mutex<TableTransaction>,
     /// Whether the session has read a granted view, so that warnings must quote no record.
     pub hides_records: AtomicBool,
     /// That of the query that has started last, until it ends.
@@ -112,6 +114,7 @@ impl Control {
             warnings: Warnings::default(),
             flushed_views: Mutex::default(),
             temporary_views: Mutex::default(),
+            tables: Mutex::default(),
             hides_records: AtomicBool::default(),
             progress: Mutex::default(),
             stop_reason: OnceLock::default(),

@@ -3,6 +3,7 @@
 mod indexes;
 pub(crate) mod planning;
 mod scan;
+mod stored;
 mod view_scan;
 mod views;
 
@@ -66,6 +67,7 @@ pub(crate) struct Execution {
     /// The same for the schema `topics`.
     resolved_topics: Mutex<SourceTables>,
     views: ViewReads,
+    stored_rows: stored::StoredRows,
     admission: OnceLock<Admission>,
     progress: Arc<Mutex<QueryProgress>>,
     /// The caller's share of the memory for rows.
@@ -108,6 +110,7 @@ impl Execution {
             resolved: Mutex::default(),
             resolved_topics: Mutex::default(),
             views: ViewReads::default(),
+            stored_rows: Mutex::default(),
             admission: OnceLock::default(),
             progress: Arc::default(),
             row_memory,
@@ -318,6 +321,28 @@ impl Execution {
         source.filter(|it| it.origin != Origin::View && it.source.kind == SourceKind::Stream)
     }
 
+    /// Counts a statement that reads these tables, and checks that its caller may.
+    fn admit_tables(&self, tables: &[&Table]) -> Result<()> {
+        *self.control.progress.lock() = Arc::downgrade(&self.progress);
+        self.adhoc.counters.queries.fetch_add(1, Relaxed);
+        if !tables.is_empty() {
+            self.require_setting("ksql.pull.queries.enable")?;
+            let mut sources = self.views.sources();
+            let mut rights = Vec::new();
+            for table in tables {
+                rights.extend(self.rights_to_read(table)?);
+                sources.extend(self.view_of(table).is_none().then(|| self.source_of(table)));
+            }
+
+            let admission = self.wait(pin!(self.admit(&sources, rights)))?;
+            assert!(
+                self.admission.set(admission).is_ok(),
+                "an execution has one query"
+            );
+        }
+        Ok(())
+    }
+
     /// Checks rights and limits, and fixes the offsets at which the scans of streams end.
     async fn admit(
         &self,
@@ -411,7 +436,7 @@ impl Database for Execution {
     }
 
     fn view(&self, table: &Table) -> Result<Option<query::View>> {
-        let inlined = self.view_of(table).filter(|it| it.definition.is_none());
+        let inlined = self.view_of(table).filter(|it| it.is_inlined());
         inlined.map(|view| self.expand(view)).transpose()
     }
 
@@ -569,27 +594,14 @@ impl Database for Execution {
     }
 
     fn open(&self, tables: &[&Table]) -> Result<()> {
-        *self.control.progress.lock() = Arc::downgrade(&self.progress);
-        self.adhoc.counters.queries.fetch_add(1, Relaxed);
-        if !tables.is_empty() {
-            self.require_setting("ksql.pull.queries.enable")?;
-            let mut sources = self.views.sources();
-            let mut rights = Vec::new();
-            for table in tables {
-                rights.extend(self.rights_to_read(table)?);
-                sources.extend(self.view_of(table).is_none().then(|| self.source_of(table)));
-            }
-
-            let admission = self.wait(pin!(self.admit(&sources, rights)))?;
-            assert!(
-                self.admission.set(admission).is_ok(),
-                "an execution has one query"
-            );
-        }
-        Ok(())
+        self.admit_tables(tables)?;
+        self.open_stored(tables)
     }
 
     fn scan(self: Arc<Self>, request: &ScanRequest) -> Result<Box<dyn Scan>> {
+        if let Some((_, table)) = self.stored_table(&request.table) {
+            return Ok(self.scan_stored(table, request));
+        }
         if let Some(view) = self.view_of(&request.table)
             && let Some(definition) = &view.definition
         {

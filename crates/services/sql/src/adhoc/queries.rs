@@ -16,6 +16,7 @@ use crate::{
     },
     rights::{access::Access, user_limits::UserLimits},
     runtime::services::Services,
+    stored::journals::StoredTables,
     tables::{reader::TableReader, views::Views},
 };
 use std::sync::Arc;
@@ -33,6 +34,7 @@ pub(crate) struct AdHocQueries {
     pub transient: Arc<TransientQueries>,
     pub adhoc_tables: AdHocTables,
     pub materialized: Arc<MaterializedViews>,
+    pub stored: Arc<StoredTables>,
     pub limits: AdHocLimits,
     pub counters: Counters,
     pub sessions: Sessions,

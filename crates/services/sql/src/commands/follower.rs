@@ -8,6 +8,7 @@ use crate::{
     materialized::{self, views::MaterializedViews},
     persistent::applications::{self, Queries, QueryChange},
     runtime::services::Services,
+    stored::journals::StoredTables,
     tables::views::{self, Views},
 };
 use std::sync::Arc;
@@ -20,6 +21,7 @@ pub(crate) struct CommandFollower {
     pub queries: Arc<dyn Queries>,
     pub views: Arc<Views>,
     pub materialized: Arc<MaterializedViews>,
+    pub stored: Arc<StoredTables>,
     pub commands: Arc<CommandLog>,
 }
 
@@ -147,6 +149,7 @@ impl CommandFollower {
     /// rebuilds that an earlier engine lacks.
     fn follow_changes(&self, before: &Engine) {
         self.materialized.reconcile();
+        self.stored.forget_dropped();
         view_swaps::attend(before, &self.engine, &self.commands, &self.materialized);
 
         let Some(applications) = self.queries.applications() else {

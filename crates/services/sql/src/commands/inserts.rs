@@ -3,7 +3,10 @@ use crate::{
     context::{catalog::SharedEngine, environment::Environment},
     engine::{Insertion, row_from_json},
     request::failure::Failure,
-    rights::{access::Access, read_only::check_topic},
+    rights::{
+        access::Access,
+        read_only::{check_not_stored, check_topic},
+    },
     text,
 };
 use std::sync::Arc;
@@ -46,6 +49,7 @@ impl Inserts {
         }
 
         check_topic(&source.topic).map_err(Failure::bad_request)?;
+        check_not_stored(&source.topic, &self.engine.current()).map_err(Failure::bad_request)?;
         let row = row.to_owned();
         let now = self.environment.now();
         let registry = self.environment.host.registry.clone();

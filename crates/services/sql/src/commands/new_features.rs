@@ -19,6 +19,8 @@ use std::sync::Arc;
 const OPERATORS_VERSION: u64 = 2;
 /// The first one with rebuilds and declared timings.
 const REBUILDS_VERSION: u64 = 3;
+/// The first one with schemas and views in PostgreSQL's dialect.
+const VIEWS_VERSION: u64 = 4;
 
 /// Checks a command against the other servers and the settings of its topics.
 pub(crate) struct FeatureChecks {
@@ -91,9 +93,15 @@ impl FeatureChecks {
             access,
             "",
             "schemas and views in PostgreSQL's dialect",
-            PLAN_VERSION,
+            VIEWS_VERSION,
         )
         .await
+    }
+
+    /// The same for stored tables.
+    pub(crate) async fn require_tables(&self, access: &Access) -> Result<(), Failure> {
+        self.require(access, "", "tables in PostgreSQL's dialect", PLAN_VERSION)
+            .await
     }
 
     async fn require(

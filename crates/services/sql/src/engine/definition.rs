@@ -1,4 +1,5 @@
 //! What a command stores about a materialized view, so that it runs without being planned again.
+use super::stored_table::TableTopics;
 use crate::{
     catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
     text::{ColumnRole, SourceKind},
@@ -7,6 +8,7 @@ use incremental::ViewPlan;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use sql_topology::view::PublicLayout;
 use std::sync::Arc;
+use table::{TableId, TopicIdentity, Versions};
 
 /// One generation of a materialized view. A rebuild makes the next one.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -75,6 +77,14 @@ impl Definition {
         self.sources.iter().map(ViewSource::topic).collect()
     }
 
+    /// Returns the journal of each source that is a stored table.
+    pub(crate) fn journals(&self) -> impl Iterator<Item = &TopicIdentity> {
+        self.sources.iter().filter_map(|source| match source {
+            ViewSource::Table(table) => Some(&table.topics.journal),
+            ViewSource::Records(_) | ViewSource::View { .. } => None,
+        })
+    }
+
     /// Whether the views that read an earlier generation can go on with this one.
     pub(crate) fn extends(&self, earlier: &Self) -> bool {
         let (new, old) = (self.plan.columns(), earlier.plan.columns());
@@ -112,6 +122,7 @@ pub(crate) struct Extent {
 #[serde(rename_all = "camelCase")]
 pub(crate) enum ViewSource {
     Records(Box<RecordSource>),
+    Table(Box<TableInput>),
     /// Another materialized view, with these fields of its definition.
     View {
         id: String,
@@ -134,9 +145,18 @@ impl ViewSource {
     pub(crate) fn topic(&self) -> &str {
         match self {
             Self::Records(source) => &source.topic,
+            Self::Table(table) => &table.topics.rows.name,
             Self::View { topic, .. } => topic,
         }
     }
+}
+
+/// A stored table, with the versions that it had when the view was planned.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct TableInput {
+    pub id: TableId,
+    pub versions: Versions,
+    pub topics: TableTopics,
 }
 
 /// A stream, a table or a topic, with the columns that it had when the view was planned.

@@ -23,6 +23,9 @@ use web::Operation;
 /// The entry among the server's settings in a command that has its [`Changes`].
 const CHANGES: &str = "mainstem.objects.v1";
 
+/// The same for changes with a stored table, which an earlier release would take for a view.
+const CHANGES_WITH_TABLES: &str = "mainstem.objects.v2";
+
 /// The new state of each object that changes. A dropped one has none.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -34,6 +37,10 @@ struct Changes {
 }
 
 impl Changes {
+    fn has_stored_table(&self) -> bool {
+        self.views.values().flatten().any(|it| it.stored.is_some())
+    }
+
     fn between(old: &Objects, new: &Objects) -> Self {
         Self {
             schemas: difference(&old.schemas, &new.schemas),
@@ -55,6 +62,14 @@ pub(crate) struct Edit {
 }
 
 impl Edit {
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.after.schemas.is_empty() || !self.after.views.is_empty()
+    }
+
+    pub(crate) fn changes_view(&self, id: ViewId) -> bool {
+        self.after.views.contains_key(&id)
+    }
+
     /// Leaves out the temporary views, which stay in their session.
     pub(crate) fn keep_permanent(&mut self) {
         let views = self
@@ -140,8 +155,13 @@ impl Engine {
         }
 
         let mut command = self.command(&(text + "COMMIT;"), &Session::default(), None);
+        let entry = if changes.has_stored_table() {
+            CHANGES_WITH_TABLES
+        } else {
+            CHANGES
+        };
         command.store(
-            CHANGES,
+            entry,
             serde_json::to_string(&changes).expect("all keys are text or numbers"),
         );
         Ok(Some(Write {
@@ -157,7 +177,10 @@ impl Engine {
         &mut self,
         command: &Command,
     ) -> Option<Result<(), text::Error>> {
-        let changes = match serde_json::from_str::<Changes>(&command.stored(CHANGES)?) {
+        let stored = command
+            .stored(CHANGES)
+            .or_else(|| command.stored(CHANGES_WITH_TABLES))?;
+        let changes = match serde_json::from_str::<Changes>(&stored) {
             Ok(changes) => changes,
             Err(error) => {
                 return Some(Err(text::Error::new(format!(
@@ -195,7 +218,8 @@ impl Engine {
             .map_err(|error| Error::new(codes::DEPENDENT_OBJECTS_STILL_EXIST, error))?;
         self.check_objects()?;
 
-        for view in &old_views {
+        // The topic of a stored table goes with it.
+        for view in old_views.iter().filter(|it| it.stored.is_none()) {
             if let Some(topic) = view.topic() {
                 self.objects
                     .dropped
@@ -269,6 +293,7 @@ impl Engine {
                 continue;
             }
             self.check_readers(view)?;
+            self.objects.check_table_columns(view)?;
             let is_temporary = |target: &Target| {
                 self.objects
                     .by_target(target)

@@ -145,8 +145,24 @@ impl Engine {
         }
     }
 
-    /// Refuses a statement of ksqlDB's dialect that reads a plain view of PostgreSQL's.
+    /// Returns a stored table that a statement of ksqlDB's dialect reads.
+    pub(crate) fn stored_source(&self, statement: &Statement) -> Option<String> {
+        let is_stored = |name: &String| {
+            self.postgres_view(name)
+                .is_some_and(|it| it.stored.is_some())
+        };
+        self.possible_views(statement).into_iter().find(is_stored)
+    }
+
+    /// Refuses a statement of ksqlDB's dialect that reads a plain view or a stored table.
     pub(crate) fn check_readable(&self, statement: &Statement) -> Result<()> {
+        if let Some(name) = self.stored_source(statement) {
+            let error = Error::new(format!(
+                "{name} is a table that only PostgreSQL's dialect reads."
+            ));
+            return Err(error.advise("To follow its changes, create a materialized view of it."));
+        }
+
         let is_plain = |name: &String| self.postgres_view(name).is_some_and(|it| it.is_plain());
         let Some(name) = self.possible_views(statement).into_iter().find(is_plain) else {
             return Ok(());

@@ -40,7 +40,7 @@ impl Privileges {
     }
 }
 
-/// A plain view, a materialized view, or the table of `CREATE TABLE ... AS`.
+/// A plain view, a materialized view, the table of `CREATE TABLE ... AS`, or a stored table.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct View {
@@ -57,6 +57,9 @@ pub(crate) struct View {
     pub definition: Option<Definition>,
     /// What takes the place of the query and the definition, once it has caught up.
     pub replacement: Option<Replacement>,
+    /// Set for a table that statements write. Its query has only the columns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stored: Option<super::stored_table::StoredTable>,
     pub notes: Notes,
 }
 
@@ -77,7 +80,7 @@ pub(crate) struct Replacement {
 }
 
 /// A query whose names are resolved.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ViewQuery {
     pub text: String,
     /// The time zone of the session that has written it.
@@ -167,7 +170,10 @@ impl View {
     }
 
     pub(crate) fn topic(&self) -> Option<&str> {
-        Some(self.definition.as_ref()?.topic.as_str())
+        match self.table_topics() {
+            Some(topics) => Some(&topics.rows.name),
+            None => Some(&self.definition.as_ref()?.topic),
+        }
     }
 
     pub(crate) fn table(&self) -> Table {
@@ -177,7 +183,10 @@ impl View {
             schema: self.schema.clone(),
             name: self.name.clone(),
             columns: self.query.columns.iter().map(ViewColumn::column).collect(),
-            key: key.unwrap_or_default().to_vec(),
+            key: match &self.stored {
+                Some(stored) => stored.versions.current().key_positions(),
+                None => key.unwrap_or_default().to_vec(),
+            },
         }
     }
 

@@ -43,6 +43,13 @@ pub enum Response {
     },
     /// A statement about schemas or views has succeeded, with this message.
     Done(String),
+    /// The rows of `RETURNING`, as PostgreSQL's text.
+    Returned {
+        /// The names of the columns.
+        columns: Vec<String>,
+        /// A cell for each column. `None` is NULL.
+        rows: Vec<Vec<Option<String>>>,
+    },
     /// Rows of text about schemas or views.
     Rows {
         /// The names of the columns.

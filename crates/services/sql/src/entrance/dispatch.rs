@@ -5,7 +5,7 @@
 use super::{
     explanation::explanation,
     views::{
-        routing::{Router, needs_postgres},
+        routing::{PostgresStatement, Route, Router, ViewRequest},
         script,
         subscription::ViewSubscription,
     },
@@ -28,7 +28,7 @@ use crate::{
         dialect::{DIALECT_SETTING, Dialect},
         failure::{ExecutionError, Failure, FailureKind},
         reply::{Reply, Rows, StatementResponse, Warnings},
-        statement::{ClassifiedStatement, classify, is_adhoc_query, split_script},
+        statement::{ClassifiedStatement, classify, split_script},
     },
     rights::access::Access,
     text::{self, Statement},
@@ -90,12 +90,12 @@ impl Entrance {
         dialect: Dialect,
     ) -> (usize, Result<Vec<StatementResponse>, ExecutionError>) {
         let engine = self.engine.current();
-        let router = Router::for_http(&engine, session, dialect);
+        let router = Router::for_http(&engine, session, dialect, access.caller.principal());
         let count = router.count_ksql(pieces);
 
         if let (0, Some(piece)) = (count, pieces.first()) {
             let outcome = match router.route(piece) {
-                Ok(Some(request)) => {
+                Ok(Route::Postgres(request)) => {
                     script::run(&self.adhoc, &self.executor, access, session, request).await
                 }
                 other => other.map(|_| None),
@@ -230,35 +230,29 @@ impl Entrance {
         options: &SelectOptions,
     ) -> Result<Reply<Rows>, Failure> {
         let engine = self.engine.current();
-        let router = Router::for_http(&engine, session, Dialect::Ksql);
-        let routed = router.route(text).ok().flatten().map(|it| it.statement);
-        if let Some(definition::Statement::Subscribe { view, has_snapshot }) = routed {
-            let subscription = router
-                .subscription(&view, has_snapshot)
-                .map_err(|error| script::failure(text, &error))?;
-            let warnings = options.warnings.clone();
-            return Box::pin(self.subscribe_to_view(access, subscription, session, warnings)).await;
-        }
+        let dialect = options.dialect.unwrap_or(Dialect::Ksql);
+        let router = Router::for_http(&engine, session, dialect, access.caller.principal());
 
-        let dialect = match Dialect::chosen(&engine, session).or(options.dialect) {
-            Some(Dialect::Auto)
-                if needs_postgres(&engine, text, session, access.caller.principal().as_deref()) =>
-            {
-                Some(Dialect::Postgres)
+        match router.route(text) {
+            Ok(Route::Postgres(PostgresStatement::Definition(ViewRequest {
+                statement: definition::Statement::Subscribe { view, has_snapshot },
+                ..
+            }))) => {
+                let subscription = router
+                    .subscription(&view, has_snapshot)
+                    .map_err(|error| script::failure(text, &error))?;
+                let warnings = options.warnings.clone();
+                Box::pin(self.subscribe_to_view(access, subscription, session, warnings)).await
             }
-            other => other,
-        };
-
-        match dialect.filter(|_| is_adhoc_query(text)) {
-            None | Some(Dialect::Ksql) => self.select_in_ksql(access, text, session, options).await,
-            Some(Dialect::Auto) => {
+            Ok(Route::Query(Dialect::Auto)) => {
                 Box::pin(self.select_in_either(access, text, session, options)).await
             }
-            Some(Dialect::Postgres) => {
+            Ok(Route::Query(Dialect::Postgres)) => {
                 self.accept(session).await?;
                 let started = self.select_in_postgres(access, text, session).await;
                 started.map_err(|error| Failure::bad_request(with_hint(&error)).in_statement(text))
             }
+            _ => self.select_in_ksql(access, text, session, options).await,
         }
     }
 

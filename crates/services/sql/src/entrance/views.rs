@@ -1,8 +1,9 @@
-//! Runs the statements about schemas and views, which have PostgreSQL's dialect.
+//! Runs the statements about schemas, tables and views, which have PostgreSQL's dialect.
 //!
 //! `routing` tells them from ksqlDB's. They run on the thread of an ad-hoc query, and block. A
 //! `session` keeps the edits of its transaction: `editor` makes one for each statement, and `commit`
 //! writes them all and waits for the materialized views. `script` does the same for HTTP.
+//! `writes` changes the rows of stored tables, and `table_commit` commits those around the edits.
 mod commit;
 mod editor;
 pub(crate) mod inspection;
@@ -11,4 +12,6 @@ pub(crate) mod scope;
 pub(super) mod script;
 pub(crate) mod session;
 pub(crate) mod subscription;
+mod table_commit;
 pub(crate) mod undo;
+mod writes;

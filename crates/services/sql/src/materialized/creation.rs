@@ -193,7 +193,7 @@ impl MaterializedViews {
                 return Err(unusable(&new.topic, "is a source of the view"));
             }
             let topic = match source {
-                ViewSource::Records(source) => source.topic.clone(),
+                ViewSource::Records(_) | ViewSource::Table(_) => source.topic().to_owned(),
                 ViewSource::View { id, .. } => self.context.result_log(id),
             };
             extents.push(extent(self.context.cluster(), &topic).await?);

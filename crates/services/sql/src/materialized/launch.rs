@@ -2,6 +2,7 @@
 use super::{
     brokers::system_error,
     context::{DecoderRequest, MAX_RECORD_BYTES, ViewContext, namespace},
+    table_source::table_source,
 };
 use crate::{
     engine::{
@@ -71,6 +72,9 @@ fn job(
                 generation: *generation,
                 layout: *layout,
             },
+            ViewSource::Table(table) => {
+                SourceFormat::Table(Box::new(table_source(context.cluster(), table)))
+            }
             ViewSource::Records(source) => {
                 let open = context.open_decoder;
                 let request = DecoderRequest {
@@ -151,6 +155,9 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
     settings.config.threads = settings.config.threads.min(view.plan.partitions() as usize);
     for extent in &view.extents {
         settings.read_from_start(&extent.topic);
+    }
+    for journal in view.journals() {
+        settings.read_from_start(&journal.name);
     }
     settings.share_threads(&context.applications().pool().map_err(system_error)?);
     Ok(settings)

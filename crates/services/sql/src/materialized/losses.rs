@@ -20,6 +20,9 @@ use query::{Error, Result};
 /// Fails with [`NOT_READY`] for a loss, and with another code if the cluster does not tell.
 pub(super) async fn check(context: &ViewContext, view: &Definition) -> Result<()> {
     check_outputs(context, view).await?;
+    for journal in view.journals() {
+        check_identity(context, &journal.name, &journal.id).await?;
+    }
 
     for (source, known) in view.sources.iter().zip(&view.extents) {
         check_identity(context, &known.topic, &known.topic_id).await?;

@@ -23,7 +23,7 @@ use streams::{Host, TaskId};
 
 /// The field of a server's status that says which plans it can run. Earlier releases lack it.
 pub(crate) const PLAN_VERSION_FIELD: &str = "planVersion";
-pub(crate) const PLAN_VERSION: u64 = 4;
+pub(crate) const PLAN_VERSION: u64 = 5;
 
 /// `GET` returns this server's entry of `/clusterStatus`.
 pub(crate) const STATUS_PATH: &str = "/_sql/v1/status";

@@ -137,6 +137,9 @@ fn entity(statement: &str, response: &Response) -> Value {
                 .collect();
             ("type_list", json!({ "types": types }))
         }
+        Response::Returned { columns, rows } => {
+            ("rows", json!({ "columns": columns, "rows": rows }))
+        }
         Response::Done(message) => ("done", json!({ "message": message })),
         Response::Rows { columns, rows } => ("rows", json!({ "columns": columns, "rows": rows })),
         Response::Views(all) => (

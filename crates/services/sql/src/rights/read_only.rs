@@ -12,6 +12,8 @@ pub(crate) const INTERNAL_PREFIX: &str = "_confluent-ksql-";
 
 /// Checks every topic that a statement writes, creates or deletes.
 pub(crate) fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), Error> {
+    let check_topic =
+        |topic: &str| check_topic(topic).and_then(|()| check_not_stored(topic, engine));
     match outcome {
         Outcome::Insert(record) => check_topic(&record.topic),
         Outcome::InsertAll(records) => records
@@ -33,6 +35,20 @@ pub(crate) fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), E
         }
         _ => Ok(()),
     }
+}
+
+/// A record that no transaction of a stored table has written makes that table unreadable.
+pub(crate) fn check_not_stored(topic: &str, engine: &Engine) -> Result<(), Error> {
+    if engine
+        .objects()
+        .by_topic(topic)
+        .is_none_or(|it| it.stored.is_none())
+    {
+        return Ok(());
+    }
+
+    let message = format!("Cannot write to or delete read-only topic: {topic}");
+    Err(Error::new(message).advise("It has the rows of a table in PostgreSQL's dialect."))
 }
 
 pub(crate) fn check_topic(topic: &str) -> Result<(), Error> {

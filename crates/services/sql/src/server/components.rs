@@ -23,6 +23,7 @@ use crate::{
     reading::{metrics::PullMetrics, selects::Selects, transient::TransientQueries},
     rights::user_limits::UserLimits,
     runtime::services::Services,
+    stored::journals::StoredTables,
     tables::{inference::Inference, reader::TableReader, views::Views},
 };
 use parking_lot::Mutex;
@@ -112,6 +113,13 @@ impl Components {
             user_limits: Arc::clone(&user_limits),
         });
 
+        let stored = Arc::new(StoredTables::new(
+            &environment,
+            &engine,
+            &queries,
+            &services.storage,
+        ));
+
         // Materialized views.
         let limits = AdHocLimits::new(&engine.current(), &environment.settings);
         let materialized = Arc::new(MaterializedViews::new(ViewContext {
@@ -137,6 +145,7 @@ impl Components {
             queries: Arc::clone(&queries),
             views: Arc::clone(&views),
             materialized: Arc::clone(&materialized),
+            stored: Arc::clone(&stored),
             commands: Arc::clone(&commands),
         });
         let validator = Arc::new(Validator {
@@ -233,6 +242,7 @@ impl Components {
             transient: Arc::clone(&transient),
             adhoc_tables,
             materialized: Arc::clone(&materialized),
+            stored,
             limits,
             counters: Counters::default(),
             sessions: Sessions::default(),

@@ -28,6 +28,7 @@ const COMPUTED: &str = "
     pg_collation_is_visible(oid) bool; pg_function_is_visible(oid) bool; pg_operator_is_visible(oid) bool;
     pg_statistics_obj_is_visible(oid) bool; pg_table_is_visible(oid) bool; pg_type_is_visible(oid) bool;
     pg_get_constraintdef(oid) text; pg_get_constraintdef(oid, bool) text;
+    pg_get_expr(pg_node_tree, oid) text; pg_get_expr(pg_node_tree, oid, bool) text;
     pg_get_indexdef(oid) text; pg_get_indexdef(oid, int4, bool) text; pg_get_viewdef(any) text; pg_get_viewdef(any, bool) text;
     pg_get_keywords() setof word text, catcode char, barelabel bool, catdesc text, baredesc text;
     pg_options_to_table(text[]) setof option_name text, option_value text; pg_partition_ancestors(regclass) setof relid regclass;
@@ -41,7 +42,6 @@ const ALWAYS_NULL: &str = "
     inet_client_addr() text; inet_server_addr() text; inet_server_port() int4; pg_postmaster_start_time() timestamptz;
     pg_database_size(any) int8; pg_indexes_size(regclass) int8; pg_relation_size(regclass) int8; pg_table_size(regclass) int8;
     pg_tablespace_size(any) int8; pg_total_relation_size(regclass) int8; pg_stat_get_numscans(oid) int8;
-    pg_get_expr(pg_node_tree, oid) text; pg_get_expr(pg_node_tree, oid, bool) text;
     pg_get_function_arguments(oid) text; pg_get_function_identity_arguments(oid) text; pg_get_function_result(oid) text;
     pg_get_function_sqlbody(oid) text; pg_get_functiondef(oid) text;
     pg_get_partition_constraintdef(oid) text; pg_get_partkeydef(oid) text; pg_get_serial_sequence(text, text) text;
@@ -171,6 +171,8 @@ pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result
             "obj_description" | "pg_get_constraintdef" | "pg_get_indexdef",
             [object, options @ ..],
         ) => describe(context, name, oid(object)?, options)?.into(),
+        // The catalog has the text of a default in the place of its tree.
+        ("pg_get_expr", [text, ..]) => text.clone(),
         _ if ALWAYS_NULL.contains(&format!(" {name}(")) => Value::Null,
         _ => return Err(unsupported(&format!("the function {name}"))),
     })

@@ -1,7 +1,7 @@
 //! The rows of `information_schema`. A view that is not named here is empty.
 use super::{Context, SessionState, rows::RowBuilder};
 use crate::Relation;
-use query::{Column, Result, Type, Value};
+use query::{Column, Result, Type, Value, write::ColumnRules};
 
 pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> Result<()> {
     let SessionState { user, database, .. } = &*context.session;
@@ -25,7 +25,18 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
     for relation in context.all_relations()? {
         let table = &*relation.table;
         match name {
-            "columns" => add_columns(context.as_listed(relation)?.as_ref(), database, rows),
+            "columns" => {
+                let rules = context
+                    .database
+                    .view_details(table)
+                    .map_or(Vec::new(), |it| it.rules);
+                add_columns(
+                    context.as_listed(relation)?.as_ref(),
+                    &rules,
+                    database,
+                    rows,
+                );
+            }
             "tables" => {
                 let kind = if relation.view.is_some() {
                     "VIEW"
@@ -135,13 +146,18 @@ fn add_key(name: &str, relation: &Relation, database: &str, rows: &mut RowBuilde
     }
 }
 
-fn add_columns(relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
+fn add_columns(
+    relation: &Relation,
+    rules: &[ColumnRules],
+    database: &str,
+    rows: &mut RowBuilder<'_>,
+) {
     let table = &*relation.table;
     rows.columns(
         "table_catalog table_schema table_name column_name ordinal_position is_nullable \
          data_type character_octet_length numeric_precision numeric_precision_radix numeric_scale \
          datetime_precision udt_catalog udt_name dtd_identifier udt_schema=pg_catalog \
-         is_self_referencing=NO is_identity=NO identity_cycle=NO is_generated=NEVER \
+         is_self_referencing=NO is_identity column_default identity_cycle=NO is_generated=NEVER \
          is_updatable=NO",
     );
 
@@ -178,7 +194,8 @@ fn add_columns(relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
             kind.to_string()
         };
         let number = index + 1;
-        let is_nullable = yes_or_no(!table.key.contains(&index));
+        let rules = rules.get(index).cloned().unwrap_or_default();
+        let is_nullable = yes_or_no(!rules.is_required && !table.key.contains(&index));
         rows.add(&[
             &database,
             &table.schema,
@@ -195,6 +212,8 @@ fn add_columns(relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
             &database,
             &kind.name(),
             &number.to_string(),
+            &yes_or_no(rules.identity.is_some()),
+            &Value::from(rules.default.map(|it| it.text)),
         ]);
     }
 }

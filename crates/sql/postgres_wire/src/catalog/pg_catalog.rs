@@ -6,7 +6,11 @@ use super::{
     views,
 };
 use crate::{Relation, ViewDetails};
-use query::{Column, Result, Type, Value, Zone, definition::Kind};
+use query::{
+    Column, Result, Type, Value, Zone,
+    definition::Kind,
+    write::{ColumnRules, Identity},
+};
 
 pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> Result<()> {
     let session = &context.session;
@@ -145,12 +149,27 @@ fn add_relation(
 ) {
     let owner = details.and_then(|it| it.owner.as_deref()).unwrap_or(user);
     let is_materialized = details.is_some_and(|it| it.kind == Kind::MaterializedView);
+    let rules = details.map_or(&[][..], |it| &it.rules);
     let has_index = relation.has_key() || details.is_some_and(|it| !it.indexes.is_empty());
 
     let table = &*relation.table;
     match name {
         "pg_attribute" => {
-            add_attributes(table.oid, &mut relation.columns().iter(), &table.key, rows);
+            add_attributes(
+                table.oid,
+                &mut relation.columns().iter(),
+                &table.key,
+                rules,
+                rows,
+            );
+        }
+        "pg_attrdef" => {
+            rows.columns("adrelid adnum adbin");
+            for (rules, number) in rules.iter().zip(1_i32..) {
+                if let Some(default) = &rules.default {
+                    rows.add(&[&table.oid, &number, &default.text]);
+                }
+            }
         }
         "pg_class" => {
             rows.columns("relowner=10 reltuples=-1 relpersistence=p relispopulated=t");
@@ -226,7 +245,7 @@ fn add_key(name: &str, relation: &Relation, rows: &mut RowBuilder<'_>) {
 
     let numbers = each(&|column| column as u32 + 1);
     match name {
-        "pg_attribute" => add_attributes(index, &mut relation.key_columns(), &[], rows),
+        "pg_attribute" => add_attributes(index, &mut relation.key_columns(), &[], &[], rows),
         "pg_class" => {
             rows.columns("oid relname relnamespace relnatts relkind=i relam=403 relreplident=n");
             rows.add(&[&index, &relation.key_name(), &relation.namespace(), &width]);
@@ -285,11 +304,13 @@ fn add_attributes(
     oid: u32,
     columns: &mut dyn Iterator<Item = &Column>,
     key: &[usize],
+    rules: &[ColumnRules],
     rows: &mut RowBuilder<'_>,
 ) {
     rows.columns(
         "attrelid attnum attname atttypid attlen atttypmod attndims attbyval attstorage \
-         attcollation attnotnull attstattarget=-1 attcacheoff=-1 attalign=i attislocal=t",
+         attcollation attnotnull atthasdef attidentity attstattarget=-1 attcacheoff=-1 \
+         attalign=i attislocal=t",
     );
     for (
         index,
@@ -301,6 +322,12 @@ fn add_attributes(
         },
     ) in columns.enumerate()
     {
+        let rules = rules.get(index).cloned().unwrap_or_default();
+        let identity = match rules.identity {
+            Some(Identity::Always) => "a",
+            Some(Identity::ByDefault) => "d",
+            None => "",
+        };
         let dimensions = i32::from(matches!(kind, Type::Array(_)));
         rows.add(&[
             &oid,
@@ -313,7 +340,9 @@ fn add_attributes(
             &is_by_value(*kind),
             &storage(*kind),
             &collation(*kind),
-            &key.contains(&index),
+            &(rules.is_required || key.contains(&index)),
+            &rules.default.is_some(),
+            &identity,
         ]);
     }
 }

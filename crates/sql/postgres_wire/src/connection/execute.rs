@@ -2,6 +2,7 @@
 use super::{
     Link,
     portal::{Destination, Portal, RowRequest, Source, Wait, unusable},
+    prepare::Plan,
     session::Session,
     transaction::Status,
 };
@@ -35,6 +36,10 @@ impl Session {
                 self.select(portal, max_rows, link)?
             }
             _ if matches!(portal.source, Source::Unusable) => return Err(unusable()),
+            Command::CopyFrom { format, .. } => {
+                portal.source = Source::Unusable;
+                return self.start_copy(&statement, format.is_binary(), link);
+            }
             command => {
                 let tag = self.run_once(command, portal, link);
                 portal.source = Source::Unusable;
@@ -68,6 +73,7 @@ impl Session {
         Ok(has_ended.then(|| match portal.statement.command {
             Command::Show(_) => "SHOW".to_owned(),
             Command::Explain(_) => "EXPLAIN".to_owned(),
+            _ if let Plan::Write(verb) = portal.statement.plan => verb.tag(count),
             _ => format!("SELECT {count}"),
         }))
     }
@@ -195,10 +201,13 @@ impl Session {
             | Command::Explain(_)
             | Command::Show(_)
             | Command::Fetch(_)
+            | Command::CopyFrom { .. }
             | Command::Empty => {
-                return self
-                    .open(portal, link)
-                    .map(|_| tag_of(&portal.statement.text, portal.position));
+                self.open(portal, link)?;
+                return Ok(match portal.statement.plan {
+                    Plan::Write(verb) => verb.tag(portal.position),
+                    _ => tag_of(&portal.statement.text, portal.position),
+                });
             }
         };
         Ok(tag.to_owned())

@@ -6,7 +6,7 @@ use super::{
     transaction::Status,
 };
 use crate::{
-    Context, Event, Rows, Subscription,
+    Context, Event, ParameterSets, Rows, Subscription,
     command::{Command, Explain},
     copy::CopyFormat,
     error::{codes, missing},
@@ -204,15 +204,18 @@ impl Session {
                     context,
                 ));
             }
-            (Plan::Engine { is_write: true }, _)
-                if settings.get("transaction_read_only") == "on" =>
-            {
-                return Err(Error::new(
-                    codes::READ_ONLY_TRANSACTION,
-                    "cannot write in a read-only transaction",
-                ));
+            (Plan::Write(_), _) => {
+                let once: &ParameterSets<'_> =
+                    &|| Box::new(std::iter::once(Ok(parameters.clone())));
+                let result = self.write(statement, &statement.parameters, once, link)?;
+                // The rows of RETURNING are counted when they are sent.
+                portal.position = result.count - result.rows.len() as u64;
+                result.rows
             }
             (Plan::Engine { is_write }, _) => {
+                if *is_write {
+                    self.check_not_read_only()?;
+                }
                 self.context = None;
                 let bound = self.literals(link).bind(
                     &statement.text,

@@ -1,7 +1,11 @@
 //! Finds the types of a statement's parameters and results, without running it.
-use super::{Link, session::Session};
+use super::{
+    Link,
+    session::Session,
+    write::{plan_copy, plan_write},
+};
 use crate::{
-    Description,
+    Description, WriteVerb,
     command::{self, Command, Tokens, is_query},
     error::{CHANGED_RESULT, shifted, unsupported, without_offset},
     literals, names,
@@ -29,6 +33,8 @@ pub(super) enum Plan {
         query: RefCell<query::Statement>,
         functions_version: Cell<i64>,
     },
+    /// It is planned again for each execution.
+    Write(WriteVerb),
     /// A statement of ksqlDB's dialect.
     Engine {
         is_write: bool,
@@ -89,6 +95,10 @@ impl Session {
         statement.size_bytes += size_of_val(&statement.parameters[..]);
         let names = match &statement.command {
             Command::Explain(_) => vec!["QUERY PLAN"],
+            Command::CopyFrom { table, .. } => {
+                let table = table.clone();
+                return plan_copy(&mut statement, &table, link).map(|()| statement);
+            }
             Command::Show(Some(name)) => vec![Settings::spelling(name)?],
             Command::Show(None) => vec!["name", "setting", "description"],
             Command::Copy(_) | Command::Declare(_) if statement.columns.is_none() => {
@@ -106,7 +116,14 @@ impl Session {
     }
 
     fn plan(&mut self, statement: &mut PreparedStatement, link: &mut Link<'_>) -> Result<()> {
-        let is_explained = matches!(statement.command, Command::Explain(_));
+        if plan_write(statement, link)? {
+            return Ok(());
+        }
+
+        let is_postgres = matches!(
+            statement.command,
+            Command::Explain(_) | Command::CopyFrom { .. }
+        );
         let (
             context,
             PreparedStatement {
@@ -119,7 +136,7 @@ impl Session {
             },
         ) = (self.context(link)?, statement);
 
-        if is_query(text) && (is_explained || !link.backend.takes_query(text)) {
+        if is_query(text) && (is_postgres || !link.backend.takes_query(text)) {
             let query = context.prepare(text, parameters)?;
             (*parameters, *columns) = (query.parameters().to_vec(), Some(query.columns().to_vec()));
             *size_bytes += query.memory_bytes();
@@ -188,7 +205,7 @@ impl Session {
                 .statement
                 .columns
                 .as_deref(),
-            Command::Copy(_) | Command::Declare(_) => None,
+            Command::Copy(_) | Command::CopyFrom { .. } | Command::Declare(_) => None,
             _ => statement.columns.as_deref(),
         }
     }

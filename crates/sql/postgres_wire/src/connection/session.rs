@@ -4,6 +4,7 @@ use super::{
     portal::Portal,
     prepare::PreparedStatement,
     transaction::{Status, TransactionState},
+    write::CopyIn,
 };
 use crate::{
     Context,
@@ -26,6 +27,7 @@ pub(super) struct Session {
     /// The tables that statements were prepared with. The next execution takes them, so it infers
     /// no columns again.
     pub context: Option<Arc<Context>>,
+    pub copy_in: Option<CopyIn>,
     /// The settings of ksqlDB's dialect in the startup message.
     initial_properties: Vec<Assignment>,
     /// The settings as the client knows them.
@@ -52,6 +54,7 @@ impl Session {
             initial_properties,
             reported,
             awaits_sync,
+            copy_in: None,
         };
         session.assign(&settings, link)?;
         session.state.settings.lock().keep_as_initial();
@@ -69,7 +72,15 @@ impl Session {
         link: &mut Link<'_>,
     ) -> Result<()> {
         let mut text = "";
+        let needs_sync = match &self.copy_in {
+            Some(copy) => copy.is_simple,
+            None => b"SQF".contains(&tag),
+        };
+
         let handled = match tag {
+            _ if let Some(copy) = self.copy_in.take() => {
+                self.continue_copy(copy, tag, &mut body, link)
+            }
             b'S' => Ok(()),
             b'H' => link.flush(),
             // A client may send the data of a COPY before it sees the error.
@@ -110,7 +121,9 @@ impl Session {
             self.awaits_sync = true;
         }
 
-        if b"SQF".contains(&tag) {
+        if let Some(copy) = &mut self.copy_in {
+            copy.is_simple = needs_sync;
+        } else if needs_sync {
             self.sync(link);
             link.flush()?;
         }
@@ -120,6 +133,7 @@ impl Session {
     /// Ends an implicit transaction, and writes ReadyForQuery.
     pub(super) fn sync(&mut self, link: &mut Link<'_>) {
         (self.awaits_sync, self.context) = (false, None);
+        self.transaction.has_several_statements = false;
         if self.transaction.status == Status::Idle {
             self.end_transaction();
         }

@@ -1,5 +1,5 @@
-//! Transactions limit the life of portals and settings, and make changes of schemas and views
-//! atomic. They isolate no rows, and undo no other write.
+//! Transactions limit the life of portals and settings, and make changes of schemas, views and
+//! tables atomic. They undo no write of ksqlDB's dialect.
 use super::{
     Link,
     session::{Session, check_room},
@@ -110,6 +110,8 @@ impl Session {
                         "there is already a transaction in progress",
                         link,
                     );
+                } else {
+                    link.backend.begin();
                 }
                 self.assign(modes, link).map(|()| *tag)
             }
@@ -126,6 +128,7 @@ impl Session {
                 let tag = self.end_block(*is_commit, link)?;
                 self.start_statement(link)?;
                 self.transaction.status = Status::InBlock;
+                link.backend.begin();
                 for (name, value) in before.all().filter(|(name, _)| is_of_transaction(name)) {
                     self.state.settings.lock().set(name, Some(value), true)?;
                 }
@@ -234,7 +237,8 @@ impl Session {
         self.portals.retain(|_, portal| portal.step <= *step);
         if self.transaction.last_write_step > *step {
             let message = if undoes_views {
-                "only changes of schemas and views were undone: other writes took effect at once"
+                "only changes of schemas, views and their tables were undone: other writes took \
+                 effect at once"
             } else {
                 "nothing was undone: each write of this transaction took effect when it ran"
             };

@@ -1,9 +1,11 @@
-//! The statements about schemas and views.
+//! The statements about schemas, tables and views.
 //!
 //! The query of a view stays text here. So parsing does not recurse, and needs no large stack.
 mod grammar;
+mod table;
 mod tree;
 
+pub use table::{ColumnDefinition, CreateTable, TableAction, TableConstraint};
 pub use tree::{
     Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name, Statement,
 };
@@ -50,8 +52,12 @@ fn object_word<'p>(parser: &'p Parser<'_>, ahead: usize) -> &'p str {
     parser.peek(ahead + if parser.peek(1) == "or" { 3 } else { 1 })
 }
 
-/// Whether a statement is about a materialized view, or about a view with a schema.
+/// Whether a statement is about a materialized view, a view with a schema, or a table of columns.
 fn is_only_postgres(parser: &Parser<'_>) -> bool {
+    if (parser.peek(0), parser.peek(1)) == ("create", "table") {
+        return parser.has_only_columns();
+    }
+
     matches!(
         (object_word(parser, 0), object_word(parser, 2)),
         ("materialized", _) | ("view", ".")

@@ -10,6 +10,8 @@ pub(super) enum Error {
     Operator(#[from] incremental::Error),
     #[error(transparent)]
     Store(#[from] streams::Error),
+    #[error(transparent)]
+    Table(#[from] table::Error),
     /// The disk or the schema registry has failed.
     #[error("{0}")]
     Host(BoxError),

@@ -5,6 +5,7 @@ use parking_lot::Mutex;
 use query::Value;
 use std::sync::{Arc, OnceLock};
 use streams::{BoxError, InputRecord, State};
+use table::{RowCodec, TableId};
 
 /// One generation of a materialized view.
 #[expect(missing_debug_implementations, reason = "functions cannot be printed")]
@@ -74,11 +75,23 @@ pub struct JobSource {
     pub format: SourceFormat,
 }
 
+impl JobSource {
+    /// Returns its topic, and its journal if it has one.
+    pub(super) fn topics(&self) -> Vec<&str> {
+        match &self.format {
+            SourceFormat::Table(table) => vec![&self.topic, &table.journal],
+            SourceFormat::Records(_) | SourceFormat::View { .. } => vec![&self.topic],
+        }
+    }
+}
+
 /// How the records of a source become rows.
 #[expect(missing_debug_implementations, reason = "functions cannot be printed")]
 pub enum SourceFormat {
     /// It is a stream, a table or a plain topic.
     Records(MakeDecoder),
+    /// It is a table with a journal.
+    Table(Box<TableSource>),
     /// It is the result log of another view.
     View {
         /// The backfill waits for this generation, or a later one.
@@ -87,6 +100,22 @@ pub enum SourceFormat {
         layout: u64,
     },
 }
+
+/// A table with a journal.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct TableSource {
+    /// Its id in the journal.
+    pub id: TableId,
+    /// Reads its rows.
+    pub codec: RowCodec,
+    /// The topic of the journal.
+    pub journal: String,
+    /// Asks where that ends.
+    pub list_journal_end: ListEnd,
+}
+
+/// Blocks until it has the high watermark of a log, or with `false` its last stable offset.
+pub type ListEnd = Arc<dyn Fn(bool) -> Result<i64, BoxError> + Send + Sync>;
 
 /// Makes the decoder of a worker.
 pub type MakeDecoder = Box<dyn Fn() -> Result<Box<dyn RowDecoder>, BoxError> + Send + Sync>;

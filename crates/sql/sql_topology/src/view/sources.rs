@@ -4,6 +4,7 @@ use super::{
     error::{Error, Result},
     exchange::Exchange,
     job::{Fault, Horizon, RowDecoder, SourceFormat, SourceRow, ViewJob},
+    moments::JournalInputs,
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, failure_change},
     stages::Stage,
     tables::Upsert,
@@ -13,6 +14,7 @@ use query::{SqlState, Value};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use streams::{InputRecord, WorkerContext, WorkerInput};
+use table::Follower;
 
 /// So many records of a partition are read before the stages run.
 const CHUNK_RECORDS: usize = 2048;
@@ -25,6 +27,9 @@ pub(super) struct SourceState {
     marked_generation: Option<u64>,
     /// For a table: whether a key was not in its usual partition.
     has_strays: bool,
+    /// For the first table of a journal: how far all its tables are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    follower: Option<Follower>,
     skipped: i64,
     rejected: i64,
 }
@@ -32,13 +37,14 @@ pub(super) struct SourceState {
 pub(super) struct Sources {
     job: Arc<ViewJob>,
     worker: u32,
-    /// Views need none.
+    /// Views and tables with a journal need none.
     decoders: Vec<Option<Box<dyn RowDecoder>>>,
     /// The sources that read each input. A topic can be both a stream and a table.
     readers: Vec<Vec<usize>>,
+    journals: Vec<JournalInputs>,
     /// The input whose turn is next.
     next_input: usize,
-    pub states: Vec<SourceState>,
+    states: Vec<SourceState>,
 }
 
 impl Sources {
@@ -51,7 +57,7 @@ impl Sources {
         for source in &job.sources {
             decoders.push(match &source.format {
                 SourceFormat::Records(make) => Some(make().map_err(Error::Host)?),
-                SourceFormat::View { .. } => None,
+                SourceFormat::View { .. } | SourceFormat::Table(_) => None,
             });
         }
 
@@ -66,9 +72,19 @@ impl Sources {
             worker: context.number(),
             decoders,
             readers: context.sources.iter().map(readers_of).collect(),
+            journals: JournalInputs::all(job, &context.sources, |it| states[it].follower.clone()),
             next_input: 0,
             states,
         })
+    }
+
+    /// Returns what a checkpoint stores.
+    pub(super) fn states(&self) -> Vec<SourceState> {
+        let mut states = self.states.clone();
+        for journal in &self.journals {
+            states[journal.first_source].follower = Some(journal.follower.clone());
+        }
+        states
     }
 
     pub(super) fn skipped_records(&self) -> i64 {
@@ -77,17 +93,24 @@ impl Sources {
 
     /// Whether an epoch that ends here must not be published.
     pub(super) fn is_partial(&self, context: &WorkerContext<'_>) -> bool {
-        let mut inputs = context.sources.iter().enumerate();
-        inputs.any(|(index, input)| !self.may_end(index, input))
+        (0..context.sources.len()).any(|index| !self.may_end(index, &context.sources))
     }
 
     /// Returns how many records can be read. `is_completing` says that the last epoch was partial.
     pub(super) fn readable(&self, context: &WorkerContext<'_>, is_completing: bool) -> usize {
-        let inputs = context.sources.iter().enumerate();
-        inputs
-            .filter(|(index, input)| self.may_read(*index, input, is_completing))
-            .map(|(_, input)| input.waiting())
-            .sum()
+        let inputs = &context.sources;
+        let records: usize = (0..inputs.len())
+            .filter(|index| self.may_read(*index, inputs, is_completing))
+            .map(|index| inputs[index].waiting())
+            .sum();
+
+        // A journal can need an epoch although no record has come.
+        records
+            + self
+                .journals
+                .iter()
+                .filter(|it| it.is_blocked(inputs))
+                .count()
     }
 
     /// Whether this worker has read its partitions up to a horizon. That includes new ones, which
@@ -110,7 +133,16 @@ impl Sources {
         })
     }
 
-    fn may_end(&self, index: usize, input: &WorkerInput<'_>) -> bool {
+    fn journal_of(&self, input: usize) -> Option<&JournalInputs> {
+        self.journals.iter().find(|it| it.has(input))
+    }
+
+    fn may_end(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
+        if let Some(journal) = self.journal_of(index) {
+            return journal.is_at_moment(inputs);
+        }
+
+        let input = &inputs[index];
         self.readers[index].iter().all(|&number| {
             let source = &self.job.sources[number];
             let end = source
@@ -120,7 +152,7 @@ impl Sources {
                 SourceFormat::View { generation, .. } => {
                     self.states[number].marked_generation >= Some(generation)
                 }
-                SourceFormat::Records(_) => true,
+                SourceFormat::Records(_) | SourceFormat::Table(_) => true,
             };
             is_marked && end.is_none_or(|end| input.position().unwrap_or(0) >= *end)
         })
@@ -128,8 +160,12 @@ impl Sources {
 
     /// After a partial epoch, an input that may end waits for the others. Otherwise, several busy
     /// views might never be at their markers together.
-    fn may_read(&self, index: usize, input: &WorkerInput<'_>, is_completing: bool) -> bool {
-        input.waiting() > 0 && !(is_completing && self.may_end(index, input))
+    fn may_read(&self, index: usize, inputs: &[WorkerInput<'_>], is_completing: bool) -> bool {
+        inputs[index].waiting() > 0
+            && match self.journal_of(index) {
+                Some(journal) => journal.may_read(index, inputs, is_completing),
+                None => !(is_completing && self.may_end(index, inputs)),
+            }
     }
 
     /// Reads some records of the next input that has any, and returns their number. No stage may
@@ -141,22 +177,28 @@ impl Sources {
         exchange: &mut Exchange,
         is_completing: bool,
     ) -> Result<usize> {
+        for journal in &mut self.journals {
+            journal.unblock(&context.sources)?;
+        }
+
         let mut turns = (self.next_input..self.readers.len()).chain(0..self.next_input);
-        let Some(index) = turns.find(|it| self.may_read(*it, &context.sources[*it], is_completing))
+        let Some(index) = turns.find(|it| self.may_read(*it, &context.sources, is_completing))
         else {
             return Ok(0);
         };
         self.next_input = index + 1;
 
         let readers = self.readers[index].clone();
-        let input = &mut context.sources[index];
-        let partition = input.partition().partition;
+        let partition = context.sources[index].partition().partition;
         let mut count = 0;
         while count < CHUNK_RECORDS
-            && self.may_read(index, input, is_completing)
-            && let Some(record) = input.take()
+            && self.may_read(index, &context.sources, is_completing)
+            && let Some(record) = context.sources[index].take()
         {
             count += 1;
+            for journal in &mut self.journals {
+                journal.note(index, &record)?;
+            }
             for &source in &readers {
                 let place = Place {
                     source,
@@ -177,6 +219,15 @@ impl Sources {
 
     /// Returns the row of a stream. All else goes through the exchange.
     fn read(&mut self, place: Place<'_>, exchange: &mut Exchange) -> Result<Option<Vec<Value>>> {
+        let source = &self.job.sources[place.source];
+        if let SourceFormat::Table(table) = &source.format {
+            let columns = &self.job.plan.sources()[place.source].columns;
+            let row = table.row(&source.topic, place.record, columns)?;
+            let key = place.record.key.as_deref().unwrap_or_default();
+            self.send_upsert(place, key, row.as_deref(), exchange);
+            return Ok(None);
+        }
+
         let Some(decoder) = &mut self.decoders[place.source] else {
             return self.read_view(place, exchange).map(|()| None);
         };

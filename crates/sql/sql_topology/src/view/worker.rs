@@ -123,7 +123,7 @@ impl Worker for ViewWorker {
         let control = &mut self.control;
         let inputs = context.sources.iter().chain([&context.inbox]);
         control.offsets = inputs.filter(|input| input.position().is_some()).count();
-        control.sources.clone_from(&self.sources.states);
+        control.sources = self.sources.states();
 
         let report = &mut control.report;
         report.state_bytes += context.flush_store()?;

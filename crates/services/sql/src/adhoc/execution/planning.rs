@@ -3,7 +3,7 @@ use super::Execution;
 use crate::{
     adhoc::{tables::Origin, view_source},
     engine::{
-        definition::ViewSource,
+        definition::{TableInput, ViewSource},
         objects::{Input, Target, View, ViewColumn, ViewQuery},
     },
     functions::Functions,
@@ -181,6 +181,22 @@ impl Execution {
     }
 
     fn stored_source(&self, table: &Table) -> Result<(ViewSource, Vec<Right>)> {
+        if let Some((view, stored)) = self.stored_table(table) {
+            // A worker cannot tell lost rows from compacted ones, but a copy of the table can.
+            self.require(Vec::from_iter(
+                view.topic().map(|it| Operation::Read.on_topic(it)),
+            ))?;
+            self.open_stored(&[table])?;
+
+            // A table of the same transaction has its topics when COMMIT compiles the view again.
+            let input = TableInput {
+                id: stored.id.clone(),
+                versions: stored.versions.clone(),
+                topics: stored.topics.clone().unwrap_or_default(),
+            };
+            return Ok((ViewSource::Table(Box::new(input)), Vec::new()));
+        }
+
         if let Some(upstream) = self.view_of(table).and_then(|it| it.definition.as_ref()) {
             return Ok((
                 ViewSource::of_view(upstream),

@@ -230,17 +230,20 @@ impl Execution {
         let mut relations = Vec::new();
         for view in self.engine.objects().views.values() {
             if self.may_see(view)? {
-                relations.push(Relation {
+                let mut table = view.table();
+                if view.stored.is_none() {
                     // The key of a view can be NULL, so it is no primary key.
-                    table: Arc::new(Table {
-                        key: Vec::new(),
-                        ..view.table()
-                    }),
+                    table.key.clear();
+                }
+                let write = Vec::from_iter(view.topic().map(|it| Operation::Write.on_topic(it)));
+
+                relations.push(Relation {
+                    table: Arc::new(table),
                     listed_columns: view.query.columns.len(),
                     view: (view.kind != Kind::Table).then(|| view.query.text.clone()),
                     comment: view.notes.comment.clone(),
                     may_select: self.may(Operation::Read, view)?,
-                    may_insert: false,
+                    may_insert: view.stored.is_some() && !self.has(&write)?.contains(&false),
                 });
             }
         }
@@ -273,6 +276,10 @@ impl Execution {
             inputs: view.inputs().filter_map(|it| oid_of(&it.target)).collect(),
             indexes: indexes.collect(),
             comments: view.notes.column_comments.clone(),
+            rules: view
+                .stored
+                .as_ref()
+                .map_or(Vec::new(), |it| it.versions.current().rules().columns),
         }
     }
 }

@@ -107,7 +107,7 @@ fn next_to_define(objects: &Objects) -> Option<View> {
         objects
             .views
             .values()
-            .filter(|it| !it.is_plain() && it.definition.is_none())
+            .filter(|it| !it.is_plain() && it.is_inlined())
     };
     let readers =
         Vec::from_iter(waiting().flat_map(|it| objects.dependents(it.target(), |_| true)));
@@ -210,6 +210,13 @@ fn running_query(old: &View, committed: &Objects, edited: &Objects) -> ViewQuery
 
 /// Returns `NAME` or `SCHEMA-NAME`, with a number if a view that was renamed still has that topic.
 fn default_topic(objects: &Objects, view: &View) -> String {
+    topic_names(view)
+        .find(|topic| objects.by_topic(topic).is_none())
+        .expect("some name is free")
+}
+
+/// Returns the usual name for the topic of a relation, and then that name with each number.
+pub(super) fn topic_names(view: &View) -> impl Iterator<Item = String> {
     let mut name = view
         .name
         .replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_");
@@ -223,11 +230,7 @@ fn default_topic(objects: &Objects, view: &View) -> String {
         format!("{}-{name}", view.schema)
     };
 
-    let numbered = (2..).map(|number: u32| format!("{first}-{number}"));
-    std::iter::once(first.clone())
-        .chain(numbered)
-        .find(|topic| objects.by_topic(topic).is_none())
-        .expect("some name is free")
+    std::iter::once(first.clone()).chain((2..).map(move |number: u32| format!("{first}-{number}")))
 }
 
 /// Checks that the caller may publish to a topic, and returns the view that did so before.

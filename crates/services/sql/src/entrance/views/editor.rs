@@ -2,6 +2,7 @@
 mod alter;
 mod create;
 mod remove;
+mod table;
 
 use super::scope::{Scope, missing};
 use crate::{
@@ -56,7 +57,11 @@ impl<'a> Editor<'a> {
                 existing,
             } => self.create_schema(name, owner.as_deref(), *existing),
             Change::CreateView(create) => self.create_view(create),
-            Change::CreateIndex(create) => self.create_index(create),
+            Change::CreateTable(create) => self.create_table(create),
+            Change::CreateIndex(create) => {
+                self.refuse_for_stored(&create.relation, "an index besides the primary key")?;
+                self.create_index(create)
+            }
             Change::Grant(grant) => self.grant(grant),
             Change::Drop {
                 kind,
@@ -93,6 +98,7 @@ impl<'a> Editor<'a> {
 
     /// Checks the changed catalog as a whole.
     pub(super) fn finish(self, statement: &str) -> Result<Edit> {
+        self.check_dropped_tables()?;
         self.scope.with(&self.objects)?;
         for warning in self.warnings {
             self.scope.client.warn(warning);

@@ -4,6 +4,7 @@ use crate::{
     engine::{
         definition::Definition,
         objects::{Privileges, View},
+        stored_table::StoredTable,
     },
     materialized::status::ViewStatus,
     rights::roles::role_of,
@@ -32,7 +33,9 @@ pub(crate) fn columns(inspection: &Inspection) -> Vec<&'static str> {
         ],
         Inspection::Columns(_) => vec!["name", "type", "role"],
         Inspection::Details(_) => vec!["property", "value"],
-        Inspection::Plan(_) | Inspection::NewPlan(_) => vec!["QUERY PLAN"],
+        Inspection::Plan(_) | Inspection::NewPlan(_) | Inspection::QueryPlan(_) => {
+            vec!["QUERY PLAN"]
+        }
     }
 }
 
@@ -43,6 +46,7 @@ pub(super) fn rows(scope: &Scope<'_>, inspection: &Inspection) -> Result<Rows> {
         Inspection::Columns(name) => return Ok(columns_of(&scope.visible(name)?)),
         Inspection::Details(name) => return details(scope, &scope.visible(name)?),
         Inspection::Plan(name) => plan(scope, &scope.visible(name)?)?,
+        Inspection::QueryPlan(query) => scope.context.prepare(query, &[])?.explain(),
         Inspection::NewPlan(create) => new_plan(scope, create)?,
     };
     Ok(lines.into_iter().map(|line| vec![line]).collect())
@@ -101,9 +105,14 @@ fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
         ("kind", view.kind.noun().to_owned()),
         ("owner", owner(&view.privileges)),
         ("grantees", grantees(&view.privileges)),
-        ("query", view.query.text.clone()),
-        ("time zone", view.query.zone.clone()),
     ];
+    match &view.stored {
+        Some(table) => properties.extend(table_details(table)),
+        None => properties.extend([
+            ("query", view.query.text.clone()),
+            ("time zone", view.query.zone.clone()),
+        ]),
+    }
     properties.extend(
         columns_of(view)
             .iter()
@@ -142,6 +151,30 @@ fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
         .into_iter()
         .map(|(name, value)| vec![name.to_owned(), value])
         .collect())
+}
+
+fn table_details(table: &StoredTable) -> Vec<(&'static str, String)> {
+    let mut properties = Vec::new();
+    if let Some(topics) = &table.topics {
+        properties.push(("topic", topics.rows.name.clone()));
+        properties.push(("journal", topics.journal.name.clone()));
+    }
+
+    let description = table.versions.current();
+    for table::TableColumn { name, rules, .. } in &description.columns {
+        properties.extend(rules.is_required.then(|| ("not null", name.clone())));
+        properties.extend(rules.identity.map(|_| ("identity", name.clone())));
+        properties.extend(
+            rules
+                .default
+                .as_ref()
+                .map(|it| ("default", format!("{name} = {}", it.text))),
+        );
+    }
+    for check in &description.checks {
+        properties.push(("check", format!("{}: {}", check.name, check.condition.text)));
+    }
+    properties
 }
 
 fn plan(scope: &Scope<'_>, view: &View) -> Result<Vec<String>> {

@@ -1,22 +1,42 @@
-//! Pure: decides whether a statement is about the schemas and views of PostgreSQL's dialect.
+//! Pure: decides the dialect of a statement, and who runs it. All ports ask here.
 //!
-//! What ksqlDB's dialect can parse stays there, unless it names such a view or creates one.
+//! What ksqlDB's dialect can parse stays there, unless it names or creates a relation of
+//! PostgreSQL's, or is a query of a session that has chosen that dialect.
 use super::subscription::ViewSubscription;
 use crate::{
     engine::{Engine, Session, Topics},
     request::{
         dialect::Dialect,
-        statement::{StatementKind, classify, parse_statement},
+        statement::{StatementKind, classify, is_adhoc_query, parse_statement},
     },
     text::{self, Description, ParsedStatement},
 };
-use postgres_wire::{PUBLIC, parse_definition};
+use postgres_wire::{PUBLIC, WriteTarget, WriteVerb, explained_query, parse_definition};
 use query::{
     Error, Result, SqlState,
-    definition::{Change, CreateView, Inspection, Kind, Name, Statement},
+    definition::{Alteration, Change, CreateView, Inspection, Kind, Name, Statement},
 };
 
-/// A statement about schemas or views.
+/// What a statement is.
+pub(crate) enum Route {
+    /// A statement of ksqlDB's dialect, or one that only its parser can say more about.
+    Ksql,
+    /// A SELECT without EMIT. With [`Dialect::Auto`], PostgreSQL's runs it if ksqlDB's refuses.
+    Query(Dialect),
+    /// Any other statement of PostgreSQL's dialect.
+    Postgres(PostgresStatement),
+}
+
+pub(crate) enum PostgresStatement {
+    Definition(ViewRequest),
+    /// It changes the rows of a stored table. The text has the values of the variables.
+    Write {
+        verb: WriteVerb,
+        text: String,
+    },
+}
+
+/// A statement about schemas, tables or views.
 pub(crate) struct ViewRequest {
     /// The text with the values of the session's variables.
     pub text: String,
@@ -32,29 +52,103 @@ pub(crate) struct Router<'a> {
     pub engine: &'a Engine,
     pub session: &'a Session,
     pub search_path: Vec<String>,
+    pub principal: Option<String>,
     /// That of the entrance.
     pub dialect: Option<Dialect>,
 }
 
 impl<'a> Router<'a> {
-    pub(crate) fn for_http(engine: &'a Engine, session: &'a Session, dialect: Dialect) -> Self {
+    pub(crate) fn for_http(
+        engine: &'a Engine,
+        session: &'a Session,
+        dialect: Dialect,
+        principal: Option<String>,
+    ) -> Self {
         Self {
             engine,
             session,
             search_path: vec![PUBLIC.to_owned()],
+            principal,
             dialect: Some(dialect),
         }
     }
 
-    /// Returns `None` for a statement of ksqlDB's dialect.
-    pub(crate) fn route(&self, piece: &str) -> Result<Option<ViewRequest>> {
+    /// Fails for a statement that can only be PostgreSQL's, and has a mistake.
+    pub(crate) fn route(&self, piece: &str) -> Result<Route> {
+        if is_adhoc_query(piece) {
+            return Ok(Route::Query(self.query_dialect(piece)));
+        }
         let Ok(text) = self.engine.substitute(piece, self.session) else {
-            return Ok(None);
+            return Ok(Route::Ksql);
         };
+
+        let statement = match WriteTarget::of(&text) {
+            Some(target) => self
+                .takes_write(&target)
+                .then_some(PostgresStatement::Write {
+                    verb: target.verb,
+                    text,
+                }),
+            None if let Some(query) = explained_query(&text) => self
+                .explanation(&text, query)
+                .map(PostgresStatement::Definition),
+            None => self
+                .definition(piece, text)?
+                .map(PostgresStatement::Definition),
+        };
+        Ok(statement.map_or(Route::Ksql, Route::Postgres))
+    }
+
+    /// Returns the dialect of a SELECT without EMIT.
+    pub(crate) fn query_dialect(&self, query: &str) -> Dialect {
+        let chosen = Dialect::chosen(self.engine, self.session);
+        match chosen.or(self.dialect).unwrap_or(Dialect::Postgres) {
+            Dialect::Auto
+                if needs_postgres(self.engine, query, self.session, self.principal.as_deref()) =>
+            {
+                Dialect::Postgres
+            }
+            // A client of ksqlDB that has made no choice can read the tables that it writes.
+            Dialect::Ksql if chosen.is_none() && self.reads_stored_table(query) => {
+                Dialect::Postgres
+            }
+            dialect => dialect,
+        }
+    }
+
+    /// Whether a statement that writes rows has PostgreSQL's dialect. Its table decides.
+    pub(crate) fn takes_write(&self, target: &WriteTarget) -> bool {
+        // The other entrances leave it to ksqlDB's parser to say what its tables have instead.
+        self.names_stored_table(&target.table)
+            || (!target.may_be_ksql
+                && (self.dialect.is_none()
+                    || self
+                        .engine
+                        .schema_with(&target.table, &self.search_path)
+                        .is_none()))
+    }
+
+    /// EXPLAIN shows the plan that would run.
+    fn explanation(&self, text: &str, query: &str) -> Option<ViewRequest> {
+        let is_postgres = match self.query_dialect(query) {
+            Dialect::Postgres => true,
+            Dialect::Ksql => false,
+            Dialect::Auto => self.parse_in_ksql(query).is_none(),
+        };
+        is_postgres.then(|| ViewRequest {
+            text: text.to_owned(),
+            statement: Statement::Inspect(Inspection::QueryPlan(query.to_owned())),
+            in_ksql: None,
+            dialect: Some(Dialect::Postgres),
+        })
+    }
+
+    /// Returns `None` for a statement of ksqlDB's dialect.
+    fn definition(&self, piece: &str, text: String) -> Result<Option<ViewRequest>> {
         let Some(parsed) = parse_definition(&text).transpose() else {
             return Ok(None);
         };
-        let ksql = parse_statement(self.engine, &with_semicolon(piece), self.session).ok();
+        let ksql = self.parse_in_ksql(piece);
         let statement = match parsed {
             Err(_) if ksql.is_some() => return Ok(None),
             parsed => parsed?,
@@ -70,6 +164,11 @@ impl<'a> Router<'a> {
                         .map(Box::new);
                     dialect != Some(Dialect::Ksql)
                 }
+                Change::Alter {
+                    name,
+                    alteration: Alteration::Columns(_),
+                    ..
+                } => self.names_view(name),
                 Change::Drop { names, .. } => {
                     ksql.is_none() || names.iter().any(|name| self.names_view(name))
                 }
@@ -109,9 +208,10 @@ impl<'a> Router<'a> {
                 engine: self.engine,
                 session: &session,
                 search_path: self.search_path.clone(),
+                principal: self.principal.clone(),
                 dialect: self.dialect,
             };
-            if !matches!(router.route(piece), Ok(None)) {
+            if !matches!(router.route(piece), Ok(Route::Ksql | Route::Query(_))) {
                 return index;
             }
 
@@ -134,7 +234,7 @@ impl<'a> Router<'a> {
         if matches!(parse_definition(piece), Ok(None)) {
             return None;
         }
-        let parsed = parse_statement(self.engine, &with_semicolon(piece), self.session).ok()?;
+        let parsed = self.parse_in_ksql(piece)?;
         parsed.statement.as_view()?.name().map(str::to_owned)
     }
 
@@ -147,6 +247,23 @@ impl<'a> Router<'a> {
             && create.name.schema.is_none()
             && schema.is_none_or(|it| it == PUBLIC)
             && !self.names_view(&create.name)
+    }
+
+    fn parse_in_ksql(&self, piece: &str) -> Option<ParsedStatement> {
+        parse_statement(self.engine, &with_semicolon(piece), self.session).ok()
+    }
+
+    fn reads_stored_table(&self, query: &str) -> bool {
+        self.engine.objects().stored_tables().next().is_some()
+            && self
+                .parse_in_ksql(query)
+                .is_some_and(|it| self.engine.stored_source(&it.statement).is_some())
+    }
+
+    fn names_stored_table(&self, name: &Name) -> bool {
+        self.engine
+            .find_view(name, &self.search_path)
+            .is_some_and(|it| it.stored.is_some())
     }
 
     fn names_view(&self, name: &Name) -> bool {
@@ -209,11 +326,16 @@ pub enum Endpoint {
     Subscription,
 }
 
-/// Returns where to send a statement about schemas or views, or one with a name in a schema.
+/// Returns where to send a statement of PostgreSQL's dialect, or one with a name in a schema.
 pub fn endpoint_of(statement: &str) -> Option<Endpoint> {
     match parse_definition(statement) {
         Ok(Some(Statement::Subscribe { .. })) => Some(Endpoint::Subscription),
         Ok(Some(_)) | Err(_) => Some(Endpoint::Statement),
+        Ok(None)
+            if WriteTarget::of(statement).is_some() || explained_query(statement).is_some() =>
+        {
+            Some(Endpoint::Statement)
+        }
         Ok(None) => {
             let joined = text::join_qualified_names(statement, &|_, _| true);
             match text::parse(&joined).ok()?.pop()?.statement {

@@ -1,5 +1,5 @@
-//! Runs a statement about schemas or views for an HTTP client, as a transaction of its own.
-use super::{routing::ViewRequest, scope::Client, session::ViewSession};
+//! Runs a statement of PostgreSQL's dialect for an HTTP client, as a transaction of its own.
+use super::{routing::PostgresStatement, scope::Client, session::ViewSession};
 use crate::{
     adhoc::{
         control::Control,
@@ -7,16 +7,16 @@ use crate::{
         queries::AdHocQueries,
     },
     commands::executor::Executor,
-    engine::Session,
+    engine::{Response, Session},
     request::{
         failure::{Failure, FailureKind},
         reply::StatementResponse,
     },
     rights::access::Access,
 };
-use postgres_wire::{DATABASE, SessionState, codes};
-use query::{Error, Result, SqlState};
-use std::sync::Arc;
+use postgres_wire::{DATABASE, SessionState, WriteRequest, WriteVerb, codes};
+use query::{Error, Result, SqlState, Zone};
+use std::{cell::RefCell, sync::Arc};
 use tokio::sync::mpsc;
 
 /// Returns `None` if the statement is ksqlDB's after all.
@@ -25,7 +25,7 @@ pub(crate) async fn run(
     executor: &Arc<Executor>,
     access: &Access,
     session: &Session,
-    request: ViewRequest,
+    statement: PostgresStatement,
 ) -> Result<Option<StatementResponse>> {
     let (sender, mut outcomes) = mpsc::channel(1);
     let watched = sender.downgrade();
@@ -44,7 +44,10 @@ pub(crate) async fn run(
         state: Arc::new(state),
     };
     let executor = Arc::clone(executor);
-    let text = request.text.clone();
+    let text = match &statement {
+        PostgresStatement::Definition(request) => request.text.clone(),
+        PostgresStatement::Write { text, .. } => text.clone(),
+    };
 
     spawn_limited(adhoc, &control, move || {
         let mut views = ViewSession {
@@ -52,9 +55,12 @@ pub(crate) async fn run(
             executor: &executor,
             edits: &mut Vec::new(),
         };
-        let outcome = views
-            .run(&request)
-            .and_then(|response| views.commit().map(|()| response));
+        let outcome = match &statement {
+            PostgresStatement::Definition(request) => views
+                .run(request)
+                .and_then(|response| views.commit().map(|()| response)),
+            PostgresStatement::Write { verb, text } => write(&views, *verb, text).map(Some),
+        };
         // It fails only if the client has left.
         let _ = sender.try_send(outcome);
     })?;
@@ -70,6 +76,44 @@ pub(crate) async fn run(
         risks: std::iter::from_fn(|| control.warnings.pop()).collect(),
         ..StatementResponse::new(&text, response)
     }))
+}
+
+/// Returns the rows of RETURNING, or else the command tag.
+fn write(session: &ViewSession<'_>, verb: WriteVerb, text: &str) -> Result<Response> {
+    let returned = RefCell::new(None);
+    let request = WriteRequest {
+        text,
+        types: &[],
+        parameters: &|| Box::new(std::iter::once(Ok(Vec::new()))),
+        check_columns: &|columns| {
+            returned.replace(Some(columns.to_vec()));
+            Ok(())
+        },
+        transaction_start_micros: None,
+    };
+    let result = session.write(&request, 0)?;
+
+    session.client.control.warn_of_skipped_records();
+
+    let Some(columns) = returned.take() else {
+        return Ok(Response::Done(verb.tag(result.count)));
+    };
+    let zone = Zone::utc();
+    let mut rows = Vec::new();
+    for row in result.rows {
+        let cells = row.iter().zip(&columns);
+        rows.push(
+            cells
+                .map(|(value, column)| {
+                    (!value.is_null()).then(|| value.to_text(column.kind, &zone))
+                })
+                .collect(),
+        );
+    }
+    Ok(Response::Returned {
+        columns: columns.into_iter().map(|it| it.name).collect(),
+        rows,
+    })
 }
 
 pub(crate) fn failure(statement: &str, error: &Error) -> Failure {

@@ -1,7 +1,13 @@
 //! Runs the statements about schemas and views of one session, and keeps its uncommitted edits.
 mod dialects;
 
-use super::{commit::commit, editor::Editor, inspection, routing::ViewRequest, scope::Client};
+use super::{
+    editor::Editor,
+    inspection,
+    routing::ViewRequest,
+    scope::Client,
+    table_commit::{commit, mixed_transaction},
+};
 use crate::{
     adhoc::control::error_of,
     commands::executor::Executor,
@@ -47,12 +53,13 @@ impl ViewSession<'_> {
         Ok(Some(response))
     }
 
-    /// Lets all edits take effect together. They are gone also if that fails.
+    /// Lets all edits and rows take effect together. They are gone also if that fails.
     pub(crate) fn commit(&mut self) -> Result<()> {
-        if self.edits.is_empty() {
+        let transaction = std::mem::take(&mut *self.client.control.tables.lock());
+        if self.edits.is_empty() && transaction.step_count() == 0 {
             return Ok(());
         }
-        commit(&self.client, std::mem::take(self.edits))
+        commit(&self.client, std::mem::take(self.edits), &transaction)
     }
 
     fn change(&mut self, text: &str, change: &Change) -> Result<Response> {
@@ -71,6 +78,12 @@ impl ViewSession<'_> {
 
         if self.edits.is_empty() {
             self.check_servers()?;
+        }
+        if matches!(change, Change::CreateTable(_)) {
+            self.check_servers_have_tables()?;
+        }
+        if edit.has_changes() && self.client.control.tables.lock().written_schema().is_some() {
+            return Err(mixed_transaction());
         }
         if edit.deleted_topic.is_some() && self.edits.iter().any(|it| it.deleted_topic.is_some()) {
             return Err(Error::new(
@@ -98,6 +111,15 @@ impl ViewSession<'_> {
         }
         control
             .wait(self.executor.writer.features.require_views(access))?
+            .map_err(|failure| error_of(access, &failure))
+    }
+
+    fn check_servers_have_tables(&self) -> Result<()> {
+        let Client {
+            access, control, ..
+        } = &self.client;
+        control
+            .wait(self.executor.writer.features.require_tables(access))?
             .map_err(|failure| error_of(access, &failure))
     }
 

@@ -15,11 +15,13 @@ use crate::{
     request::failure::Failure,
     rights::access::Access,
     server::Server,
+    stored::transaction::TableTransaction,
 };
 use postgres_wire::{
-    Backend, CancelKey, Connection, Database, Description, Login, Next, Rows, SessionState, codes,
+    Backend, CancelKey, Connection, Database, Description, Login, Next, Rows, SessionState,
+    WriteDescription, WriteRequest, WriteTarget, codes,
 };
-use query::{Error, Result, SqlState};
+use query::{Error, Result, SqlState, Type, write::WriteResult};
 use std::{
     io::{self, ErrorKind},
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -278,24 +280,45 @@ impl Backend for ServerBackend {
         self.call().run(statement)
     }
 
+    fn takes_write(&mut self, target: &WriteTarget) -> Result<bool> {
+        self.call().takes_write(target)
+    }
+
+    fn describe_write(&mut self, text: &str, types: &[Type]) -> Result<WriteDescription> {
+        self.call().views().describe_write(text, types)
+    }
+
+    fn write(&mut self, request: &WriteRequest<'_, '_>) -> Result<WriteResult> {
+        let catalog_steps = self.edits.len() + self.undos.len();
+        self.call().views().write(request, catalog_steps)
+    }
+
+    fn begin(&mut self) {
+        *self.control.tables.lock() = TableTransaction::default();
+    }
+
     fn drop_temporary_views(&mut self) {
         self.control.temporary_views.lock().clear();
     }
 
     fn pending_statements(&self) -> usize {
-        self.edits.len() + self.undos.len()
+        self.edits.len() + self.undos.len() + self.control.tables.lock().step_count()
     }
 
     fn roll_back(&mut self, kept: usize) {
         while let Some(undo) = self.undos.pop_if(|it| it.position >= kept) {
             undo.run(&self.call().views());
         }
-        self.edits.truncate(kept - self.undos.len());
+
+        let mut tables = self.control.tables.lock();
+        tables.roll_back(kept);
+        self.edits
+            .truncate(kept - self.undos.len() - tables.step_count());
     }
 
     fn commit(&mut self) -> Result<()> {
         let undos = std::mem::take(&mut self.undos);
-        if self.edits.is_empty() {
+        if self.pending_statements() == 0 {
             return Ok(());
         }
 

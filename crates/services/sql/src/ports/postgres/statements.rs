@@ -9,7 +9,7 @@ use crate::{
     catalogue::Schema,
     cluster::interface::BoxFuture,
     engine::{Response, Selection, Session, StatementError},
-    entrance::views::routing::needs_postgres,
+    entrance::views::routing::Router,
     request::{
         dialect::{Dialect, reads_records},
         failure::{ExecutionError, Failure, FailureKind},
@@ -64,22 +64,20 @@ impl EngineCall<'_> {
         let engine = self.server.components.engine.current();
         let is_declared = |name: &str| engine.catalogue().source(&name.to_uppercase()).is_some();
 
-        match Dialect::chosen(&engine, self.session) {
-            None | Some(Dialect::Postgres) => false,
+        let router = Router {
+            engine: &engine,
+            session: self.session,
+            search_path: Vec::new(),
+            principal: self.server.access.caller.principal(),
+            dialect: None,
+        };
+
+        match router.query_dialect(query) {
+            Dialect::Postgres => false,
             // Drivers and tools send `SELECT 1` and queries on the catalog, whatever a person chose.
-            Some(_) if !reads_records(query, is_declared) => false,
-            Some(Dialect::Ksql) => true,
-            Some(Dialect::Auto)
-                if needs_postgres(
-                    &engine,
-                    query,
-                    self.session,
-                    self.server.access.caller.principal().as_deref(),
-                ) =>
-            {
-                false
-            }
-            Some(Dialect::Auto) => {
+            _ if !reads_records(query, is_declared) => false,
+            Dialect::Ksql => true,
+            Dialect::Auto => {
                 let dialect = self
                     .describe(query)
                     .map_or(Dialect::Postgres, |_| Dialect::Ksql);

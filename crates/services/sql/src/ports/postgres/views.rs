@@ -4,16 +4,16 @@ use crate::{
     engine::{Engine, Response, object_changes::Edit},
     entrance::views::{
         inspection,
-        routing::{Router, ViewRequest},
+        routing::{PostgresStatement, Route, Router, ViewRequest},
         scope::Client,
         session::{MAX_STATEMENTS, ViewSession},
         subscription::ViewSubscription,
         undo::Undo,
     },
 };
-use postgres_wire::{Description, Rows, SessionState};
+use postgres_wire::{Description, Rows, SessionState, WriteTarget};
 use query::{
-    Column, Result, Type,
+    Column, Error, Result, SqlState, Type,
     definition::{Name, Statement},
 };
 use std::sync::Arc;
@@ -75,7 +75,8 @@ impl StatementCall<'_> {
             && self.undos.len() < MAX_STATEMENTS
         {
             let after = self.ksql.server.components.engine.current();
-            let position = edit_count + self.undos.len();
+            let position =
+                edit_count + self.undos.len() + self.ksql.control.tables.lock().step_count();
             self.undos
                 .extend(Undo::new(name, [&*before, &*after], position));
         }
@@ -137,7 +138,19 @@ impl StatementCall<'_> {
     }
 
     fn route(&self, text: &str) -> Result<Option<ViewRequest>> {
-        self.router(&*self.engine()?).route(text)
+        match self.router(&*self.engine()?).route(text)? {
+            Route::Postgres(PostgresStatement::Definition(request)) => Ok(Some(request)),
+            Route::Postgres(PostgresStatement::Write { .. }) => Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                "this statement was prepared for a table of ksqlDB's dialect",
+            )
+            .with_hint("Prepare it again, with the table's name and not a variable.")),
+            Route::Ksql | Route::Query(_) => Ok(None),
+        }
+    }
+
+    pub(super) fn takes_write(&self, target: &WriteTarget) -> Result<bool> {
+        Ok(self.router(&*self.engine()?).takes_write(target))
     }
 
     fn engine(&self) -> Result<Arc<Engine>> {
@@ -154,6 +167,7 @@ impl StatementCall<'_> {
             engine,
             session: self.ksql.session,
             search_path: self.state.search_path(),
+            principal: self.ksql.server.access.caller.principal(),
             dialect: None,
         }
     }

@@ -107,6 +107,9 @@ impl Parser<'_> {
                 existing,
             },
             Kind::Index => Change::CreateIndex(self.create_index(existing, is_unique)?),
+            Kind::Table if !replaces && self.has_only_columns() => {
+                Change::CreateTable(self.create_table(existing)?)
+            }
             Kind::Table
                 if self.peek(1) != "."
                     || self.has_later("emit changes")
@@ -116,8 +119,13 @@ impl Parser<'_> {
             }
             Kind::Table if !self.has_later("as") && self.has_later("with (") => return Ok(None),
             Kind::Table if !self.has_later("as") => {
-                let error = error!(FEATURE_NOT_SUPPORTED, "a table needs a query or a topic");
-                return Err(error.with_hint("Add AS SELECT ..., or WITH (KAFKA_TOPIC=..., FORMAT=...). `mainstem load` loads a file."));
+                let error = error!(
+                    FEATURE_NOT_SUPPORTED,
+                    "this form of CREATE TABLE is not supported"
+                );
+                return Err(error.with_hint(
+                    "Give only its columns, or add AS SELECT ... or WITH (KAFKA_TOPIC=...).",
+                ));
             }
             _ => {
                 let mut create = self.create_view(kind, existing)?;
@@ -220,7 +228,7 @@ impl Parser<'_> {
         } else if self.eat("owner to") {
             Alteration::Owner(self.name()?)
         } else if kind == Kind::Table {
-            return Ok(None);
+            Alteration::Columns(self.list(Self::table_action)?)
         } else {
             fail!(FEATURE_NOT_SUPPORTED @ self.at(), "ALTER has only RENAME TO, SET SCHEMA and OWNER TO")
         };
@@ -323,12 +331,12 @@ impl Parser<'_> {
         Kind::ALL.into_iter().find(|kind| self.eat(kind.noun()))
     }
 
-    fn object_name(&mut self) -> Result<Name> {
+    pub(super) fn object_name(&mut self) -> Result<Name> {
         self.path().map(name_of)
     }
 
     /// Whether the statement ends after so many further tokens.
-    fn ends_after(&self, tokens: usize) -> bool {
+    pub(super) fn ends_after(&self, tokens: usize) -> bool {
         self.kind(tokens).is_none() || self.peek(tokens) == ";"
     }
 

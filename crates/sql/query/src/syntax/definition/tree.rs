@@ -1,4 +1,5 @@
 //! The syntax tree of the statements about schemas and views.
+use super::table::{CreateTable, TableAction};
 use crate::quote_identifier;
 use std::fmt;
 
@@ -34,6 +35,8 @@ pub enum Change {
     },
     /// `CREATE VIEW`, `CREATE MATERIALIZED VIEW` or `CREATE TABLE ... AS`.
     CreateView(CreateView),
+    /// `CREATE TABLE` with columns.
+    CreateTable(CreateTable),
     /// `CREATE INDEX`.
     CreateIndex(CreateIndex),
     /// `DROP`.
@@ -79,6 +82,8 @@ pub enum Inspection {
     Plan(Name),
     /// `EXPLAIN CREATE MATERIALIZED VIEW`.
     NewPlan(Box<CreateView>),
+    /// `EXPLAIN` with the text of a query.
+    QueryPlan(String),
 }
 
 /// The kind of an object.
@@ -185,6 +190,8 @@ pub enum Alteration {
     Rename(String),
     /// `SET SCHEMA`.
     Schema(String),
+    /// Changes of the columns and constraints of a table.
+    Columns(Vec<TableAction>),
     /// `OWNER TO`.
     Owner(String),
     /// `COMMENT ON`.

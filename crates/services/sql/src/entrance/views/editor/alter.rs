@@ -46,7 +46,9 @@ impl Editor<'_> {
                     "cannot move objects into or out of temporary schemas",
                 ));
             }
+            Alteration::Columns(actions) => self.alter_columns(&mut view, actions)?,
             Alteration::Schema(schema) => {
+                self.refuse_for_stored(&view.full_name(), "SET SCHEMA")?;
                 self.claim(schema, &view.name)?;
                 self.objects.leave_ksql(&mut view);
                 view.schema.clone_from(schema);

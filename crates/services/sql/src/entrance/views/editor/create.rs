@@ -110,8 +110,14 @@ impl Editor<'_> {
         } else {
             changed.compile(&view)?;
         }
+        // Without a schema, the same statement makes a table of ksqlDB's, which does follow.
+        let note = if view.kind == Kind::Table {
+            " It keeps its rows, and does not follow its input."
+        } else {
+            ""
+        };
         Ok(format!(
-            "{verb} the {} {}, in PostgreSQL's dialect.",
+            "{verb} the {} {}, in PostgreSQL's dialect.{note}",
             view.kind.noun(),
             view.full_name()
         ))
@@ -129,12 +135,13 @@ impl Editor<'_> {
             is_in_both_dialects: false,
             definition: None,
             replacement: None,
+            stored: None,
             notes: Notes::default(),
         })
     }
 
     /// Gives a new view to the team that owns the topic which it has, or would have.
-    fn for_team(&self, mut view: View) -> View {
+    pub(super) fn for_team(&self, mut view: View) -> View {
         let mut options = view.query.options.iter();
         let topic = match options.find(|(name, _)| name.eq_ignore_ascii_case("kafka_topic")) {
             Some((_, topic)) => topic.clone(),
@@ -149,7 +156,7 @@ impl Editor<'_> {
         view
     }
 
-    fn schema_for(&self, name: &Name) -> String {
+    pub(super) fn schema_for(&self, name: &Name) -> String {
         let mut path = self.scope.client.state.search_path().into_iter();
         name.schema
             .clone()
@@ -180,6 +187,7 @@ impl Editor<'_> {
     fn replace(&mut self, mut view: View, create: &CreateView) -> Result<View> {
         self.require_manager(&view)?;
         require_kind(&view, create.kind)?;
+        self.refuse_for_stored(&view.full_name(), "OR REPLACE")?;
         let query = self.query_of(create)?;
 
         let readers = self.objects.dependents(view.target(), |_| true);

@@ -93,7 +93,8 @@ impl Editor<'_> {
                 ));
             }
         };
-        let Some(topic) = view.topic() else {
+        // A stored table loses its topic in any case.
+        let Some(topic) = view.topic().filter(|_| view.stored.is_none()) else {
             return Ok(());
         };
         self.scope

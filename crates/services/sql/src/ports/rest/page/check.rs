@@ -2,7 +2,9 @@
 use crate::{
     commands::dry_run::DryRun,
     engine::{Engine, Session},
-    entrance::views::routing::{Endpoint, Router, ViewRequest, endpoint_of},
+    entrance::views::routing::{
+        Endpoint, PostgresStatement, Route, Router, ViewRequest, endpoint_of,
+    },
     request::{
         dialect::{DIALECT_SETTING, Dialect},
         statement::is_adhoc_query,
@@ -103,8 +105,8 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
         start += text[start..].find(piece).unwrap_or_default();
         let dialect = Dialect::chosen(&dry_run.engine, &dry_run.session);
         let may_be_adhoc = dialect != Some(Dialect::Ksql) && is_adhoc_query(&statement);
-        let routed =
-            Router::for_http(&dry_run.engine, &dry_run.session, Dialect::Auto).route(&statement);
+        let routed = Router::for_http(&dry_run.engine, &dry_run.session, Dialect::Auto, None)
+            .route(&statement);
 
         let verdict = if may_be_adhoc && dialect == Some(Dialect::Postgres) {
             // The ad-hoc check replaces this error, unless the text has too many queries for it.
@@ -118,13 +120,15 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
         match verdict {
             Ok(parsed) => checked.push(described(statement, &parsed.statement)),
             Err(_) if follows_view => checked.push(unjudged(statement)),
-            Err(error) if !matches!(routed, Ok(None)) => {
+            Err(error) if !matches!(routed, Ok(Route::Ksql | Route::Query(_))) => {
                 follows_view = true;
                 let at = utf16_length(&text[..start]);
-                let adhoc = routed
-                    .ok()
-                    .flatten()
-                    .and_then(|it| view_check(&it, dry_run, at));
+                let adhoc = match routed {
+                    Ok(Route::Postgres(PostgresStatement::Definition(it))) => {
+                        view_check(&it, dry_run, at)
+                    }
+                    _ => None,
+                };
                 let problem = Problem {
                     at: at + utf16_offset(piece, error.at),
                     message: error.message,

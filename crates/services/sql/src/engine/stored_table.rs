@@ -1,0 +1,83 @@
+//! What a command stores about a table of `CREATE TABLE name (columns)`.
+use super::objects::{Objects, View, ViewColumn};
+use postgres_wire::codes;
+use query::{Error, Result};
+use serde::{Deserialize, Serialize};
+use table::{TableId, TopicIdentity, Versions};
+
+/// A table whose rows statements write.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StoredTable {
+    pub id: TableId,
+    pub versions: Versions,
+    /// They are created at COMMIT. Until then, only its transaction has its rows.
+    pub topics: Option<TableTopics>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct TableTopics {
+    pub rows: TopicIdentity,
+    /// All tables of a schema share it.
+    pub journal: TopicIdentity,
+}
+
+impl View {
+    /// Returns the topics of a stored table that is committed.
+    pub(crate) fn table_topics(&self) -> Option<&TableTopics> {
+        self.stored.as_ref()?.topics.as_ref()
+    }
+
+    /// Whether a reader runs its query, because nothing has its rows.
+    pub(crate) fn is_inlined(&self) -> bool {
+        self.definition.is_none() && self.stored.is_none()
+    }
+
+    /// Makes it a stored table with the latest of these columns.
+    pub(crate) fn set_stored(&mut self, stored: StoredTable) {
+        let columns = stored
+            .versions
+            .current()
+            .columns
+            .iter()
+            .map(|it| ViewColumn {
+                name: it.name.clone(),
+                type_oid: it.kind().oid(),
+                modifier: it.modifier,
+            });
+        self.query.columns = columns.collect();
+        self.stored = Some(stored);
+    }
+}
+
+impl Objects {
+    pub(crate) fn stored_tables(&self) -> impl Iterator<Item = (&View, &StoredTable)> {
+        self.views
+            .values()
+            .filter_map(|it| Some((&**it, it.stored.as_ref()?)))
+    }
+
+    /// Checks that the stored tables of a view still have the columns that it knows by name.
+    pub(crate) fn check_table_columns(&self, reader: &View) -> Result<()> {
+        for input in reader.inputs() {
+            let Some(table) = self
+                .by_target(&input.target)
+                .filter(|it| it.stored.is_some())
+            else {
+                continue;
+            };
+
+            let is_missing =
+                |name: &&String| table.query.columns.iter().all(|it| it.name != **name);
+            if let Some(name) = input.columns.iter().find(is_missing) {
+                let message = format!(
+                    "cannot drop or rename column \"{name}\" of {}, because {} reads that table",
+                    table.full_name(),
+                    reader.full_name()
+                );
+                return Err(Error::new(codes::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                    .with_hint("Drop the view first."));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,54 @@
+//! Gives the workers of a view what they need to read a stored table.
+use super::brokers::ends;
+use crate::engine::definition::TableInput;
+use client::{Cluster, admin::IsolationLevel};
+use sql_topology::view::TableSource;
+use std::{
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+use streams::BoxError;
+use table::RowCodec;
+use tokio::runtime::Handle;
+
+/// Other queries share the worker's thread. After this time, the view fails and starts again.
+const LIST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Must be called on the server's runtime.
+pub(super) fn table_source(cluster: &Cluster, table: &TableInput) -> TableSource {
+    let runtime = Handle::current();
+    let cluster = cluster.clone();
+    let journal = table.topics.journal.name.clone();
+
+    TableSource {
+        id: table.id.clone(),
+        codec: RowCodec::new(&table.versions),
+        journal: journal.clone(),
+        list_journal_end: Arc::new(move |includes_open| {
+            list_end(&runtime, cluster.clone(), journal.clone(), includes_open)
+        }),
+    }
+}
+
+fn list_end(
+    runtime: &Handle,
+    cluster: Cluster,
+    topic: String,
+    includes_open: bool,
+) -> Result<i64, BoxError> {
+    let isolation = if includes_open {
+        IsolationLevel::ReadUncommitted
+    } else {
+        IsolationLevel::ReadCommitted
+    };
+    let (sender, answer) = mpsc::channel();
+    runtime.spawn(async move {
+        // It fails only if the worker has given up.
+        let _ = sender.send(ends(&cluster, &[&topic], isolation).await);
+    });
+
+    let listed = answer
+        .recv_timeout(LIST_TIMEOUT)
+        .map_err(|_| "the brokers do not say where the journal of a table ends")?;
+    Ok(listed?.into_values().next().unwrap_or(0))
+}

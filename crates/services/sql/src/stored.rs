@@ -1,0 +1,6 @@
+//! The tables of `CREATE TABLE name (columns)`, which the crate `table` reads and writes.
+//!
+//! Each schema has a journal. Any server writes it, and thereby fences the one that did before.
+pub(crate) mod journals;
+mod topics;
+pub(crate) mod transaction;

@@ -1,0 +1,155 @@
+//! Lets an epoch end only where all stored tables of one journal are at the same moment.
+//!
+//! A table and a journal have one partition each, so worker 0 reads them all.
+use super::{
+    error::{Error, Result},
+    job::{ListEnd, SourceFormat, TableSource, ViewJob},
+};
+use query::Value;
+use std::{collections::BTreeMap, sync::Arc};
+use streams::{InputRecord, WorkerInput};
+use table::{Follower, Loss, Moment, RowRecord, Step, TableId, VERSION_HEADER, header_version};
+
+/// A journal among the inputs of a worker, and those of its tables that the view reads.
+pub(super) struct JournalInputs {
+    /// The source in whose state the follower is stored.
+    pub first_source: usize,
+    pub follower: Follower,
+    journal: usize,
+    tables: BTreeMap<TableId, usize>,
+    list_end: ListEnd,
+}
+
+impl JournalInputs {
+    /// Returns those of a worker. `stored` gives the follower in the state of a source.
+    pub(super) fn all(
+        job: &ViewJob,
+        inputs: &[WorkerInput<'_>],
+        stored: impl Fn(usize) -> Option<Follower>,
+    ) -> Vec<Self> {
+        let input_of = |topic: &str| {
+            inputs
+                .iter()
+                .map(WorkerInput::partition)
+                .position(|at| *at.topic == *topic && at.partition == 0)
+        };
+
+        let mut all = BTreeMap::new();
+        for (number, source) in job.sources.iter().enumerate() {
+            if let SourceFormat::Table(table) = &source.format
+                && let Some(rows) = input_of(&source.topic)
+            {
+                let journal = input_of(&table.journal).expect("one worker has each partition 0");
+                let own = all.entry(journal).or_insert_with(|| Self {
+                    first_source: number,
+                    follower: stored(number).unwrap_or_default(),
+                    journal,
+                    tables: BTreeMap::new(),
+                    list_end: Arc::clone(&table.list_journal_end),
+                });
+                own.follower.follow(table.id.clone(), 0);
+                own.tables.insert(table.id.clone(), rows);
+            }
+        }
+        all.into_values().collect()
+    }
+
+    pub(super) fn has(&self, input: usize) -> bool {
+        input == self.journal || table_at(&self.tables, input).is_some()
+    }
+
+    pub(super) fn is_at_moment(&self, inputs: &[WorkerInput<'_>]) -> bool {
+        matches!(self.step(inputs), Ok(Step::Show))
+    }
+
+    /// After a partial epoch, the moment to reach stays as it is. Otherwise a busy writer could
+    /// always be one ahead.
+    pub(super) fn may_read(
+        &self,
+        input: usize,
+        inputs: &[WorkerInput<'_>],
+        is_completing: bool,
+    ) -> bool {
+        match (self.step(inputs), table_at(&self.tables, input)) {
+            (Ok(Step::ReadJournal { .. }), None) => true,
+            (Ok(Step::ReadRows | Step::Show), None) => !is_completing,
+            (Ok(Step::ReadRows), Some(table)) => {
+                self.follower.lacks_rows(table, position(&inputs[input]))
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether [`unblock`](Self::unblock) must be called before any record can be read.
+    pub(super) fn is_blocked(&self, inputs: &[WorkerInput<'_>]) -> bool {
+        matches!(self.step(inputs), Ok(Step::ListJournalEnd { .. }) | Err(_))
+    }
+
+    /// Asks the brokers what the follower must know. That happens only in a backfill, and when a
+    /// view is further behind than compaction.
+    pub(super) fn unblock(&mut self, inputs: &[WorkerInput<'_>]) -> Result<()> {
+        while let Step::ListJournalEnd { includes_open } = self.step(inputs)? {
+            let end = (self.list_end)(includes_open).map_err(Error::Host)?;
+            self.follower
+                .take_journal_end(end, position(&inputs[self.journal]));
+        }
+        Ok(())
+    }
+
+    /// Takes note of a record of any input.
+    pub(super) fn note(&mut self, input: usize, record: &InputRecord) -> table::Result<()> {
+        if let Some(table) = table_at(&self.tables, input) {
+            self.follower.count_record(table, record.offset);
+        } else if input == self.journal
+            && let Some(moment) = Moment::read(record.key.as_deref(), record.value.as_deref())?
+        {
+            self.follower.take_moment(record.offset, &moment);
+        }
+        Ok(())
+    }
+
+    fn step(&self, inputs: &[WorkerInput<'_>]) -> table::Result<Step> {
+        let of_table = |table: &TableId| position(&inputs[self.tables[table]]);
+        self.follower
+            .step(position(&inputs[self.journal]), &of_table)
+    }
+}
+
+impl TableSource {
+    /// Returns some columns of a record's row, or `None` for a deletion.
+    pub(super) fn row(
+        &self,
+        topic: &str,
+        record: &InputRecord,
+        columns: &[usize],
+    ) -> table::Result<Option<Vec<Value>>> {
+        let version = record
+            .headers
+            .last(VERSION_HEADER)
+            .and_then(|it| header_version(it));
+        let (Some(version), Some(key)) = (version, record.key.clone()) else {
+            return Err(Loss::ForeignRecords(topic.to_owned()).into());
+        };
+
+        // The columns that a view reads can be neither renamed nor dropped in a later version.
+        let version = version.min(self.codec.versions().number());
+        self.codec.decode(
+            &RowRecord {
+                version,
+                key,
+                value: record.value.clone(),
+            },
+            columns,
+        )
+    }
+}
+
+fn table_at(tables: &BTreeMap<TableId, usize>, input: usize) -> Option<&TableId> {
+    tables
+        .iter()
+        .find_map(|(table, at)| (*at == input).then_some(table))
+}
+
+fn position(input: &WorkerInput<'_>) -> i64 {
+    input.position().unwrap_or(0)
+}

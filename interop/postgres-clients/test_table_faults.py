@@ -1,0 +1,178 @@
+"""Tables and their views stay equal to PostgreSQL on two servers, through kills and compaction.
+
+KAFKA names other brokers than Mainstem's. They need a short log.cleaner.backoff.ms.
+"""
+
+import os
+import random
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from functools import cache
+
+import psycopg
+from servers import MAINSTEM, Case, Dev, SqlServer, until
+from test_tables import outcome
+from view_fixtures import difference, postgres
+
+from suitekit.processes import kill, run
+from suitekit.seeds import SEED
+
+TRANSACTIONS = int(os.environ.get("TRANSACTIONS", "120"))
+KILL_INTERVAL = 40
+EAGER_COMPACTION = ["min.compaction.lag.ms=0", "segment.ms=50", "min.cleanable.dirty.ratio=0"]
+
+# One row that depends on all three tables, and has the number of the last transaction.
+SUMMARY = """SELECT (SELECT max(n) FROM clock) AS n, (SELECT sum(id * n) FROM stock) AS stock,
+    (SELECT count(*) FROM moves) AS moves, (SELECT sum(n) FROM moves) AS moved"""
+JOINED = "SELECT id, s.n, m.n AS moved FROM stock s FULL JOIN moves m USING (id)"
+
+
+@cache
+def kafka() -> str:
+    return os.environ.get("KAFKA") or Dev("log.cleaner.backoff.ms=50").addresses["kafka"]
+
+
+@cache
+def servers() -> list[SqlServer]:
+    return [SqlServer(kafka(), service="tables") for _ in range(2)]
+
+
+def command(*arguments: str) -> str:
+    return run(MAINSTEM, *arguments, "--bootstrap-server", kafka())
+
+
+def record_count(topic: str) -> int:
+    return len(command("consume", topic, "-o", "beginning", "-e", "-K", "|").splitlines())
+
+
+def run_on_all(statement: str) -> None:
+    """Changes the catalog, and waits until the second server has heard of it."""
+    first, second = servers()
+    first.query(statement)
+    columns = "SELECT attrelid, attname FROM pg_attribute JOIN pg_class c ON c.oid = attrelid"
+    columns += " WHERE relnamespace = 'public'::regnamespace ORDER BY 1, 2"
+    until(lambda: second.query(columns) == first.query(columns))
+
+
+def random_write(rng: random.Random) -> str:
+    key = rng.randrange(20)
+    n = rng.randrange(1, 50)
+    table = rng.choice(["stock", "moves"])
+    rows = f"SELECT k, {n} FROM generate_series({key}, {key + rng.randrange(6)}) k"
+    return rng.choice(
+        [
+            f"INSERT INTO {table} VALUES ({key}, {n})",
+            f"INSERT INTO {table} {rows} ON CONFLICT DO NOTHING RETURNING *",
+            f"INSERT INTO stock {rows} ON CONFLICT (id) DO UPDATE SET n = stock.n + excluded.n",
+            f"INSERT INTO moves SELECT id, n FROM stock WHERE id % 5 = {n % 5}",
+            f"UPDATE {table} SET n = n - {n % 9} WHERE id > {key} RETURNING *",
+            f"UPDATE {table} SET id = {n % 20} WHERE id = {key}",
+            "UPDATE stock s SET n = s.n + 1 FROM moves m WHERE m.id = s.id",
+            f"DELETE FROM {table} WHERE id % 4 = {n % 4} RETURNING *",
+            f"TRUNCATE {table}" if n < 8 else f"TABLE {table}",
+        ]
+    )
+
+
+class Histories(Case):
+    def test_a_random_history_equals_postgres(self) -> None:
+        rng = random.Random(SEED)
+        self.change_catalog(
+            "CREATE TABLE stock (id int PRIMARY KEY, n int CHECK (n >= 0));"
+            "CREATE TABLE moves (id int, n int); CREATE TABLE clock (n int); INSERT INTO clock VALUES (0)"
+        )
+        run_on_all(f"CREATE MATERIALIZED VIEW summary WITH (partitions = 2) AS {SUMMARY}")
+        for topic in ["stock", "moves", "clock", "_confluent-ksql-tablesquery_journal.public"]:
+            command("config", "set", "topic", topic, *EAGER_COMPACTION)
+
+        states = set(postgres().query(SUMMARY))
+        for number in range(1, TRANSACTIONS + 1):
+            self.transact(rng, number)
+            states.update(postgres().query(SUMMARY))
+            self.assertEqual(rng.choice(servers()).query(SUMMARY), postgres().query(SUMMARY))
+            if number % 25 == 0:
+                self.change_catalog(f"ALTER TABLE stock ADD c{number} int DEFAULT {number}")
+
+        # This view starts on compacted topics.
+        until(lambda: record_count("clock") < TRANSACTIONS / 2)
+        run_on_all(f"CREATE MATERIALIZED VIEW joined AS {JOINED}")
+        for server in servers():
+            self.assertEqual(difference(server, "summary", SUMMARY), "")
+            self.assertEqual(difference(server, "joined", JOINED), "")
+
+        # The view has never published half a transaction.
+        published = servers()[0].query(
+            "SELECT n, stock, moves, moved FROM topics.summary WHERE n IS NOT NULL"
+        )
+        self.assertGreater(len(published), 1)
+        self.assertEqual(set(published) - states, set())
+
+    def change_catalog(self, statement: str) -> None:
+        postgres().query(statement)
+        run_on_all(statement)
+
+    def transact(self, rng: random.Random, number: int) -> None:
+        server, other = rng.sample(servers(), 2)
+        with server.connect() as found, postgres().connect() as expected:
+
+            def compare(statement: str) -> object:
+                result = outcome(expected, statement)
+                self.assertEqual(outcome(found, statement), result, f"{number}: {statement}")
+                return result
+
+            compare(f"BEGIN; UPDATE clock SET n = {number}")
+            for _ in range(rng.randrange(1, 5)):
+                has_failed = isinstance(compare(f"SAVEPOINT s; {random_write(rng)}"), bytes)
+                if has_failed or rng.random() < 0.1:
+                    compare("ROLLBACK TO s")
+
+            if number % KILL_INTERVAL != KILL_INTERVAL // 2:
+                compare("ROLLBACK" if rng.random() < 0.1 else "COMMIT")
+                return
+
+            killer = threading.Timer(rng.uniform(0, 0.03), kill, [server.process])
+            killer.start()
+            was_acknowledged = outcome(found, "COMMIT") == (b"COMMIT", [], [])
+            killer.join()
+            found.close()
+
+            # A write on the other server settles the transaction of the dead one.
+            was_committed = other.query("UPDATE clock SET n = n RETURNING n") == [(number,)]
+            self.assertTrue(was_committed or not was_acknowledged)
+            expected.execute("COMMIT" if was_committed else "ROLLBACK")
+            server.start()
+
+    def test_competing_writers_lose_and_repeat_no_increment(self) -> None:
+        run_on_all("CREATE TABLE counter (n int); INSERT INTO counter VALUES (0)")
+
+        def in_one_statement(server: SqlServer) -> int:
+            return server.query("UPDATE counter SET n = n + 1 RETURNING n")[0][0]
+
+        def in_a_transaction(server: SqlServer) -> int:
+            while True:
+                try:
+                    with server.connect() as connection, connection.transaction():
+                        (n,) = connection.execute("SELECT n + 1 FROM counter").fetchone()
+                        connection.execute("UPDATE counter SET n = %s", [n])
+                    return n
+                except psycopg.errors.SerializationFailure:
+                    continue
+
+        with ThreadPoolExecutor(4) as pool:
+            ways = [in_one_statement, in_a_transaction] * 20
+            results = [pool.submit(way, server) for way in ways for server in servers()]
+        self.assertEqual(sorted(it.result() for it in results), list(range(1, 81)))
+
+    def test_a_server_that_has_missed_a_tombstone_starts_again(self) -> None:
+        first, second = servers()
+        run_on_all("CREATE TABLE few (id int PRIMARY KEY); INSERT INTO few VALUES (1), (2)")
+        command("config", "set", "topic", "few", "delete.retention.ms=0", *EAGER_COMPACTION)
+        self.assertEqual(second.query("TABLE few"), [(1,), (2,)])
+        first.query("DELETE FROM few WHERE id = 1")
+
+        def has_expired() -> bool:
+            first.query("UPDATE few SET id = 2")
+            return '"id":1' not in command("consume", "few", "-o", "beginning", "-e", "-K", "|")
+
+        until(has_expired)
+        self.assertEqual(second.query("TABLE few"), [(2,)])

@@ -1,0 +1,242 @@
+"""Tables that statements write give PostgreSQL's results, at every entrance."""
+
+import json
+from datetime import date
+from decimal import Decimal
+from functools import cache
+
+import psycopg
+from servers import HERE, MAINSTEM, Case, Dev, Server
+from view_fixtures import postgres
+
+from suitekit.processes import run
+from suitekit.web import fetch
+
+
+@cache
+def ours() -> Dev:
+    return Dev()
+
+
+def outcome(connection: psycopg.Connection, statement: str) -> object:
+    """Returns the SQLSTATE of a statement, or its tag, its columns and the text of its rows."""
+    result = connection.pgconn.exec_(statement.encode())
+    if result.status == psycopg.pq.ExecStatus.FATAL_ERROR:
+        return result.error_field(psycopg.pq.DiagnosticField.SQLSTATE)
+
+    columns = range(result.nfields)
+    rows = [[result.get_value(row, it) for it in columns] for row in range(result.ntuples)]
+    types = [(result.fname(it), result.ftype(it), result.fmod(it)) for it in columns]
+    tag = None if "MATERIALIZED" in statement else result.command_status
+    return tag, types, sorted(rows, key=repr)
+
+
+def copy_outcome(server: Server, options: str, data: bytes) -> object:
+    with server.connect() as connection, connection.cursor() as cursor:
+        try:
+            with cursor.copy(f"COPY a (id, note) FROM STDIN {options}") as copy:
+                copy.write(data[:3])
+                copy.write(data[3:])
+            result = cursor.rowcount
+        except psycopg.Error as error:
+            result = error.sqlstate
+        return result, outcome(connection, "DELETE FROM a RETURNING *")
+
+
+class TableCase(Case):
+    def tearDown(self) -> None:
+        self.both("DROP TABLE IF EXISTS a, b CASCADE")
+
+    def both(self, statement: str) -> None:
+        for server in (ours(), postgres()):
+            server.query(statement)
+
+
+class LikePostgres(TableCase):
+    def test_statements(self) -> None:
+        for paragraph in (HERE / "queries/writes.txt").read_text().split("\n\n")[1:]:
+            with ours().connect() as found, postgres().connect() as expected:
+                for statement in [*paragraph.splitlines(), "TABLE a", "TABLE b"]:
+                    with self.subTest(statement):
+                        self.assertEqual(
+                            outcome(found, statement),
+                            outcome(expected, statement),
+                            found.pgconn.error_message,
+                        )
+            self.tearDown()
+
+    def test_parameters(self) -> None:
+        self.both("CREATE TABLE a (id int PRIMARY KEY, price numeric(5, 1), day date, note text)")
+        upsert = (
+            "INSERT INTO a VALUES (%s, %s, %s, %s)"
+            " ON CONFLICT (id) DO UPDATE SET price = a.price + %s"
+        )
+
+        def observe(server: Server) -> object:
+            with server.connect() as connection, connection.transaction():
+                rows = [(n % 7, Decimal("1.25"), date(2026, 1, 1), "${x}'", n) for n in range(20)]
+                connection.cursor().executemany(upsert, rows)
+                text = b"UPDATE a SET day = $2, price = $3 WHERE id = $1 RETURNING note || $4"
+                connection.pgconn.prepare(b"p", text)
+                described = connection.pgconn.describe_prepared(b"p")
+            return (
+                [described.param_type(it) for it in range(described.nparams)],
+                server.query("INSERT INTO a SELECT %s, %s RETURNING *", ["50", None]),
+                server.query("TABLE a ORDER BY id"),
+            )
+
+        self.assertEqual(observe(ours()), observe(postgres()))
+
+    def test_copy_from(self) -> None:
+        self.both("CREATE TABLE a (id int PRIMARY KEY, note varchar(9), n int DEFAULT 3)")
+        header = b"PGCOPY\n\xff\r\n" + bytes(9)
+        for options, data in [
+            ("", b"1\ta\\tb\\101\\x41\\\\\n2\t\\N\n3\t\\\\N\n4\t\n\\.\n"),
+            ("", b""),
+            ("CSV HEADER", b'id,"no\nte"\r\n1,"a,""b""\n"\r\n2,\r\n3,""\r\n4, a"b"c'),
+            ("(FORMAT csv, DELIMITER ';', NULL 'NA', ESCAPE '\\')", b'1;NA\n2;"NA"\n3;"\\"\\x"\n'),
+            ("BINARY", header + b"\0\2\0\0\0\4\0\0\0\7\0\0\0\1x\xff\xff"),
+            ("BINARY", header + b"\0\2\0\0\0\4\0"),
+            ("BINARY", b"text"),
+            ("CSV", b"1,a\n1,b\n"),
+            ("CSV", b"1,a\n2\n"),
+            ("CSV", b"1,a,b\n"),
+            ("CSV", b'1,"a\n'),
+            ("CSV", b"one,a\n"),
+            ("CSV", b"1,\xff\n"),
+            ("CSV", b"1,far too long\n"),
+        ]:
+            with self.subTest(data):
+                expected = copy_outcome(postgres(), options, data)
+                self.assertEqual(copy_outcome(ours(), options, data), expected)
+
+    def test_psql_describes_a_table(self) -> None:
+        self.both(
+            "CREATE TABLE a (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY,"
+            " n numeric NOT NULL DEFAULT 5, at timestamptz DEFAULT now())"
+        )
+        self.assertEqual(ours().psql("\\d a"), postgres().psql("\\d a"))
+
+
+class OwnRules(TableCase):
+    def setUp(self) -> None:
+        ours().query("CREATE TABLE a (id int PRIMARY KEY, n int); INSERT INTO a VALUES (1, 1)")
+
+    def prompt(self, text: str, *options: str) -> str:
+        return run(MAINSTEM, "sql", "--url", ours().addresses["sql"], *options, "-e", text)
+
+    def test_what_is_not_built_is_refused(self) -> None:
+        ours().query("CREATE SCHEMA other; CREATE TABLE other.t (n int)")
+        for part, statement in [
+            ("unique", "CREATE TABLE b (n int UNIQUE)"),
+            ("foreign", "CREATE TABLE b (n int REFERENCES a)"),
+            ("generated", "CREATE TABLE b (n int GENERATED ALWAYS AS (1) STORED)"),
+            ("jsonb", "CREATE TABLE b (n jsonb PRIMARY KEY)"),
+            ("regclass", "CREATE TABLE b (n regclass)"),
+            ("temporary", "CREATE TABLE pg_temp.b (n int)"),
+            ("index", "CREATE UNIQUE INDEX ON a (n)"),
+            ("OR REPLACE", "CREATE OR REPLACE TABLE public.a AS SELECT 1"),
+            ("type", "ALTER TABLE a ALTER n TYPE text"),
+            ("constraint", "ALTER TABLE a ADD CHECK (n > 5)"),
+            ("volatile", "ALTER TABLE a ADD r float8 DEFAULT random()"),
+            ("primary key", "ALTER TABLE a RENAME id TO key"),
+            ("SET SCHEMA", "ALTER TABLE a SET SCHEMA other"),
+            ("DELETE", "WITH d AS (DELETE FROM a RETURNING *) TABLE d"),
+            ("cannot change", "UPDATE topics.a SET n = 1"),
+            ("one schema", "TRUNCATE a, other.t"),
+            ("one schema", "BEGIN; DELETE FROM a; INSERT INTO other.t VALUES (1)"),
+            ("catalog", "BEGIN; DELETE FROM a; CREATE TABLE b (n int)"),
+            ("catalog", "BEGIN; CREATE TABLE b (n int); DELETE FROM a"),
+        ]:
+            with self.subTest(statement):
+                self.fails("0A000", part, ours().query, statement)
+
+        self.fails("42000", "materialized view", ours().query, "SELECT * FROM a EMIT CHANGES")
+        self.assertEqual(ours().query("TABLE a"), [(1, 1)])
+        ours().query("DROP SCHEMA other CASCADE")
+
+    def test_sizes_are_limited(self) -> None:
+        ours().query("CREATE TABLE b (k text PRIMARY KEY, v text)")
+        ours().query("INSERT INTO b VALUES ('k', repeat('x', 999000))")
+        self.fails("54000", "a row", ours().query, "UPDATE b SET v = v || v")
+        self.fails("54000", "a key", ours().query, "UPDATE b SET k = v")
+        self.assertEqual(ours().query("SELECT length(v) FROM b"), [(999000,)])
+
+    def test_each_random_default_is_another(self) -> None:
+        ours().query("CREATE TABLE b (n int, x float8 DEFAULT random(), y float8 DEFAULT random())")
+        ours().query("INSERT INTO b SELECT generate_series(1, 50)")
+        self.assertEqual(len(ours().query("SELECT x FROM b UNION SELECT y FROM b")), 100)
+
+    def test_write_skew_fails_at_commit(self) -> None:
+        ours().query("CREATE TABLE b (n int)")
+        with ours().connect() as writer, ours().connect() as reader:
+            reader.execute("BEGIN; TABLE a")
+            writer.execute("BEGIN; TABLE a; INSERT INTO b VALUES (1)")
+            ours().query("DELETE FROM a WHERE NOT EXISTS (TABLE b)")
+
+            self.fails("40001", "serialize", writer.execute, "COMMIT")
+            self.assertEqual(writer.execute("TABLE b").fetchall(), [])
+            self.assertEqual(reader.execute("TABLE a").fetchall(), [])
+            reader.execute("COMMIT")
+
+    def test_the_prompt_and_rest_write_and_read(self) -> None:
+        shown = self.prompt(
+            "CREATE TABLE b (id serial PRIMARY KEY, name text NOT NULL);"
+            "INSERT INTO b (name) VALUES ('x'), ('y') ON CONFLICT DO NOTHING;"
+            "UPDATE b SET name = 'renamed' WHERE id = 1 RETURNING upper(name);"
+            "DELETE FROM b WHERE id = 2; ALTER TABLE b ADD COLUMN n int; TRUNCATE a; SELECT * FROM b;"
+        )
+        for part in ["INSERT 0 2", "RENAMED", "DELETE 1", "TRUNCATE TABLE", "renamed"]:
+            self.assertIn(part, shown)
+
+        url = ours().addresses["sql"]
+        script = "INSERT INTO a VALUES (5); UPDATE a SET id = 6 RETURNING *;"
+        self.assertEqual(
+            json.loads(fetch(f"{url}/ksql", {"ksql": script}))[1]["rows"], [["6", None]]
+        )
+        self.assertIn("[6,null]", fetch(f"{url}/query-stream", {"sql": "SELECT * FROM a;"}))
+        self.assertNotIn("problem", fetch(f"{url}/console/check", {"ksql": script}))
+
+    def test_explain_shows_the_plan_of_the_chosen_dialect(self) -> None:
+        ours().create("STREAM", "takings", "items INT")
+        for query in ["SELECT sum(items) FROM takings", "SELECT DISTINCT items FROM takings"]:
+            shown = self.prompt(f"EXPLAIN {query};", "--dialect", "postgres")
+            for (line,) in ours().query(f"EXPLAIN {query}"):
+                self.assertIn(line.strip(), shown)
+
+    def test_the_topic_has_whole_rows_and_goes_with_its_table(self) -> None:
+        ours().query("UPDATE a SET id = 2")
+        records = ours().command("consume", "a", "-o", "beginning", "-e", "-K", "|").split()
+        self.assertEqual(
+            records, ['{"id":1}|{"id":1,"n":1}', '{"id":1}|', '{"id":2}|{"id":2,"n":1}']
+        )
+
+        ours().create("STREAM", "b", "n INT")
+        ours().query("DROP STREAM b; CREATE TABLE b (n int); DROP TABLE a, b")
+        topics = set(ours().command("topic", "list", "-o", "name").split())
+        self.assertEqual(topics & {"a", "b", "b-2"}, {"b"})
+        ours().command("topic", "delete", "b", "--yes")
+
+    def test_a_stream_cannot_write_the_topic(self) -> None:
+        ours().query("CREATE STREAM raw (n INT) WITH (KAFKA_TOPIC='a', FORMAT='JSON')")
+        self.fails("42000", "read-only", ours().query, "INSERT INTO raw VALUES (1)")
+        self.fails("2BP01", "RAW", ours().query, "DROP TABLE a")
+        ours().query("DROP STREAM raw")
+
+    def test_a_foreign_record_is_an_error(self) -> None:
+        ours().produce("a", ['{"id":1}|{"id":1,"n":5}'], "--raw", "-K", "|")
+        ours().query("INSERT INTO a VALUES (2, 2)")
+        self.fails("55000", "no transaction of its table", ours().query, "TABLE a")
+
+    def test_deleted_records_are_an_error(self) -> None:
+        ours().command("config", "set", "topic", "a", "cleanup.policy=delete")
+        ours().command("topic", "empty", "a", "--yes")
+        self.fails("55000", "has lost records", ours().query, "TABLE a")
+        self.fails("55000", "has lost", ours().query, "CREATE MATERIALIZED VIEW m AS TABLE a")
+
+    def test_another_topic_of_the_same_name_is_an_error_and_stays(self) -> None:
+        ours().command("topic", "delete", "a", "--yes")
+        ours().command("topic", "create", "a")
+        self.fails("55000", "was deleted", ours().query, "INSERT INTO a VALUES (2, 2)")
+        ours().query("DROP TABLE a")
+        ours().command("topic", "delete", "a", "--yes")
