@@ -11,6 +11,7 @@
 //! An expired tombstone looks like any other compacted record. The reader must rule that out,
 //! either by the time or by [`PartitionState::rows`](crate::journal::PartitionState::rows).
 use crate::{Error, Loss, Moment, Result, TableId, TableState};
+use client::admin::IsolationLevel::{self, ReadCommitted, ReadUncommitted};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -18,11 +19,10 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Ask for the end of the journal, and pass it to [`Follower::take_journal_end`].
-    ListJournalEnd {
-        /// Whether that must be the high watermark, and not the last stable offset. A transaction
-        /// can end in a table before it does in the journal.
-        includes_open: bool,
-    },
+    ///
+    /// After compaction, that is the high watermark: a transaction can end in a table before it
+    /// does in the journal.
+    ListJournalEnd(IsolationLevel),
     /// Read the journal, and pass its moments to [`Follower::take_moment`].
     ReadJournal {
         /// The position at which to ask again.
@@ -84,9 +84,12 @@ impl Follower {
                 return Ok(Step::ReadJournal { until: latest });
             }
             Recency::Unknown | Recency::Listed { .. } => {
-                return Ok(Step::ListJournalEnd {
-                    includes_open: self.has_met_compaction,
-                });
+                let isolation = if self.has_met_compaction {
+                    ReadUncommitted
+                } else {
+                    ReadCommitted
+                };
+                return Ok(Step::ListJournalEnd(isolation));
             }
             Recency::Proven => {}
         }
@@ -109,9 +112,7 @@ impl Follower {
             if position(table) < wanted.end {
                 step = Step::ReadRows;
             } else if progress.counted < wanted.records && step == Step::Show {
-                step = Step::ListJournalEnd {
-                    includes_open: true,
-                };
+                step = Step::ListJournalEnd(ReadUncommitted);
             }
         }
         Ok(step)

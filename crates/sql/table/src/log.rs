@@ -2,7 +2,10 @@
 use crate::{Error, Loss, Moment, Result, TopicIdentity};
 use client::{
     Admin, Cluster, Consumer, ErrorCode, OnUnknownTopic, TopicPartition,
-    admin::{IsolationLevel, OffsetSpec},
+    admin::{
+        IsolationLevel::{self, ReadCommitted, ReadUncommitted},
+        OffsetSpec,
+    },
     consumer::{Config, ConsumedRecord, End, OnOutOfRange, Start},
 };
 use std::time::Duration;
@@ -53,12 +56,7 @@ impl Log {
     }
 
     /// Returns the high watermark, or else the last stable offset.
-    pub(crate) async fn end(&self, includes_open: bool) -> Result<i64> {
-        let isolation = if includes_open {
-            IsolationLevel::ReadUncommitted
-        } else {
-            IsolationLevel::ReadCommitted
-        };
+    pub(crate) async fn end(&self, isolation: IsolationLevel) -> Result<i64> {
         let requested = [(self.partition(), OffsetSpec::Latest)].into();
         let listed = Admin::new(&self.cluster)
             .list_offsets(&requested, isolation)
@@ -69,7 +67,7 @@ impl Log {
     /// Waits until readers of committed records can get as far as an offset.
     pub(crate) async fn until_stable(&self, offset: i64) -> Result<()> {
         let began = Instant::now();
-        while self.end(false).await? < offset {
+        while self.end(ReadCommitted).await? < offset {
             if began.elapsed() >= STALL_TIMEOUT {
                 self.check_identity().await?;
             }
@@ -115,7 +113,7 @@ impl Log {
     }
 
     pub(crate) async fn check_reaches(&self, offset: i64) -> Result<()> {
-        if self.end(true).await? < offset {
+        if self.end(ReadUncommitted).await? < offset {
             return Err(self.shortened());
         }
         Ok(())
@@ -127,7 +125,7 @@ impl Log {
 
     async fn consumer(&self, start: i64) -> Result<Consumer> {
         let config = Config {
-            isolation: IsolationLevel::ReadCommitted,
+            isolation: ReadCommitted,
             // The counts of a moment tell whether the records before the log's start mattered.
             on_out_of_range: OnOutOfRange::Earliest,
             allow_auto_create_topics: false,

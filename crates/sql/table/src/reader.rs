@@ -103,8 +103,8 @@ impl Reader {
         loop {
             let step = follower.step(self.tail.position, &|id| self.copies[id].position)?;
             match step {
-                Step::ListJournalEnd { includes_open } => {
-                    let end = self.journal.end(includes_open).await?;
+                Step::ListJournalEnd(isolation) => {
+                    let end = self.journal.end(isolation).await?;
                     if end < self.tail.position {
                         self.journal.check_reaches(self.tail.position).await?;
                     }

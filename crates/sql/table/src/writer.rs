@@ -11,6 +11,7 @@ use crate::{
 };
 use client::{
     Cluster, ErrorCode, Producer,
+    admin::IsolationLevel::{ReadCommitted, ReadUncommitted},
     consumer::ConsumedRecord,
     producer::{Config, Header, Record, Transaction, TransactionalProducer},
 };
@@ -126,7 +127,7 @@ impl Writer {
             .init_transactions()
             .await?;
 
-        let end = self.journal.end(true).await?;
+        let end = self.journal.end(ReadUncommitted).await?;
         if end < self.tail.position {
             return Err(self.journal.shortened());
         }
@@ -180,7 +181,7 @@ impl Writer {
         let mut position = offset;
         let mut first = None;
         while first.is_none() {
-            let end = self.journal.end(false).await?;
+            let end = self.journal.end(ReadCommitted).await?;
             if end <= position {
                 break;
             }

@@ -24,8 +24,8 @@ pub(super) fn table_source(cluster: &Cluster, table: &TableInput) -> TableSource
         id: table.id.clone(),
         codec: RowCodec::new(&table.versions),
         journal: journal.clone(),
-        list_journal_end: Arc::new(move |includes_open| {
-            list_end(&runtime, cluster.clone(), journal.clone(), includes_open)
+        list_journal_end: Arc::new(move |isolation| {
+            list_end(&runtime, cluster.clone(), journal.clone(), isolation)
         }),
     }
 }
@@ -34,13 +34,8 @@ fn list_end(
     runtime: &Handle,
     cluster: Cluster,
     topic: String,
-    includes_open: bool,
+    isolation: IsolationLevel,
 ) -> Result<i64, BoxError> {
-    let isolation = if includes_open {
-        IsolationLevel::ReadUncommitted
-    } else {
-        IsolationLevel::ReadCommitted
-    };
     let (sender, answer) = mpsc::channel();
     runtime.spawn(async move {
         // It fails only if the worker has given up.

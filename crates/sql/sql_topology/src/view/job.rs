@@ -1,5 +1,6 @@
 //! What the server gives to the workers of a view.
 use super::public::PublicCodec;
+use client::admin::IsolationLevel;
 use incremental::ViewPlan;
 use parking_lot::Mutex;
 use query::Value;
@@ -114,8 +115,8 @@ pub struct TableSource {
     pub list_journal_end: ListEnd,
 }
 
-/// Blocks until it has the high watermark of a log, or with `false` its last stable offset.
-pub type ListEnd = Arc<dyn Fn(bool) -> Result<i64, BoxError> + Send + Sync>;
+/// Blocks until it has the end of a log.
+pub type ListEnd = Arc<dyn Fn(IsolationLevel) -> Result<i64, BoxError> + Send + Sync>;
 
 /// Makes the decoder of a worker.
 pub type MakeDecoder = Box<dyn Fn() -> Result<Box<dyn RowDecoder>, BoxError> + Send + Sync>;

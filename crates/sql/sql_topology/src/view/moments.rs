@@ -82,14 +82,14 @@ impl JournalInputs {
 
     /// Whether [`unblock`](Self::unblock) must be called before any record can be read.
     pub(super) fn is_blocked(&self, inputs: &[WorkerInput<'_>]) -> bool {
-        matches!(self.step(inputs), Ok(Step::ListJournalEnd { .. }) | Err(_))
+        matches!(self.step(inputs), Ok(Step::ListJournalEnd(_)) | Err(_))
     }
 
     /// Asks the brokers what the follower must know. That happens only in a backfill, and when a
     /// view is further behind than compaction.
     pub(super) fn unblock(&mut self, inputs: &[WorkerInput<'_>]) -> Result<()> {
-        while let Step::ListJournalEnd { includes_open } = self.step(inputs)? {
-            let end = (self.list_end)(includes_open).map_err(Error::Host)?;
+        while let Step::ListJournalEnd(isolation) = self.step(inputs)? {
+            let end = (self.list_end)(isolation).map_err(Error::Host)?;
             self.follower
                 .take_journal_end(end, position(&inputs[self.journal]));
         }

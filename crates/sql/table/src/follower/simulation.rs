@@ -2,6 +2,7 @@
 //! must be a state that the writer has committed, and not older than the reader's request.
 use super::{Follower, Step};
 use crate::{Moment, TableId, TableState};
+use client::admin::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use std::collections::BTreeMap;
 
 const TABLES: usize = 2;
@@ -273,11 +274,13 @@ impl Reader {
             .step(self.journal_position, &position)
             .unwrap()
         {
-            Step::ListJournalEnd { includes_open } => {
-                let end = match (includes_open, self.fault) {
-                    (true, Some(Fault::IgnoresGaps)) => 0,
-                    (false, _) | (_, Some(Fault::IgnoresOpenTransactions)) => world.journal.stable,
-                    (true, _) => world.journal.end,
+            Step::ListJournalEnd(isolation) => {
+                let end = match (isolation, self.fault) {
+                    (ReadUncommitted, Some(Fault::IgnoresGaps)) => 0,
+                    (ReadCommitted, _) | (_, Some(Fault::IgnoresOpenTransactions)) => {
+                        world.journal.stable
+                    }
+                    (ReadUncommitted, _) => world.journal.end,
                 };
                 self.follower.take_journal_end(end, self.journal_position);
             }
