@@ -245,8 +245,7 @@ impl Inference {
     ) -> Result<Option<(Arc<Source>, Arc<TopicSurvey>)>, Failure> {
         let engine = self.engine.current();
         let mut name = topic.to_owned();
-        while engine.catalogue().source(&name).is_some() || engine.catalogue().view(&name).is_some()
-        {
+        while engine.is_declared(&name) || engine.postgres_view(&name).is_some() {
             name.push('_');
         }
 
