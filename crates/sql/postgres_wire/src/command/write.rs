@@ -53,7 +53,11 @@ impl WriteTarget {
         }
 
         let (_, verb) = VERBS.into_iter().find(|(words, _)| tokens.eat(words))?;
-        tokens.eat("only");
+
+        // In ksqlDB's dialect, a stream or table can have that name.
+        if verb != WriteVerb::Insert && !tokens.clone().eat("only where") {
+            tokens.eat("only");
+        }
         let mut path = tokens.names(".").ok()?;
         Some(Self {
             verb,

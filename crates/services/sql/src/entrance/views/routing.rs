@@ -128,10 +128,13 @@ impl<'a> Router<'a> {
                         .is_none()))
     }
 
-    /// EXPLAIN shows the plan that would run.
+    /// EXPLAIN has PostgreSQL's dialect if the session has chosen that, or if ksqlDB's has no plan.
     fn explanation(&self, text: &str, query: &str) -> Option<ViewRequest> {
         let is_postgres = match self.query_dialect(query) {
-            Dialect::Postgres => true,
+            Dialect::Postgres => {
+                Dialect::chosen(self.engine, self.session) == Some(Dialect::Postgres)
+                    || self.reads_stored_table(query)
+            }
             Dialect::Ksql => false,
             Dialect::Auto => self.parse_in_ksql(query).is_none(),
         };
@@ -149,7 +152,15 @@ impl<'a> Router<'a> {
             return Ok(None);
         };
         let ksql = self.parse_in_ksql(piece);
+        let is_declaration = ksql
+            .as_ref()
+            .is_some_and(|it| matches!(it.statement, text::Statement::CreateSource(_)));
         let statement = match parsed {
+            // Only the columns of a table without a topic are read here. ksqlDB's dialect parses
+            // any word as a type, and would then blame the first of PostgreSQL's.
+            Err(error) if is_declaration && error.code() != SqlState::SYNTAX_ERROR => {
+                return Err(error);
+            }
             Err(_) if ksql.is_some() => return Ok(None),
             parsed => parsed?,
         };
@@ -274,6 +285,12 @@ impl<'a> Router<'a> {
 
     /// Returns what SUBSCRIBE stands for.
     pub(crate) fn subscription(&self, name: &Name, has_snapshot: bool) -> Result<ViewSubscription> {
+        if self.names_stored_table(name) {
+            let message = format!("SUBSCRIBE is not supported for the table {name}");
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                .with_hint("Subscribe to a materialized view of it."));
+        }
+
         let view = self.engine.find_view(name, &self.search_path);
         let Some(view) = view.filter(|it| it.definition.is_some()) else {
             let error = Error::new(
