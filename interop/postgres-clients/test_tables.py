@@ -87,6 +87,15 @@ class LikePostgres(TableCase):
 
         self.assertEqual(observe(ours()), observe(postgres()))
 
+    def test_a_batch_is_one_transaction(self) -> None:
+        self.both("CREATE TABLE a (id int PRIMARY KEY)")
+        for server in (ours(), postgres()):
+            with server.connect() as connection, connection.cursor() as cursor:
+                insert = "INSERT INTO a VALUES (%s)"
+                cursor.executemany(insert, [[1], [2]])
+                self.fails("23505", "duplicate", cursor.executemany, insert, [[3], [1]])
+            self.assertEqual(server.query("TABLE a ORDER BY id"), [(1,), (2,)])
+
     def test_copy_from(self) -> None:
         self.both("CREATE TABLE a (id int PRIMARY KEY, note varchar(9), n int DEFAULT 3)")
         header = b"PGCOPY\n\xff\r\n" + bytes(9)
@@ -135,6 +144,7 @@ class OwnRules(TableCase):
             ("regclass", "CREATE TABLE b (n regclass)"),
             ("temporary", "CREATE TABLE pg_temp.b (n int)"),
             ("index", "CREATE UNIQUE INDEX ON a (n)"),
+            ("materialized view", "SUBSCRIBE a"),
             ("OR REPLACE", "CREATE OR REPLACE TABLE public.a AS SELECT 1"),
             ("type", "ALTER TABLE a ALTER n TYPE text"),
             ("constraint", "ALTER TABLE a ADD CHECK (n > 5)"),
@@ -178,6 +188,38 @@ class OwnRules(TableCase):
             self.assertEqual(writer.execute("TABLE b").fetchall(), [])
             self.assertEqual(reader.execute("TABLE a").fetchall(), [])
             reader.execute("COMMIT")
+
+    def test_what_a_transaction_does_not_give_is_a_warning(self) -> None:
+        notices = []
+        with ours().connect() as connection:
+            connection.add_notice_handler(lambda it: notices.append(it.message_primary))
+            outcome(connection, "DELETE FROM a; CREATE TABLE b (n int); INSERT INTO b VALUES ('x')")
+            connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+
+        self.assertEqual(
+            [it.split(":")[0] for it in notices], ["nothing was undone", "there are no snapshots"]
+        )
+
+    def test_flush_waits_for_the_last_commit(self) -> None:
+        ours().create("STREAM", "visits", "id INT")
+        ours().query(
+            "INSERT INTO visits VALUES (1); CREATE SCHEMA far; CREATE TABLE far.t (id int, m int);"
+            "INSERT INTO far.t VALUES (1, 0); CREATE MATERIALIZED VIEW m WITH (partitions = 2) AS"
+            " SELECT n + m AS total FROM a JOIN far.t USING (id) JOIN visits USING (id)"
+        )
+        for total in range(2, 14):
+            ours().query("UPDATE a SET n = n + 1" if total % 3 else "UPDATE far.t SET m = m + 1")
+            ours().query("FLUSH m")
+            self.assertEqual(ours().query("TABLE m"), [(total,)])
+        ours().query("DROP SCHEMA far CASCADE")
+
+    def test_only_stays_a_name_in_ksql(self) -> None:
+        ours().query('ALTER TABLE a RENAME TO "where"')
+        ours().create("TABLE", "only", "id INT PRIMARY KEY, n INT")
+        ours().query(
+            'INSERT INTO only VALUES (1, 1), (2, 2); DELETE FROM only WHERE id = 1; DROP TABLE "where"'
+        )
+        self.assertEqual(ours().query('SELECT id FROM "only"'), [(2,)])
 
     def test_the_prompt_and_rest_write_and_read(self) -> None:
         shown = self.prompt(
@@ -227,6 +269,7 @@ class OwnRules(TableCase):
         ours().produce("a", ['{"id":1}|{"id":1,"n":5}'], "--raw", "-K", "|")
         ours().query("INSERT INTO a VALUES (2, 2)")
         self.fails("55000", "no transaction of its table", ours().query, "TABLE a")
+        self.assertEqual(ours().query("SELECT n FROM topics.a"), [(1,), (5,), (2,)])
 
     def test_deleted_records_are_an_error(self) -> None:
         ours().command("config", "set", "topic", "a", "cleanup.policy=delete")

@@ -56,12 +56,12 @@ pub trait Backend {
         Err(unsupported("writing to tables"))
     }
 
-    /// Runs such a statement. Outside a transaction block, it also commits it.
+    /// Runs such a statement. If that is a transaction of its own, it also commits it.
     fn write(&mut self, _request: &WriteRequest<'_, '_>) -> Result<WriteResult> {
         Err(unsupported("writing to tables"))
     }
 
-    /// Starts a transaction block.
+    /// Starts a transaction, which may be an implicit one.
     fn begin(&mut self) {}
 
     /// Returns the number of statements that take effect only at [`commit`](Self::commit).
@@ -324,7 +324,7 @@ pub struct WriteRequest<'a, 'p> {
     pub parameters: &'a ParameterSets<'p>,
     /// Fails if the client expects other columns of `RETURNING` than these.
     pub check_columns: &'a dyn Fn(&[Column]) -> Result<()>,
-    /// The result of `now()` in its transaction block. `None` outside one.
+    /// The result of `now()` in its transaction. `None` if it is a transaction of its own.
     pub transaction_start_micros: Option<i64>,
 }
 

@@ -155,6 +155,9 @@ impl Connection {
         while next == Next::Read
             && let Some((tag, body)) = self.phase.take_message(&mut rest)?
         {
+            if let Phase::Open(session) = &mut self.phase {
+                session.transaction.is_last_statement = rest.starts_with(b"S");
+            }
             next = self.phase.handle(tag, Reader(body), link)?;
             link.flush_if_full()?;
         }

@@ -222,6 +222,8 @@ impl Session {
                     &statement.parameters,
                     &parameters,
                 )?;
+                // Outside a block, such a statement commits by itself, and must see those rows.
+                self.commit_implicit(link)?;
                 let pending = link.backend.pending_statements();
                 let rows = link.backend.run(&bound)?;
                 if self.transaction.status == Status::Idle {

@@ -104,6 +104,11 @@ impl Session {
             _ => Err(unsupported("the message FunctionCall")),
         };
 
+        let handled = match handled {
+            Ok(()) if needs_sync && self.copy_in.is_none() => self.commit_implicit(link),
+            other => other,
+        };
+
         if let Err(error) = handled {
             if [
                 codes::CONNECTION_FAILURE,
@@ -152,7 +157,9 @@ impl Session {
         let mut statements = command::split(text).peekable();
         let first = statements.next().unwrap_or_else(|| Tokens::new(""));
         let has_several = statements.peek().is_some();
-        for tokens in std::iter::once(first).chain(statements) {
+        let mut statements = std::iter::once(first).chain(statements).peekable();
+        while let Some(tokens) = statements.next() {
+            self.transaction.is_last_statement = statements.peek().is_none();
             self.start_statement(link)?;
             self.transaction.has_several_statements = has_several;
             let statement = self.prepare(tokens, &[], link)?;

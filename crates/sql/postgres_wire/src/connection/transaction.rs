@@ -31,6 +31,8 @@ pub(super) struct TransactionState {
     pub start_micros: i64,
     /// Whether a simple query has several statements, which are an implicit block.
     pub has_several_statements: bool,
+    /// Whether the present statement is known to be the last before ReadyForQuery.
+    pub is_last_statement: bool,
     /// Counts the statements of the session.
     pub step: u64,
     pub last_write_step: u64,
@@ -50,6 +52,7 @@ impl Session {
     pub(super) fn start_statement(&mut self, link: &mut Link<'_>) -> Result<()> {
         if self.transaction.savepoints.is_empty() {
             self.transaction.start_micros = link.backend.now_micros();
+            link.backend.begin();
             self.add_savepoint("", link);
         }
         self.transaction.step += 1;
@@ -110,8 +113,6 @@ impl Session {
                         "there is already a transaction in progress",
                         link,
                     );
-                } else {
-                    link.backend.begin();
                 }
                 self.assign(modes, link).map(|()| *tag)
             }
@@ -128,7 +129,7 @@ impl Session {
                 let tag = self.end_block(*is_commit, link)?;
                 self.start_statement(link)?;
                 self.transaction.status = Status::InBlock;
-                link.backend.begin();
+
                 for (name, value) in before.all().filter(|(name, _)| is_of_transaction(name)) {
                     self.state.settings.lock().set(name, Some(value), true)?;
                 }
@@ -157,6 +158,19 @@ impl Session {
                 Ok("ROLLBACK")
             }
         }
+    }
+
+    /// Commits the rows that statements outside a block have written together.
+    pub(super) fn commit_implicit(&mut self, link: &mut Link<'_>) -> Result<()> {
+        if self.transaction.status != Status::Idle || link.backend.pending_statements() == 0 {
+            return Ok(());
+        }
+
+        link.backend
+            .start_statement(self.state.settings().statement_timeout())?;
+        link.backend.commit()?;
+        self.transaction.last_write_step = self.transaction.step;
+        Ok(())
     }
 
     fn end_block(&mut self, is_commit: bool, link: &mut Link<'_>) -> Result<&'static str> {

@@ -90,16 +90,20 @@ impl Session {
         self.check_not_read_only()?;
         self.context = None;
 
-        let is_in_block = self.transaction.status != Status::Idle;
+        // As in PostgreSQL, all statements before ReadyForQuery are one transaction. The backend
+        // can repeat only one that is alone in it.
+        let is_alone = self.transaction.status == Status::Idle
+            && self.transaction.is_last_statement
+            && link.backend.pending_statements() == 0;
         let result = link.backend.write(&WriteRequest {
             text: &statement.text,
             types,
             parameters,
             check_columns: &|columns| statement.check_columns(columns),
-            transaction_start_micros: is_in_block.then_some(self.transaction.start_micros),
+            transaction_start_micros: (!is_alone).then_some(self.transaction.start_micros),
         })?;
 
-        if !is_in_block {
+        if is_alone {
             self.transaction.last_write_step = self.transaction.step;
         }
         Ok(result)
@@ -192,6 +196,7 @@ impl Session {
         let zone = self.state.settings().zone();
 
         self.start_statement(link)?;
+        self.transaction.is_last_statement |= copy.is_simple;
         let rows: &ParameterSets<'_> =
             &|| Box::new(CopyRows::new(format, columns, &zone, &copy.data));
         let result = self.write(&copy.statement, &types, rows, link)?;

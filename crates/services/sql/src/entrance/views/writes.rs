@@ -22,7 +22,7 @@ use std::{
 use table::{RowCodec, Writer};
 use web::Operation;
 
-/// For so long, a statement outside a transaction block runs again after a conflict.
+/// For so long, a statement that is a transaction of its own runs again after a conflict.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 const INSERTS_ENABLED: &str = "ksql.insert.into.values.enabled";
@@ -37,7 +37,7 @@ impl ViewSession<'_> {
     }
 
     /// Adds a statement to its transaction, after so many steps that have changed the catalog.
-    /// Outside a transaction block, it commits the statement.
+    /// It commits a statement that is a transaction of its own.
     pub(crate) fn write(
         &self,
         request: &WriteRequest<'_, '_>,
