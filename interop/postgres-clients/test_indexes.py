@@ -10,11 +10,12 @@ from functools import cache
 from random import Random
 
 from queries.indexed import COLUMNS, ID, Generator, Index, random_index
-from servers import Case, Server, SqlServer
+from servers import Case
 from test_queries import describe, outcome
 from view_fixtures import MirroredTable, accounts, kafka, postgres
 
 from suitekit.seeds import SEED
+from suitekit.servers import Server, SqlServer
 
 COUNT = int(os.environ.get("INDEX_QUERIES", "1200"))
 ROUNDS = 3

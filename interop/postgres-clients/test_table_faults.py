@@ -10,12 +10,13 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 
 import psycopg
-from servers import MAINSTEM, Case, Dev, SqlServer, until
+from servers import Case
 from test_tables import outcome
 from view_fixtures import difference, postgres
 
 from suitekit.processes import kill, run
 from suitekit.seeds import SEED
+from suitekit.servers import MAINSTEM, Dev, SqlServer, until
 
 TRANSACTIONS = int(os.environ.get("TRANSACTIONS", "120"))
 KILL_INTERVAL = 40

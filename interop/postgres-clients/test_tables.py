@@ -6,10 +6,11 @@ from decimal import Decimal
 from functools import cache
 
 import psycopg
-from servers import HERE, MAINSTEM, Case, Dev, Server
+from servers import HERE, Case
 from view_fixtures import postgres
 
 from suitekit.processes import run
+from suitekit.servers import MAINSTEM, Dev, Server
 from suitekit.web import fetch
 
 
