@@ -125,6 +125,11 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn run_profiles(session: &mut Session<'_>) -> Result<()> {
+    check(session, "../profiles/test_profiles.py");
+    Ok(())
+}
+
 pub(super) fn run_superset(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_superset.py");
     Ok(())

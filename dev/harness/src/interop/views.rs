@@ -1,4 +1,4 @@
-//! Views and materialized views, with a real PostgreSQL as the judge. The checks are in
+//! Tables, views and their indexes, with a real PostgreSQL as the judge. The checks are in
 //! `interop/postgres-clients`.
 
 use super::{
@@ -23,6 +23,17 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         session,
         "test_random_views.py::RandomViews::test_written_queries",
     );
+    Ok(())
+}
+
+pub(super) fn run_indexes(session: &mut Session<'_>) -> Result<()> {
+    check(session, "test_indexes.py");
+    Ok(())
+}
+
+pub(super) fn run_tables(session: &mut Session<'_>) -> Result<()> {
+    check(session, "test_tables.py");
+    check(session, "test_table_faults.py");
     Ok(())
 }
 
