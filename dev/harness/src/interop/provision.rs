@@ -637,7 +637,7 @@ fn sql_clients(tools: &Tools) -> Result<()> {
 }
 
 /// Whether the client of conda-forge is there.
-fn has_micromamba() -> bool {
+pub(super) fn has_micromamba() -> bool {
     on_path("/usr/bin/micromamba")
 }
 

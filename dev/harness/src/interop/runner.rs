@@ -29,6 +29,7 @@ use schedule::Schedule;
 use std::{
     env,
     fs::{self, File},
+    panic,
     path::{Path, PathBuf},
     sync::mpsc,
     thread,
@@ -52,10 +53,11 @@ pub(super) fn run(options: &Options) -> Result<()> {
     };
     let mut rows: Vec<Row> = options.suites().into_iter().map(stored_row).collect();
 
-    match options.action {
-        Action::RecordCosts => return Costs::read()?.record(&rows),
-        Action::Run => run_missing(options, &store, &mut rows)?,
-        _ => {}
+    if options.action == Action::RecordCosts {
+        return Costs::read()?.record(&rows);
+    }
+    if options.action != Action::Status {
+        run_missing(options, &store, &mut rows)?;
     }
     report::print(&rows)
 }
@@ -154,10 +156,13 @@ impl<'a> Launcher<'a> {
             for number in 1..=suites.len() {
                 while let Some(index) = schedule.admit() {
                     let sender = sender.clone();
-                    scope.spawn(move || sender.send((index, self.run_one(suites[index]))));
+                    // The loop would wait for ever for a thread that has panicked.
+                    let run = move || panic::catch_unwind(|| self.run_one(suites[index]));
+                    scope.spawn(move || sender.send((index, run())));
                 }
 
                 let (index, verdict) = ended.recv()?;
+                let verdict = verdict.unwrap_or_else(|cause| panic::resume_unwind(cause));
                 println!(
                     "=== {}: {} after {} ({number} of {})",
                     suites[index].name,

@@ -17,13 +17,15 @@ use std::{
     time::Duration,
 };
 
-const NAMESPACES: [&str; 6] = [
+const NAMESPACES: [&str; 7] = [
     "--mount",
     "--ipc",
     "--pid",
     "--fork",
     "--kill-child",
     "--mount-proc",
+    // The runner deletes the scratch folder, so it must never see what is mounted in there.
+    "--propagation=private",
 ];
 
 /// Takes a folder that becomes `/tmp`, the entries of `/tmp` that stay visible, `--`, and a command.

@@ -2,12 +2,16 @@
 
 use super::costs;
 use crate::{
-    interop::{provision::Tools, session::Session},
+    interop::{
+        provision::{self, Tools},
+        session::Session,
+    },
     steps, workspace,
 };
 use anyhow::{Context, Result, ensure};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::digest::{self, SHA256};
+use rustix::process::geteuid;
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
@@ -151,7 +155,14 @@ fn hash_inputs(checkout: &Path, binary: &Path) -> Result<String> {
     };
 
     add(&fs::read(binary).with_context(|| format!("cannot read {}", binary.display()))?);
-    add(&[workspace::shared().is_dir().into()]);
+
+    // Checks are skipped without these.
+    add(&[
+        workspace::shared().is_dir(),
+        provision::has_micromamba(),
+        geteuid().is_root(),
+    ]
+    .map(u8::from));
 
     for (name, value) in BTreeSet::from_iter(env::vars_os()) {
         if name.to_string_lossy().starts_with("MAINSTEM_") && name != "MAINSTEM_BINARY" {
