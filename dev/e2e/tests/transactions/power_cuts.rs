@@ -1,5 +1,5 @@
 //! A loss of power in a transaction whose partitions were reserved, with two log directories, and
-//! one on all nodes of a cluster.
+//! one on all replicas at once.
 use super::{offsets::stable_offset, producer::*, settled};
 use crate::monitored::{ENDLESS_SESSION, Node, cluster};
 use host::files::MemoryFileSystem;
@@ -120,23 +120,25 @@ fn segment(disk: &MemoryFileSystem, topic: &str) -> Vec<u8> {
 #[test]
 fn transactions_and_definitions_survive_on_every_replica_with_default_settings() {
     let mut nodes = cluster(3, 1, &[ENDLESS_SESSION]);
+    // It keeps running. After a restart it would wait for the brokers' endless sessions.
+    let _controller = nodes.remove(&1);
     let topics = [
         &["t", "u", "__consumer_offsets", "__transaction_state"][..],
         &DEFINITIONS,
     ]
     .concat();
     for topic in &topics {
-        nodes[&1].create(topic, &[&[1, 2, 3]], &[]);
+        nodes[&2].create(topic, &[&[2, 3]], &[]);
     }
-    start_service(&nodes[&1]);
+    start_service(&nodes[&2]);
     // Whoever has a record of a later topic also has that change.
-    nodes[&1].create("later", &[&[1, 2, 3]], &[]);
-    nodes[&1].wait_until_writable("later");
+    nodes[&2].create("later", &[&[2, 3]], &[]);
+    nodes[&2].wait_until_writable("later");
     for topic in DEFINITIONS {
-        nodes[&1].wait_until_writable(topic);
+        nodes[&2].wait_until_writable(topic);
     }
 
-    let wire = &mut nodes[&1].connect();
+    let wire = &mut nodes[&2].connect();
     wire.find_coordinator("g");
     let mut producer = Producer::start(wire, "p", V2);
     for number in 1..=3 {
@@ -146,7 +148,7 @@ fn transactions_and_definitions_survive_on_every_replica_with_default_settings()
     // The record that completes a transaction shares the flush of the next one.
     fill(wire, &mut producer, 4);
 
-    let written = nodes[&1].disk.kill();
+    let written = nodes[&2].disk.kill();
     let disks: Vec<_> = nodes.values().map(|node| node.disk.crash(1)).collect();
     for (node, disk) in nodes.values_mut().zip(disks).rev() {
         node.stop();
