@@ -347,6 +347,13 @@ const SHORT_TIMEOUTS: &[(&str, &str)] = &[
 
 /// Timers are shorter than usual, so that much happens in little time.
 fn settings(id: i32, layout: &Layout, syncs: bool) -> Vec<(String, String)> {
+    // The default flushes only transactions. The scenarios of losses must be able to lose those too.
+    let durability = match layout.scenario {
+        _ if syncs => "flush",
+        Scenario::Machines => "default",
+        _ => "os",
+    };
+
     let roles = layout
         .settings_of(id)
         .map(|(key, value)| (key.to_owned(), value));
@@ -358,7 +365,7 @@ fn settings(id: i32, layout: &Layout, syncs: bool) -> Vec<(String, String)> {
         ("mainstem.shards", "1"),
         ("default.replication.factor", "3"),
         ("min.insync.replicas", "2"),
-        ("mainstem.durability", if syncs { "flush" } else { "os" }),
+        ("mainstem.durability", durability),
         ("offsets.topic.num.partitions", "2"),
         ("offsets.topic.replication.factor", "3"),
         ("transaction.state.log.num.partitions", "2"),
