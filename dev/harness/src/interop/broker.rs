@@ -83,7 +83,7 @@ pub(crate) const JAVA_RUNS_LONG: &[&str] = &[
 static BINARY: OnceLock<(PathBuf, String)> = OnceLock::new();
 
 pub(super) const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
-pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(180);
 
 #[derive(Debug)]
 pub(crate) struct Broker {

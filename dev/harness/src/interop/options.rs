@@ -102,6 +102,11 @@ impl Options {
         })
     }
 
+    /// The bursts of a debug build are long, and too many of them at once cause timeouts.
+    pub(super) fn max_suites_per_core(&self) -> usize {
+        if self.profile == "release" { 4 } else { 2 }
+    }
+
     /// Whether all checks of each suite judge our binary. Only such verdicts are stored.
     pub(super) fn gives_whole_verdicts(&self) -> bool {
         self.only.is_none() && self.kind == Kind::Mainstem && !self.against_kafka

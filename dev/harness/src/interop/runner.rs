@@ -149,7 +149,8 @@ impl<'a> Launcher<'a> {
         let jobs = suites
             .iter()
             .map(|suite| costs.job(suite, self.options.budget_of(suite)));
-        let mut schedule = Schedule::new(jobs.collect(), thread::available_parallelism()?.get());
+        let cores = thread::available_parallelism()?.get();
+        let mut schedule = Schedule::new(jobs.collect(), cores, self.options.max_suites_per_core());
         let (sender, ended) = mpsc::channel();
 
         thread::scope(|scope| {

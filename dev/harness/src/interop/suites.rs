@@ -79,7 +79,7 @@ impl Suite {
     /// Returns the time after which the suite counts as hanging. It leaves room for a busy
     /// machine, and for the timeouts of single programs, whose errors say more.
     pub(super) fn time_limit(&self) -> Duration {
-        Duration::from_mins(15) + 2 * self.allowance()
+        Duration::from_mins(30) + 2 * self.allowance()
     }
 }
 

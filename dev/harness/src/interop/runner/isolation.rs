@@ -9,8 +9,7 @@ use crate::{
 use anyhow::Result;
 use std::{
     collections::BTreeSet,
-    env,
-    fs,
+    env, fs,
     os::unix::process::parent_id,
     path::{Path, PathBuf},
     process::Command,
@@ -31,7 +30,8 @@ const NAMESPACES: [&str; 7] = [
 /// Takes a folder that becomes `/tmp`, the entries of `/tmp` that stay visible, `--`, and a command.
 ///
 /// Programs name their temporary files by process ids and ports, which repeat among namespaces.
-/// The shell stays as process 1, because it collects orphans.
+/// The shell stays as process 1, because it collects orphans. Linux can share the processor among
+/// sessions, so with `setsid` a suite with many threads does not starve the others.
 const ENTER: &str = r#"
     scratch=$0
     while [ "$1" != -- ]; do
@@ -45,7 +45,7 @@ const ENTER: &str = r#"
     mount --rbind "$scratch" /tmp
     mount -t tmpfs tmpfs /dev/shm
     ip link set lo up
-    "$@"
+    setsid "$@"
     exit
 "#;
 

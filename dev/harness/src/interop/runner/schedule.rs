@@ -5,9 +5,6 @@
 
 use std::{cmp::Reverse, time::Duration};
 
-/// Suites that mostly wait still need memory, and compute in bursts.
-const MAX_JOBS_PER_CORE: usize = 4;
-
 /// What the schedule knows of a suite.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Job {
@@ -22,17 +19,20 @@ pub(super) struct Job {
 pub(super) struct Schedule {
     jobs: Vec<Job>,
     cores: usize,
+    /// Suites that mostly wait still need memory, and compute in bursts.
+    max_jobs_per_core: usize,
     waiting: Vec<usize>,
     running: Vec<usize>,
 }
 
 impl Schedule {
-    pub(super) fn new(jobs: Vec<Job>, cores: usize) -> Self {
+    pub(super) fn new(jobs: Vec<Job>, cores: usize, max_jobs_per_core: usize) -> Self {
         let mut waiting: Vec<usize> = (0..jobs.len()).collect();
         waiting.sort_by_key(|&index| (jobs[index].runs_alone, Reverse(jobs[index].duration)));
         Self {
             jobs,
             cores,
+            max_jobs_per_core,
             waiting,
             running: Vec::new(),
         }
@@ -67,7 +67,7 @@ impl Schedule {
         };
         let busy_cores: f64 = together().map(|job| job.cores).sum();
         !together().any(|job| job.runs_alone)
-            && together().count() <= MAX_JOBS_PER_CORE * self.cores
+            && together().count() <= self.max_jobs_per_core * self.cores
             && busy_cores <= self.cores as f64
     }
 }
@@ -86,7 +86,7 @@ mod tests {
 
     /// Returns the jobs that start together on two cores, if all running ones end together.
     fn waves(jobs: &[Job]) -> Vec<Vec<usize>> {
-        let mut schedule = Schedule::new(jobs.to_vec(), 2);
+        let mut schedule = Schedule::new(jobs.to_vec(), 2, 4);
         let next_wave = || {
             let wave: Vec<usize> = std::iter::from_fn(|| schedule.admit()).collect();
             wave.iter().for_each(|&index| schedule.finish(index));
