@@ -42,6 +42,10 @@ def prepare(folder: Path) -> None:
 
 
 def start_platform(page: Path) -> None:
+    # The data is in memory there, because `doctor` would report a disk that is nearly full.
+    if page.name == "health.md":
+        os.environ["TMPDIR"] = "/dev/shm"
+
     log = Path("log")
     if page.parent.name == "security":
         run("mainstem", "security", "init", "secure")
