@@ -73,8 +73,7 @@ fn query_first(call: &Call<'_>) -> Result<Option<Json>> {
 struct Search<'a> {
     call: &'a Call<'a>,
     path: Path,
-    /// `None` for an operator, in whose path each variable is null.
-    variables: Option<Json>,
+    variables: Json,
     is_silent: bool,
 }
 
@@ -94,7 +93,7 @@ impl<'a> Search<'a> {
         Ok(Self {
             call,
             path,
-            variables: (!is_operator).then_some(variables),
+            variables,
             is_silent: is_operator || call.get(3).is_some_and(Value::is_true),
         })
     }
@@ -104,7 +103,7 @@ impl<'a> Search<'a> {
         Scope {
             call: self.call,
             document,
-            variables: self.variables.as_ref(),
+            variables: &self.variables,
             current: document,
             last_index: 0,
             is_lax: self.path.is_lax,

@@ -33,7 +33,7 @@ pub(super) type Visitor<'a> = &'a mut dyn FnMut(&Json) -> Flow;
 pub(super) struct Scope<'a> {
     pub call: &'a Call<'a>,
     pub document: &'a Json,
-    pub variables: Option<&'a Json>,
+    pub variables: &'a Json,
     pub current: &'a Json,
     pub last_index: i64,
     pub is_lax: bool,
@@ -143,10 +143,7 @@ impl Scope<'_> {
     }
 
     fn variable(&self, name: &str) -> Result<Json> {
-        let value = self
-            .variables
-            .map_or(Some(Json::Null), |all| all.get(name).cloned());
-        value.ok_or_else(|| {
+        self.variables.get(name).cloned().ok_or_else(|| {
             error!(
                 UNDEFINED_OBJECT,
                 "could not find jsonpath variable \"{name}\""
