@@ -74,7 +74,8 @@ fn diagnose(state: &ClusterState, broker: i32, problem: &BrokerProblem) -> Diagn
             Broken,
             "is cut off from the controllers and the other brokers, and serves no partition that \
              has other replicas",
-            "start the nodes that are down, or repair the network between them and this broker",
+            "start the nodes that are down, or repair the network between them and this broker; \
+             if both are fine, check whether its disk has stalled",
         ),
         BrokerProblem::SessionExpired => Diagnosis::new(
             Broken,

@@ -108,9 +108,9 @@ fn brokers(state: &ClusterState, describe: fn(&Error) -> String, findings: &mut 
         let subject = format!("broker {}", broker.id);
         if broker.fenced {
             let next_step = format!(
-                "start the broker, or see its log for why it cannot reach the controller; if it \
-                 is gone for good, `mainstem cluster decommission {}` makes new replicas for it \
-                 and removes it",
+                "start the broker, or see its log for why it cannot reach the controller, and \
+                 check that its disk responds; if it is gone for good, `mainstem cluster \
+                 decommission {}` makes new replicas for it and removes it",
                 broker.id
             );
             add(
