@@ -19,6 +19,7 @@ class Pod:
     host: Host
     index: int
     workload: Manifest
+    zone: str
 
     @property
     def spec(self) -> Manifest:
@@ -41,7 +42,8 @@ class Kubelet:
                 self.store(name, manifest["data"])
             first = spec.get("ordinals", {}).get("start", 0)
             for index in range(first, first + spec.get("replicas", 0)):
-                self.pods.append(Pod(engine.add_host(f"{name}-{index}"), index, spec))
+                host = engine.add_host(f"{name}-{index}")
+                self.pods.append(Pod(host, index, spec, f"zone-{index % 3}"))
         for service in manifests:
             if service["kind"] == "Service":
                 self.add_service(service)
@@ -120,7 +122,7 @@ def value_of(variable: Manifest, pod: Pod) -> str:
         "metadata.name": pod.host.name,
         "status.podIP": pod.host.address,
         "metadata.labels['apps.kubernetes.io/pod-index']": str(pod.index),
-        "metadata.labels['topology.kubernetes.io/zone']": f"zone-{pod.index % 3}",
+        "metadata.labels['topology.kubernetes.io/zone']": pod.zone,
     }
     return fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
 

@@ -1,7 +1,8 @@
 //! The image, the Compose file and the Helm chart. Their own tools check, unpack and render them.
 //!
 //! `interop/dist/engine.py` runs each container from the image's files, in namespaces. One check
-//! uses runc for that. Neither Docker nor Kubernetes itself is tested.
+//! uses runc for that. Another runs Kubernetes' control plane. Docker and the kubelet are not
+//! tested.
 
 use super::{
     broker, process,
@@ -22,7 +23,10 @@ use std::{
 };
 
 const TIMEOUT: Duration = Duration::from_secs(600);
-const PROGRAMS: [&str; 4] = [
+const PROGRAMS: [&str; 7] = [
+    "etcd",
+    "kubernetes-server=1.34",
+    "kubernetes-client=1.34",
     "kubernetes-helm=4",
     "docker-compose=5",
     "actionlint=1",
@@ -34,7 +38,7 @@ const VALIDATOR: &str = "kubernetes-validate==1.37.0";
 /// A function in `interop/dist`, as `MODULE.NAME`, and what it shows.
 pub(super) type Check = (&'static str, &'static str);
 
-const CHECKS: [Check; 8] = [
+const CHECKS: [Check; 9] = [
     (
         "image.formats",
         "skopeo reads the image as an OCI archive and as Docker's",
@@ -59,6 +63,10 @@ const CHECKS: [Check; 8] = [
     (
         "chart.secured",
         "Helm: a secured cluster with every part, a login and a client outside",
+    ),
+    (
+        "drain.two_machines",
+        "Kubernetes: a drain waits for the replicas, and consumers read in their zone",
     ),
     (
         "packages.workflow",
