@@ -13,6 +13,7 @@
 //!   configured server.
 //! - Nothing is retried. [`ErrorKind`] tells the caller whether a retry is safe.
 
+mod chunks;
 mod error;
 mod proxy;
 mod response;
@@ -27,6 +28,7 @@ pub use url::Url;
 use crate::Tls;
 use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
+use chunks::Chunks;
 use parking_lot::Mutex;
 use proxy::Proxies;
 use reqwest::header::{self, HeaderMap, HeaderName, HeaderValue};
@@ -143,6 +145,7 @@ impl Client {
             headers: HeaderMap::new(),
             invalid_header: None,
             body: Bytes::new(),
+            chunks: None,
         }));
         match url.credentials() {
             Some(credentials) => request.header("Authorization", &basic_authorization(credentials)),
@@ -169,6 +172,8 @@ struct Parts {
     /// The name of a header that could not be set.
     invalid_header: Option<String>,
     body: Bytes,
+    /// Takes the place of `body`.
+    chunks: Option<Chunks>,
 }
 
 /// Shows neither the headers nor the body, which may contain secrets.
@@ -226,6 +231,18 @@ impl Request {
     /// Sets the body.
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.0.body = body.into();
+        self
+    }
+
+    /// Sends what arrives in a channel as the body, which ends when all senders are dropped.
+    pub fn chunks(mut self, chunks: tokio::sync::mpsc::Receiver<Bytes>) -> Self {
+        self.0.chunks = Some(Chunks::new(chunks));
+        self
+    }
+
+    /// Lets this request take any time once it has a connection.
+    pub fn without_timeout(mut self) -> Self {
+        self.0.client.timeout = None;
         self
     }
 
@@ -338,7 +355,9 @@ impl Parts {
 
         let mut request = reqwest::Request::new(self.method.clone(), target.clone());
         *request.headers_mut() = self.headers.clone();
-        if !self.body.is_empty()
+        if let Some(chunks) = &self.chunks {
+            *request.body_mut() = Some(reqwest::Body::wrap(chunks.clone()));
+        } else if !self.body.is_empty()
             || matches!(self.method, Method::POST | Method::PUT | Method::PATCH)
         {
             // Some proxies respond with 411 to a POST without a length.
