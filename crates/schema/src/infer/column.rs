@@ -61,6 +61,28 @@ impl<'a> Cell<'a> {
         text
     }
 
+    /// Returns the number of decimal places, if the cell is a short number such as `-12.50` that
+    /// JSON writes in the same way. Most numbers are, and need no conversion.
+    pub fn plain_scale(self) -> Option<usize> {
+        /// Any integer of this length has at most 64 bits.
+        const MAX_LENGTH: usize = 18;
+
+        let text = self.text().as_bytes();
+        let digits = text.strip_prefix(b"-").unwrap_or(text);
+        let whole = digits.iter().take_while(|it| it.is_ascii_digit()).count();
+        if digits.len() > MAX_LENGTH || whole == 0 || whole > 1 && digits[0] == b'0' {
+            return None;
+        }
+
+        match &digits[whole..] {
+            [] => Some(0),
+            [b'.', places @ ..] if !places.is_empty() && places.iter().all(u8::is_ascii_digit) => {
+                Some(places.len())
+            }
+            _ => None,
+        }
+    }
+
     /// Reads it as a number. The mark does not apply to a number of JSON.
     pub fn number(self, mark: DecimalMark) -> Option<WrittenNumber> {
         match self {
@@ -195,41 +217,72 @@ impl ColumnSurvey {
         self.booleans.add(read_boolean(text).is_some(), example);
 
         let is_number = self.observe_number(cell, line, &example);
-        let time = if is_number { "" } else { text };
-        self.clocks.add(read_time_of_day(time).is_some(), example);
-        self.observe_date(time, &example);
+        if !is_number && text.bytes().any(|byte| byte.is_ascii_digit()) {
+            self.clocks.add(read_time_of_day(text).is_some(), example);
+            self.observe_date(text, &example);
+            return;
+        }
+
+        self.clocks.add(false, example);
+        self.any_order.add(false, example);
+        for fit in &mut self.by_order {
+            fit.add(false, example);
+        }
     }
 
     fn observe_number(&mut self, cell: Cell<'_>, line: u64, example: &dyn Fn() -> Example) -> bool {
+        if let Some(readings) = plain_readings(cell) {
+            if readings[0] != readings[1] {
+                self.depends_on_mark.get_or_insert_with(example);
+            }
+            return self.add_readings(readings, cell, line, example) != [false; 2];
+        }
+
         let readings = MARKS.map(|mark| cell.number(mark));
         if readings[0] != readings[1] {
             self.depends_on_mark.get_or_insert_with(example);
         }
 
-        let mut is_number = false;
-        for (index, reading) in readings.iter().enumerate() {
-            let wider = reading
-                .as_ref()
-                .and_then(|number| self.digits[index].with(&number.json));
+        let texts = readings
+            .each_ref()
+            .map(|it| it.as_ref().map(|number| number.json.as_str()));
+        let fits = self.add_readings(texts, cell, line, example);
+        for (reading, fits) in readings.iter().zip(fits) {
+            if let (Some(number), true) = (reading, fits) {
+                self.has_codes |= number.is_code;
+                self.units
+                    .extend(number.unit.filter(|unit| !self.units.contains(unit)));
+            }
+        }
+        fits != [false; 2]
+    }
+
+    /// Takes the JSON that a cell means with each mark, and returns which of them a type holds.
+    fn add_readings(
+        &mut self,
+        readings: [Option<&str>; 2],
+        cell: Cell<'_>,
+        line: u64,
+        example: &dyn Fn() -> Example,
+    ) -> [bool; 2] {
+        let mut fits = [false; 2];
+        for (index, reading) in readings.into_iter().enumerate() {
+            let wider = reading.and_then(|json| self.digits[index].with(json));
             self.by_mark[index].add(wider.is_some(), example);
-            let (Some(number), Some(wider)) = (reading, wider) else {
+            let (Some(json), Some(wider)) = (reading, wider) else {
                 continue;
             };
 
-            is_number = true;
+            fits[index] = true;
             self.digits[index] = wider;
-            self.has_codes |= number.is_code;
-            self.sums[index].add(&number.json, line);
-            self.has_sign_or_fraction =
-                self.has_sign_or_fraction || number.json.contains(['.', '-', '+']);
+            self.sums[index].add(json, line);
+            self.has_sign_or_fraction = self.has_sign_or_fraction || json.contains(['.', '-', '+']);
             if wider.has_floats && matches!(cell, Cell::Text(_)) {
                 self.bare_exponent.get_or_insert_with(example);
             }
-            self.units
-                .extend(number.unit.filter(|unit| !self.units.contains(unit)));
         }
-        self.any_mark.add(is_number, example);
-        is_number
+        self.any_mark.add(fits != [false; 2], example);
+        fits
     }
 
     fn observe_date(&mut self, text: &str, example: &dyn Fn() -> Example) {
@@ -368,6 +421,17 @@ impl ColumnSurvey {
         order
             .map(Some)
             .ok_or_else(|| Ambiguity::Order(example.clone(), choices))
+    }
+}
+
+/// Returns the JSON that a cell means with each mark, if that is its own text or nothing.
+fn plain_readings(cell: Cell<'_>) -> Option<[Option<&str>; 2]> {
+    let text = cell.text();
+    match (cell.plain_scale()?, cell) {
+        (0, _) | (_, Cell::Json(_)) => Some([Some(text); 2]),
+        // Before three digits, the point may group thousands.
+        (3, _) => None,
+        _ => Some([Some(text), None]),
     }
 }
 

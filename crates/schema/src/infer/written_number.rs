@@ -125,7 +125,12 @@ fn split_unit(text: &str) -> (Option<&'static str>, &str) {
         return (None, text);
     }
 
-    for unit in UNITS {
+    // Many texts have digits, and a comparison of single bytes rules out most units.
+    let bytes = text.as_bytes();
+    let may_match = |unit: &&str| {
+        unit.as_bytes().first() == bytes.first() || unit.as_bytes().last() == bytes.last()
+    };
+    for unit in UNITS.into_iter().filter(may_match) {
         if let Some(rest) = text.strip_prefix(unit).or_else(|| text.strip_suffix(unit)) {
             return (Some(unit), rest.trim());
         }
