@@ -331,12 +331,9 @@ impl<'a> WriteBinder<'a> {
 
     /// Returns the column for each of `count` values.
     fn inserted_columns(&self, insert: &Insert, count: usize) -> Result<Vec<usize>> {
-        if count
-            > insert
-                .columns
-                .as_ref()
-                .map_or(self.table.columns.len(), Vec::len)
-        {
+        // Hidden columns are the last ones, and get a value only by their names.
+        let visible = self.table.columns.iter().filter(|it| !it.is_hidden).count();
+        if count > insert.columns.as_ref().map_or(visible, Vec::len) {
             fail!(
                 SYNTAX_ERROR,
                 "INSERT has more expressions than target columns"
