@@ -4,20 +4,44 @@
 //! again. So whatever a program remembers about those offsets is wrong. `mainstem restore` raises
 //! the leader epoch of every partition far above the old one, which any client can see without
 //! further rights. No fetch succeeds before the client's metadata has the new epoch.
+//!
+//! The restore of one topic takes a much larger step, so an epoch also tells how often that has
+//! happened.
 use crate::{Cluster, Metadata, Topic};
 use base::LeaderEpoch;
 use std::{collections::HashMap, sync::Arc};
 
-/// Returns how many restores lie between two leader epochs of a partition. A negative epoch is
-/// unknown, and shows none.
+/// How far `mainstem backup restore-topic` advances the leader epochs of its topic.
+pub const TOPIC_RESTORE_STEP: i32 = 100 * LeaderEpoch::RESTORE_STEP;
+
+/// Returns how often a topic with this leader epoch was restored without the rest of its cluster.
+pub fn topic_restores(leader_epoch: i32) -> i32 {
+    leader_epoch.max(0) / TOPIC_RESTORE_STEP
+}
+
+/// Returns how many restores, of the cluster or of the topic, lie between two leader epochs of a
+/// partition. A negative epoch is unknown, and shows none.
 ///
 /// ```
 /// use mainstem_client::restores::restores_between;
 ///
 /// assert_eq!(restores_between(3, 40), 0);
 /// assert_eq!(restores_between(40, 100_003), 1);
+/// assert_eq!(restores_between(40, 10_000_003), 1);
 /// ```
 pub fn restores_between(earlier_epoch: i32, present_epoch: i32) -> i32 {
+    if earlier_epoch < 0 || present_epoch < earlier_epoch {
+        return 0;
+    }
+
+    let of_topic = topic_restores(present_epoch) - topic_restores(earlier_epoch);
+    of_topic + cluster_restores_between(earlier_epoch, present_epoch)
+}
+
+/// Like [`restores_between`], without the restores of the topic alone.
+pub fn cluster_restores_between(earlier_epoch: i32, present_epoch: i32) -> i32 {
+    let earlier_epoch = earlier_epoch % TOPIC_RESTORE_STEP;
+    let present_epoch = present_epoch % TOPIC_RESTORE_STEP;
     if earlier_epoch < 0 || present_epoch < earlier_epoch {
         return 0;
     }
@@ -70,7 +94,7 @@ impl RestoreWatch {
         for (name, topic) in &metadata.topics {
             let present = highest_epoch(topic);
             let known = self.epochs.entry(name.clone()).or_insert(present);
-            self.is_restored |= restores_between(*known, present) > 0;
+            self.is_restored |= cluster_restores_between(*known, present) > 0;
             *known = present.max(*known);
         }
         self.checked = metadata;
