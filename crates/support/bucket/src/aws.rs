@@ -1,16 +1,19 @@
 //! Buckets of S3, or of a server with the same API.
 
 mod chain;
+mod environment;
+mod profile_keys;
 mod profiles;
 mod remote;
 mod signer;
 mod source;
 
+pub use environment::{configured_endpoint, configured_region};
 pub use remote::{RemoteSigner, RequestHead};
 pub use signer::Signer;
 
 use crate::{
-    Bucket, Connection, Environment, Error, Result, Usage, connection::retry, listing,
+    Bucket, Connection, Environment, Error, Pending, Result, Usage, connection::retry, listing,
     objects::Backend,
 };
 use object_store::aws::AmazonS3Builder;
@@ -88,6 +91,18 @@ impl Config {
         };
         let backend = anonymous.backend(name, &|_| None, Some(signer));
         Bucket::new(format!("s3://{name}"), backend)
+    }
+
+    /// Returns whether there are credentials. Only the machine's metadata service knows whether it
+    /// has a role, so that is asked if the chain ends there.
+    pub fn has_login(&self, environment: Environment<'_>) -> Pending<'static, bool> {
+        match chain::resolve(self, environment).ok().flatten() {
+            Some(machine @ source::Source::Instance { .. }) => {
+                let login = source::Login::new(machine, self, environment);
+                Box::pin(async move { login.current().await.is_ok() })
+            }
+            other => Box::pin(std::future::ready(other.is_some())),
+        }
     }
 
     /// Returns what this configuration uses of the machine.

@@ -81,6 +81,7 @@ impl Error {
             .strip_prefix("non-2xx status code: ")
             .and_then(|rest| rest.get(..3));
         let kind = match (error, status, element(response, "Code")) {
+            (_, _, Some(code)) if is_throttling(code) => ErrorKind::Unavailable,
             (_, _, Some("RequestTimeout" | "PendingCopyOperation")) => ErrorKind::Unavailable,
             (_, _, Some("NoSuchBucket" | "ContainerNotFound"))
             | (_, Some("400" | "401" | "403" | "407" | "501"), _) => ErrorKind::Refused,
@@ -100,6 +101,23 @@ impl Error {
         };
         Self::new(kind, xml_reason(response).unwrap_or_else(plain))
     }
+}
+
+/// Whether an error code of AWS asks the client to slow down. Many services send these with the
+/// status 400, and S3 passes those of KMS on.
+pub fn is_throttling(code: &str) -> bool {
+    matches!(
+        code.trim_start_matches("KMS."),
+        "BandwidthLimitExceeded"
+            | "RequestLimitExceeded"
+            | "RequestThrottled"
+            | "RequestThrottledException"
+            | "SlowDown"
+            | "ThrottledException"
+            | "Throttling"
+            | "ThrottlingException"
+            | "TooManyRequestsException"
+    )
 }
 
 /// Returns the text of the first XML element with this name.

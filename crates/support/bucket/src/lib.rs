@@ -30,8 +30,9 @@ mod retries;
 mod store;
 mod usage;
 
+pub use checksums::ChecksumFallback;
 pub use connection::Connection;
-pub use error::{Error, ErrorKind, Result};
+pub use error::{Error, ErrorKind, Result, is_throttling};
 pub use guard::WriteGuard;
 pub use objects::{Bucket, Object, Page, Upload};
 pub use store::{RequestCounts, Store};

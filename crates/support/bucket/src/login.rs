@@ -2,7 +2,7 @@
 
 use crate::{
     Error, ErrorKind, Result,
-    error::{element, excerpt, xml_reason},
+    error::{element, excerpt, is_throttling, xml_reason},
 };
 use serde_json::Value;
 use std::{fs::File, io::Read, time::Duration};
@@ -58,10 +58,8 @@ pub(crate) fn body_of(response: &Response) -> Result<String> {
     }
 
     let is_outage = matches!(status, 408 | 429 | 500..)
-        || matches!(
-            element(&text, "Code"),
-            Some("Throttling" | "IDPCommunicationError")
-        );
+        || element(&text, "Code")
+            .is_some_and(|code| is_throttling(code) || code == "IDPCommunicationError");
     let body = json(&text);
     let message = ["/error/message", "/error_description", "/error"]
         .iter()

@@ -228,9 +228,10 @@ impl Store {
             match &self.backend {
                 Backend::Cloud(bucket, prefix) => {
                     let path = format!("{prefix}{key}");
+                    let write = |client| write_object(client, &path, content.clone(), may_replace);
                     match &self.checksums {
-                        Some(fallback) => fallback.write(bucket, &path, content, may_replace).await,
-                        None => write_object(bucket, &path, content, may_replace).await,
+                        Some(fallback) => fallback.write(bucket, write).await,
+                        None => write(bucket).await,
                     }
                 }
                 Backend::Folder(..) => {
@@ -429,7 +430,7 @@ impl Store {
     }
 }
 
-pub(crate) fn write_object<'a>(
+fn write_object<'a>(
     bucket: &'a Bucket,
     path: &'a str,
     content: Bytes,

@@ -6,7 +6,7 @@ use crate::{
 };
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use bucket::{
-    aws::{Config, Provider, Role, Signer},
+    aws::{Config, Provider, Role, Signer, configured_region},
     process_environment,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -86,15 +86,14 @@ pub(super) fn login(jaas: Option<&str>) -> Result<Sasl, Error> {
 
 impl MskTokens {
     fn new_signer(&self, address: &str) -> Result<(String, Signer), crate::BoxError> {
-        let region = region_of(address)
-            .map(str::to_owned)
-            .or_else(|| process_environment("AWS_REGION"))
-            .or_else(|| process_environment("AWS_DEFAULT_REGION"))
-            .ok_or(NO_REGION)?;
         let environment = |name: &str| {
             let profile = self.profile.clone().filter(|_| name == "AWS_PROFILE");
             profile.or_else(|| process_environment(name))
         };
+        let region = region_of(address)
+            .map(str::to_owned)
+            .or_else(|| configured_region(&environment))
+            .ok_or(NO_REGION)?;
         let config = Config {
             region: region.clone(),
             ..self.config.clone()

@@ -1,7 +1,13 @@
 //! Decides where the credentials for AWS come from. It sends no request.
 
-use super::{Config, Provider, Role, profiles::Profiles, source::Source};
+use super::{
+    Config, Provider, Role,
+    profile_keys::ProfileKeys,
+    profiles::{Profiles, selected_profile},
+    source::Source,
+};
 use crate::{Environment, Error, Result};
+use std::sync::Once;
 
 const INSTANCE_ENDPOINT: &str = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
 /// Maximum length of a chain of `source_profile`, which may be a circle.
@@ -77,6 +83,7 @@ impl Chain<'_> {
                     self.instance()
                         .filter(|_| is_aws || variable(INSTANCE_ENDPOINT).is_some())
                 };
+                self.warn_of_unused_pod_role();
                 self.first(&[Provider::Keys, Provider::WebIdentity, Provider::Container])?
                     .or_else(instance)
             }
@@ -90,11 +97,9 @@ impl Chain<'_> {
                 ]
                 .map(variable),
             ),
-            Provider::Profile => self.profile(
-                &Profiles::read(variable),
-                variable("AWS_PROFILE").as_deref().unwrap_or("default"),
-                0,
-            )?,
+            Provider::Profile => {
+                self.profile(&Profiles::read(variable), &selected_profile(variable), 0)?
+            }
             Provider::WebIdentity => variable("AWS_WEB_IDENTITY_TOKEN_FILE")
                 .zip(variable("AWS_ROLE_ARN"))
                 .map(|(token_file, arn)| {
@@ -109,6 +114,25 @@ impl Chain<'_> {
             Provider::Instance => self.instance(),
             Provider::Anonymous => None,
         })
+    }
+
+    /// AWS's SDK for Java prefers the role of a pod to a profile. Doing the same would change the
+    /// rights with which existing installations run.
+    fn warn_of_unused_pod_role(&self) {
+        static WARNING: Once = Once::new();
+        let has = |provider| matches!(self.find(provider), Ok(Some(_)));
+        let has_keys = self.config.keys[0].is_some() || has(Provider::Environment);
+
+        if !has_keys && has(Provider::WebIdentity) && has(Provider::Profile) {
+            WARNING.call_once(|| {
+                tracing::warn!(
+                    "there are two logins for AWS: the profile `{}` is used, but AWS's SDK would \
+                     use the role in AWS_ROLE_ARN; to use that role, remove the profile or name \
+                     the provider WebIdentityTokenFileCredentialsProvider",
+                    selected_profile(self.variable)
+                );
+            });
+        }
     }
 
     fn container(&self) -> Option<Source> {
@@ -148,17 +172,13 @@ impl Chain<'_> {
             ));
         }
 
-        if let Some(keys) = keys(
-            [
-                "aws_access_key_id",
-                "aws_secret_access_key",
-                "aws_session_token",
-            ]
-            .map(get),
-        ) {
+        if let Some(keys) = ProfileKeys::new(profiles, name).map(Source::Profile) {
             // A profile can be its own source.
             let role =
                 role(&get).filter(|_| depth == 0 && get("source_profile").as_deref() == Some(name));
+            if depth == 0 && role.is_none() && get("role_arn").is_some() {
+                warn_of_unused_profile_role(name);
+            }
             return Ok(Some(match role {
                 Some(role) => Source::AssumedRole(Box::new(keys), role),
                 None => keys,
@@ -203,6 +223,17 @@ impl Chain<'_> {
     }
 }
 
+fn warn_of_unused_profile_role(profile: &str) {
+    static WARNING: Once = Once::new();
+    WARNING.call_once(|| {
+        tracing::warn!(
+            "there are two logins for AWS: the keys of the profile `{profile}` are used, but \
+             AWS's SDK would assume its `role_arn`; to use that role, move the keys to the \
+             profile that `source_profile` names"
+        );
+    });
+}
+
 fn role(profile: &dyn Fn(&str) -> Option<String>) -> Option<Role> {
     Some(Role {
         arn: profile("role_arn")?,
@@ -226,6 +257,7 @@ mod tests {
     fn describe(source: &Source) -> String {
         match source {
             Source::Keys { id, secret, .. } => format!("{id}{secret}"),
+            Source::Profile(keys) => keys.current().into_iter().flatten().collect(),
             Source::AssumedRole(source, role) => format!("{} as {}", describe(source), role.arn),
             Source::WebIdentity { role, .. } => role.arn.clone(),
             Source::Container { url, .. } | Source::Instance { url } => url.clone(),

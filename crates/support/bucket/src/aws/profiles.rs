@@ -2,55 +2,76 @@
 
 use crate::{Environment, login::read_file};
 
-/// Each setting with its profile and its value. A later one replaces an earlier one.
-pub(super) struct Profiles(Vec<[String; 3]>);
+pub(super) struct Profiles {
+    pub(super) files: Vec<String>,
+    /// Each setting with its profile and its value. A later one replaces an earlier one.
+    settings: Vec<[String; 3]>,
+}
+
+pub(super) fn selected_profile(variable: Environment<'_>) -> String {
+    variable("AWS_PROFILE").unwrap_or_else(|| "default".to_owned())
+}
 
 impl Profiles {
     pub(super) fn read(variable: Environment<'_>) -> Self {
-        let mut settings = Vec::new();
-        for (name, file) in [
-            ("AWS_CONFIG_FILE", "config"),
-            ("AWS_SHARED_CREDENTIALS_FILE", "credentials"),
-        ] {
-            let path = variable(name).or_else(|| {
-                Some(format!(
-                    "{}/.aws/{file}",
-                    variable(host::machine::HOME_VARIABLE)?
-                ))
-            });
-            let text = path
-                .and_then(|path| read_file(&path).ok())
-                .unwrap_or_default();
-            let mut profile = "";
+        let path = |name: &str, file: &str| {
+            let home = variable(host::machine::HOME_VARIABLE);
+            variable(name).or_else(|| Some(format!("{}/.aws/{file}", home?)))
+        };
+        let files = [
+            path("AWS_CONFIG_FILE", "config"),
+            path("AWS_SHARED_CREDENTIALS_FILE", "credentials"),
+        ];
+        Self::of_files(files.into_iter().flatten().collect())
+    }
 
-            for line in text.lines().map(without_comment) {
-                if let Some((heading, _)) =
-                    line.strip_prefix('[').and_then(|rest| rest.split_once(']'))
-                {
-                    profile = heading.trim().trim_start_matches("profile ").trim();
-                } else if let Some((key, value)) = line.split_once('=') {
-                    settings.push([
-                        profile.to_owned(),
-                        key.trim().to_lowercase(),
-                        value.trim().to_owned(),
-                    ]);
-                }
-            }
-        }
-        Self(settings)
+    pub(super) fn of_files(files: Vec<String>) -> Self {
+        let settings = files
+            .iter()
+            .flat_map(|path| parse(&read_file(path).unwrap_or_default()))
+            .collect();
+        Self { files, settings }
     }
 
     pub(super) fn has(&self, profile: &str) -> bool {
-        self.0.iter().any(|[name, ..]| name == profile)
+        self.settings.iter().any(|[name, ..]| name == profile)
     }
 
     pub(super) fn get(&self, profile: &str, key: &str) -> Option<String> {
         let [.., value] = self
-            .0
+            .settings
             .iter()
             .rfind(|setting| setting[0] == profile && setting[1] == key)?;
         (!value.is_empty()).then(|| value.clone())
     }
+}
+
+/// A setting that is indented below one without a value gets the name `PARENT.KEY`.
+fn parse(text: &str) -> Vec<[String; 3]> {
+    let mut settings = Vec::new();
+    let mut profile = "";
+    let mut parent: Option<(String, usize)> = None;
+
+    for line in text.lines() {
+        let indent = line.len() - line.trim_start().len();
+        let line = without_comment(line);
+        if line.starts_with(['#', ';']) {
+            continue;
+        }
+
+        if let Some((heading, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+            profile = heading.trim().trim_start_matches("profile ").trim();
+            parent = None;
+        } else if let Some((key, value)) = line.split_once('=') {
+            let mut key = key.trim().to_lowercase();
+            match &parent {
+                Some((name, depth)) if indent > *depth => key = format!("{name}.{key}"),
+                _ => parent = value.is_empty().then(|| (key.clone(), indent)),
+            }
+            settings.push([profile.to_owned(), key, value.trim().to_owned()]);
+        }
+    }
+    settings
 }
 
 fn without_comment(line: &str) -> &str {

@@ -1,6 +1,6 @@
 //! Fetches temporary credentials for AWS, and renews them before they expire.
 
-use super::{Config, Role};
+use super::{Config, Role, profile_keys::ProfileKeys};
 use crate::{
     Environment, Error, Pending, Result,
     error::element,
@@ -35,6 +35,7 @@ pub(super) enum Source {
         secret: String,
         token: Option<String>,
     },
+    Profile(ProfileKeys),
     WebIdentity {
         token_file: String,
         role: Role,
@@ -93,6 +94,11 @@ impl Login {
 
     /// Returns credentials that are valid now.
     pub(super) async fn current(&self) -> Result<Credentials> {
+        // These keys do not say when they expire, so the cache would keep them for ever.
+        if let Source::Profile(_) = self.source {
+            return self.fetch(&self.source).await;
+        }
+
         let fetch = async {
             let credentials = self.fetch(&self.source).await?;
             let expires_ms = credentials.expires_ms;
@@ -108,6 +114,9 @@ impl Login {
                     [Some(id), Some(secret), token.as_ref()].map(|part| part.map(String::as_str)),
                     NEVER_MS,
                 ),
+                Source::Profile(keys) => {
+                    credentials(keys.current().each_ref().map(Option::as_deref), NEVER_MS)
+                }
                 Source::WebIdentity { token_file, role } => {
                     let token = read_file(token_file)?;
                     let fields = vec![
