@@ -185,6 +185,7 @@ async fn visible(call: &Call, only: Option<&str>) -> ApiResult<Vec<ServedTable>>
         let only = only.map(str::to_owned);
         let served = isolated(Box::pin(async move {
             let settings = shared.resolve(&config).await?;
+            let settings = shared.with_kept_defaults(settings).await?;
             let mut connector = shared.connector(&settings)?;
             connector.served_tables(only.as_deref()).await
         }));

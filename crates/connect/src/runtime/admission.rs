@@ -52,6 +52,7 @@ pub(crate) fn admit<'a>(
             return Ok(guard);
         }
 
+        let settings = shared.with_kept_defaults(settings).await?;
         guard
             .around(|| require_all(shared, &guard, &settings))
             .map_err(|error| {

@@ -9,7 +9,7 @@ use crate::config_def::Settings;
 pub(crate) type Generation = i64;
 
 /// The defaults of a connector that starts for the first time.
-pub(crate) const CURRENT: Generation = 2;
+pub(crate) const CURRENT: Generation = 3;
 /// The connector has run before generations were stored. It keeps the defaults of the last such
 /// release, but can be older.
 pub(crate) const UNKNOWN: Generation = 1;
@@ -26,7 +26,7 @@ struct Change {
 
 /// Not here: the escapes of TSV and the columns in paths. The file sources warn of these only if
 /// their files have some.
-const CHANGES: [Change; 3] = [
+const CHANGES: [Change; 4] = [
     Change {
         since: 1,
         applies_to: &[
@@ -56,6 +56,16 @@ const CHANGES: [Change; 3] = [
         key: "mainstem.value.type",
         old: "struct",
         new: "shared",
+    },
+    Change {
+        since: 3,
+        applies_to: &[(
+            "connector.class",
+            &["S3Sink", "S3Source", "FsSource", "IcebergSink"],
+        )],
+        key: "mainstem.aws.environment",
+        old: "false",
+        new: "true",
     },
 ];
 

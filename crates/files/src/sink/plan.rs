@@ -186,7 +186,7 @@ pub(super) fn definition(target: Target) -> ConfigDef {
     let policy = Target::policy()
         .without_effect(
             ["s3.send.digest"],
-            "the signature of each request covers its content",
+            "checksums are sent as soon as the bucket demands them, as it does with Object Lock",
         )
         .without_effect(
             ["max.files.scan.limit", "max.write.duration.ms"],

@@ -104,10 +104,7 @@ impl Storage {
         }
 
         suggest("azblob.account.name", account.map(str::to_owned));
-        suggest(
-            s3::ICEBERG.region,
-            bucket::process_environment("AWS_REGION"),
-        );
+        suggest(s3::ICEBERG.region, default_region(given));
 
         let config = ConfigDef::of(Self::keys()).parse(&settings)?;
         let mut access = Access {
@@ -208,6 +205,15 @@ impl Storage {
             .open(input.clone())
             .map_err(|fault| unreadable(&input, fault))?;
         read_all(&input, &mut *reader, found)
+    }
+}
+
+fn default_region(settings: &Settings) -> Option<String> {
+    match settings.get(s3::USES_ENVIRONMENT) {
+        Some(value) if value.trim().eq_ignore_ascii_case("false") => {
+            bucket::process_environment("AWS_REGION")
+        }
+        _ => bucket::aws::configured_region(&bucket::process_environment),
     }
 }
 

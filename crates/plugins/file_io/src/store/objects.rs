@@ -2,10 +2,10 @@
 
 use super::{Entry, Error, ErrorKind, RangeReader, Result, Store, if_found, next_part};
 use crate::settings::refusal;
-use bucket::{Bucket, Object};
+use bucket::{Bucket, ChecksumFallback, Object, Pending, Upload};
 use bytes::Bytes;
 use connect_api::config_def::Config;
-use std::{io::Read, ops::Range};
+use std::{io::Read, ops::Range, sync::Arc};
 use tokio::runtime::Handle;
 
 /// The smallest part that all clouds take.
@@ -18,6 +18,7 @@ pub(super) struct Objects {
     runtime: Handle,
     part_size: usize,
     pub(super) has_conditional_writes: bool,
+    pub(super) checksums: Option<Arc<ChecksumFallback>>,
 }
 
 impl Objects {
@@ -27,12 +28,41 @@ impl Objects {
             runtime: Handle::current(),
             part_size: part_size.max(MIN_PART_SIZE),
             has_conditional_writes: true,
+            checksums: None,
         }
     }
 
-    fn call<T>(&self, request: bucket::Pending<'_, bucket::Result<T>>) -> Result<T> {
+    fn call<T>(&self, request: Pending<'_, bucket::Result<T>>) -> Result<T> {
         Ok(self.runtime.block_on(request)?)
     }
+
+    /// Sends a request with content, for which a bucket with Object Lock demands a checksum.
+    fn send<'a, T>(
+        &'a self,
+        request: impl Fn(&'a Bucket) -> Pending<'a, bucket::Result<T>>,
+    ) -> Result<T> {
+        match &self.checksums {
+            Some(fallback) => Ok(self
+                .runtime
+                .block_on(fallback.write(&self.bucket, request))?),
+            None => self.call(request(&self.bucket)),
+        }
+    }
+}
+
+/// An upload declares its checksums when it begins, but only its first part shows whether the
+/// bucket demands them. So both are repeated together.
+async fn begin_upload<'a>(
+    bucket: &'a Bucket,
+    path: &'a str,
+    first_part: Bytes,
+) -> bucket::Result<Upload<'a>> {
+    let mut upload = bucket.upload(path).await?;
+    if let Err(error) = upload.add(first_part).await {
+        upload.abort().await;
+        return Err(error);
+    }
+    Ok(upload)
 }
 
 impl Store for Objects {
@@ -75,12 +105,15 @@ impl Store for Objects {
     }
 
     fn write(&self, path: &str, content: &mut dyn Read) -> Result<()> {
-        let mut part = next_part(content, self.part_size)?;
-        if part.len() < self.part_size {
-            return self.call(self.bucket.put(path, part.into()));
+        let first = Bytes::from(next_part(content, self.part_size)?);
+        if first.len() < self.part_size {
+            return self.send(|bucket| bucket.put(path, first.clone()));
         }
-        let mut upload = self.call(self.bucket.upload(path))?;
-        let send = || {
+
+        let mut upload =
+            self.send(move |bucket| Box::pin(begin_upload(bucket, path, first.clone())))?;
+        let mut send = || {
+            let mut part = next_part(content, self.part_size)?;
             while !part.is_empty() {
                 self.call(upload.add(part.into()))?;
                 part = next_part(content, self.part_size)?;
@@ -93,7 +126,7 @@ impl Store for Objects {
     fn create(&self, path: &str, content: &[u8]) -> Result<()> {
         let content = Bytes::copy_from_slice(content);
         if self.has_conditional_writes {
-            return self.call(self.bucket.create(path, content));
+            return self.send(|bucket| bucket.create(path, content.clone()));
         }
         if if_found(self.stat(path))?.is_some() {
             return Err(Error::new(
@@ -101,7 +134,7 @@ impl Store for Objects {
                 format!("{}{path} exists", self.bucket),
             ));
         }
-        self.call(self.bucket.put(path, content))
+        self.send(|bucket| bucket.put(path, content.clone()))
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::settings::{flag, refusal, simple_name};
 use bucket::{
-    Connection,
+    ChecksumFallback, Connection,
     aws::{self, Provider, Role},
     process_environment,
 };
@@ -24,6 +24,9 @@ const ROLE_PROVIDERS: [&str; 2] = [
     "AwsAssumeRoleCredentialsProvider",
     "AssumedRoleCredentialProvider",
 ];
+
+/// Whether the worker's variables and its profile of AWS fill in missing settings.
+pub const USES_ENVIRONMENT: &str = "mainstem.aws.environment";
 
 /// The names that a connector gives to the settings of [`Settings`].
 pub struct Names {
@@ -130,7 +133,14 @@ impl Settings {
         let own = vec![
             optional(
                 names.endpoint,
-                "URL of a server with the API of S3. Default: AWS.",
+                "URL of a server with the API of S3. Default: `$AWS_ENDPOINT_URL_S3`, \
+                 `$AWS_ENDPOINT_URL`, that of the profile, then AWS.",
+            ),
+            flag(
+                USES_ENVIRONMENT,
+                true,
+                "Whether AWS's variables and profile give the default endpoints, and Iceberg's \
+                 default region.",
             ),
             text(
                 names.region,
@@ -230,7 +240,8 @@ impl Settings {
         }
 
         Ok(Self {
-            endpoint: endpoint(config, &[names.endpoint])?,
+            endpoint: endpoint(config, &[names.endpoint])?
+                .or_else(|| default_endpoint(config, "s3")),
             config: aws::Config {
                 connection: Connection {
                     endpoint: None,
@@ -268,14 +279,28 @@ impl Settings {
     }
 
     pub(super) fn connect(&self, name: &str) -> Result<Arc<dyn Store>> {
-        let bucket = match &self.signer {
-            Some(signer) => self.config().open_with_signer(name, signer.clone())?,
-            None => self.config().open(name, &process_environment)?,
+        let open = |config: &aws::Config| match &self.signer {
+            Some(signer) => config.open_with_signer(name, signer.clone()),
+            None => config.open(name, &process_environment),
         };
-        let mut store = Objects::new(bucket, self.part_size);
+        let mut config = self.config();
+        let mut store = Objects::new(open(&config)?, self.part_size);
+
+        config
+            .encryption
+            .push(("aws_checksum_algorithm", "sha256".to_owned()));
+        store.checksums = Some(Arc::new(ChecksumFallback::new(open(&config)?)));
         store.has_conditional_writes = self.has_conditional_writes;
         Ok(Arc::new(store))
     }
+}
+
+/// Returns the URL of a service of AWS for a connector that names none, unless that is AWS's own.
+pub fn default_endpoint(config: &Config, service: &str) -> Option<String> {
+    if !config.boolean(USES_ENVIRONMENT) {
+        return None;
+    }
+    aws::configured_endpoint(service, &process_environment)
 }
 
 /// Takes the name of a class of AWS's SDKs, of Confluent or of Hadoop.

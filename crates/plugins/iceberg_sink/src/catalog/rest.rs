@@ -22,7 +22,7 @@ use connect_api::{
 };
 use file_io::store::s3;
 use serde_json::{Value as Json, json};
-use std::sync::{Arc, Mutex, Once, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use transport::http::url::percent_encode;
 
 pub(super) struct RestCatalog {
@@ -32,8 +32,8 @@ pub(super) struct RestCatalog {
     session: Arc<Mutex<Session>>,
     /// The folder for new tables, if the catalog chooses none.
     root: Option<String>,
-    /// Logs that the catalog offers remote signing.
-    signing_advice: Once,
+    /// Whether the sink lets the catalog sign its requests, once the catalog has offered that.
+    accepts_signing: OnceLock<bool>,
 }
 
 impl RestCatalog {
@@ -52,7 +52,7 @@ impl RestCatalog {
             given,
             effective: OnceLock::new(),
             root: None,
-            signing_advice: Once::new(),
+            accepts_signing: OnceLock::new(),
         })
     }
 
@@ -60,7 +60,8 @@ impl RestCatalog {
     pub(super) fn glue(config: &Config) -> Result<Self> {
         let mut settings = config.settings().clone();
         let region = Storage::new(&settings, "", None)?.access.s3.config().region;
-        let default = format!("https://glue.{region}.amazonaws.com");
+        let default = s3::default_endpoint(config, "glue")
+            .unwrap_or_else(|| format!("https://glue.{region}.amazonaws.com"));
         let endpoint = config
             .non_empty_string("iceberg.catalog.glue.endpoint")
             .unwrap_or(&default)
@@ -157,20 +158,15 @@ impl Catalog for RestCatalog {
         }
 
         let mut storage = Storage::new(&settings, &metadata.location, None)?;
-        if CatalogSigner::is_wanted(&self.given) {
+        let accepts_offer = CatalogSigner::is_offered(&self.given, &settings)
+            && *self
+                .accepts_signing
+                .get_or_init(|| signer::accepts_offer(&storage.access.s3));
+        if accepts_offer || CatalogSigner::is_wanted(&self.given) {
             let region = storage.access.s3.config().region;
             let token = body["config"]["token"].as_str();
             let signer = CatalogSigner::new(self.session.clone(), &settings, region, token);
             storage.access.s3.signer = Some(Arc::new(signer));
-        } else if CatalogSigner::is_offer_unused(&self.given, &settings) {
-            self.signing_advice.call_once(|| {
-                tracing::warn!(
-                    table = name,
-                    "the catalog offers to sign the requests to S3; set {}=true if S3 refuses the \
-                     sink's own login",
-                    signer::ENABLED
-                );
-            });
         }
 
         Ok(Some(Version {

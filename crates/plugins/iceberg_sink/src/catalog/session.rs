@@ -239,10 +239,24 @@ fn send(request: Request) -> Result<Reply> {
     let response = Handle::current()
         .block_on(Box::pin(request.send()))
         .map_err(|error| Error::retriable(error.to_string()))?;
-    Ok(Reply {
-        status: response.status.as_u16(),
-        body: serde_json::from_slice(&response.body).unwrap_or_default(),
-    })
+    let body: Json = serde_json::from_slice(&response.body).unwrap_or_default();
+
+    // AWS can report throttling with the status 400. Its code can be `NAMESPACE#CODE:URL`.
+    let header = response.headers.get("x-amzn-errortype");
+    let codes = [
+        header.and_then(|value| value.to_str().ok()),
+        body["__type"].as_str(),
+        body["error"]["type"].as_str(),
+    ];
+    let is_throttled = codes
+        .into_iter()
+        .flatten()
+        .any(|code| code.split(['#', ':']).any(bucket::is_throttling));
+    let status = match response.status.as_u16() {
+        400 if is_throttled => 429,
+        other => other,
+    };
+    Ok(Reply { status, body })
 }
 
 /// Signs with the login of S3, unless the catalog has keys of its own.

@@ -9,7 +9,7 @@ use super::{
 use crate::spec::items;
 use bucket::{
     Pending,
-    aws::{RemoteSigner, RequestHead},
+    aws::{Provider, RemoteSigner, RequestHead},
 };
 use connect_api::{Result, config_def::Settings};
 use file_io::store::s3;
@@ -18,8 +18,9 @@ use std::{
     fmt,
     sync::{Arc, Mutex, PoisonError},
 };
+use tokio::runtime::Handle;
 
-pub(super) const ENABLED: &str = "iceberg.catalog.s3.remote-signing-enabled";
+const ENABLED: &str = "iceberg.catalog.s3.remote-signing-enabled";
 
 #[derive(Clone)]
 pub(super) struct CatalogSigner {
@@ -29,15 +30,14 @@ pub(super) struct CatalogSigner {
 }
 
 impl CatalogSigner {
-    /// Only the connector's own setting decides. A catalog's offer must not replace the worker's
-    /// login, which can have rights that the catalog's signatures lack.
+    /// Returns whether the connector itself asks for remote signing.
     pub(super) fn is_wanted(given: &Settings) -> bool {
         is_enabled(given)
     }
 
     /// Returns whether the catalog offers signatures in place of keys, and the connector has not
     /// made a choice.
-    pub(super) fn is_offer_unused(given: &Settings, effective: &Settings) -> bool {
+    pub(super) fn is_offered(given: &Settings, effective: &Settings) -> bool {
         is_enabled(effective)
             && !given.contains_key(ENABLED)
             && !effective.contains_key(s3::ICEBERG.keys[0])
@@ -127,6 +127,21 @@ impl fmt::Debug for CatalogSigner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CatalogSigner").finish_non_exhaustive()
     }
+}
+
+/// A catalog's offer counts if the worker has no login. It must not replace one, which can have
+/// rights that the catalog's signatures lack.
+pub(super) fn accepts_offer(s3: &s3::Settings) -> bool {
+    let config = s3.config();
+    let has_login = config.providers.contains(&Provider::Anonymous)
+        || Handle::current().block_on(config.has_login(&bucket::process_environment));
+    if has_login {
+        tracing::warn!(
+            "the catalog offers to sign the requests to S3, but the worker's own login is used; \
+             set {ENABLED}=true if S3 refuses that"
+        );
+    }
+    !has_login
 }
 
 fn is_enabled(settings: &Settings) -> bool {
