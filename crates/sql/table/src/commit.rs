@@ -1,6 +1,8 @@
 //! Pure: decides whether a transaction may commit, and what it adds to the journal.
 use crate::{
-    Draft, Error, Moment, Result, TableId, TableState, TopicIdentity, Versions,
+    Difference, Draft, Error, Moment, Result, RowRecord, TableId, TableState, TopicIdentity,
+    Versions,
+    draft::Totals,
     journal::{description_key, to_json},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +16,8 @@ pub struct Commit {
     pub described: BTreeMap<TableId, Versions>,
     /// The tables with changed rows.
     pub written: BTreeMap<TableId, Draft>,
+    /// The tables with replaced rows. None of them is among `written`.
+    pub replaced: BTreeMap<TableId, Difference>,
     /// The further tables that the changes depend on, as they were read.
     pub read: BTreeMap<TableId, TableState>,
     /// The tables that the journal forgets.
@@ -29,7 +33,34 @@ pub(crate) struct JournalEntries {
     pub moment: Moment,
 }
 
+/// What a commit writes to the topic of one table.
+pub(crate) struct TableWrite<'a> {
+    pub id: &'a TableId,
+    pub count: u64,
+    pub records: Box<dyn Iterator<Item = Result<RowRecord>> + Send + 'a>,
+    base: &'a TableState,
+    totals: &'a Totals,
+}
+
 impl Commit {
+    pub(crate) fn writes(&self) -> Vec<TableWrite<'_>> {
+        let written = self.written.iter().map(|(id, draft)| TableWrite {
+            id,
+            count: draft.records.len() as u64,
+            records: Box::new(draft.records.values().cloned().map(Ok)),
+            base: draft.base(),
+            totals: &draft.totals,
+        });
+        let replaced = self.replaced.iter().map(|(id, difference)| TableWrite {
+            id,
+            count: difference.spool.count(),
+            records: Box::new(difference.records()),
+            base: &difference.base,
+            totals: &difference.totals,
+        });
+        written.chain(replaced).collect()
+    }
+
     /// Fails with [`Error::Conflict`] if a table has changed since it was read.
     pub(crate) fn after(&self, last: &Moment) -> Result<JournalEntries> {
         let mut moment = Moment {
@@ -46,7 +77,8 @@ impl Commit {
             );
         }
 
-        let bases = self.written.iter().map(|(id, draft)| (id, draft.base()));
+        let writes = self.writes();
+        let bases = writes.iter().map(|it| (it.id, it.base));
         for (id, seen) in bases.chain(&self.read) {
             let present = state_of(&mut moment, id)?;
             if present.partitions != seen.partitions || present.counters != seen.counters {
@@ -54,11 +86,11 @@ impl Commit {
             }
         }
 
-        for (id, draft) in &self.written {
-            let state = state_of(&mut moment, id)?;
-            state.partitions[0].records += draft.records.len() as u64;
-            state.partitions[0].rows = draft.totals.rows;
-            state.counters.clone_from(&draft.totals.counters);
+        for write in writes {
+            let state = state_of(&mut moment, write.id)?;
+            state.partitions[0].records += write.count;
+            state.partitions[0].rows = write.totals.rows;
+            state.counters.clone_from(&write.totals.counters);
         }
 
         let descriptions = self.describe(&mut moment)?;

@@ -35,9 +35,40 @@ pub struct TableColumn {
     /// The text of its value in the rows of versions that lack it, unless that is NULL.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing_value: Option<String>,
+    /// Whether `*` leaves it out. Such columns are the last ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_hidden: bool,
+    /// Whether it is text only because no file has had a value for it. While all rows have NULL
+    /// there, it can get any type.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_untyped: bool,
 }
 
 impl TableColumn {
+    /// Returns a visible column without a modifier, a default or a constraint.
+    pub fn new(id: u32, name: &str, kind: Type) -> Self {
+        Self {
+            id,
+            name: name.to_owned(),
+            type_name: kind.name(),
+            modifier: -1,
+            rules: ColumnRules::default(),
+            missing_value: None,
+            is_hidden: false,
+            is_untyped: false,
+        }
+    }
+
+    /// Whether another type reads all its stored values without a loss, so no row is rewritten.
+    pub fn widens_to(&self, kind: Type) -> bool {
+        matches!(
+            (self.kind(), kind),
+            (_, Type::Text)
+                | (Type::Int2 | Type::Int4 | Type::Int8, Type::Numeric)
+                | (Type::Date, Type::Timestamp)
+        )
+    }
+
     /// Returns its type. One that this release does not know is read as text.
     pub fn kind(&self) -> Type {
         Type::from_name(&self.type_name).unwrap_or(Type::Text)
@@ -47,6 +78,7 @@ impl TableColumn {
     pub fn column(&self) -> Column {
         Column {
             modifier: self.modifier,
+            is_hidden: self.is_hidden,
             ..Column::new(&self.name, self.kind())
         }
     }

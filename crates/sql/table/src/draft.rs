@@ -12,7 +12,7 @@ const CHANGE_OVERHEAD_BYTES: usize = 256;
 const PAGE_ROWS: usize = 64;
 
 /// The key of [`TableState::counters`] for the numbers of rows.
-const ROW_COUNTER: u32 = 0;
+pub(crate) const ROW_COUNTER: u32 = 0;
 
 /// A snapshot with changes. A clone is cheap, and does not see later changes.
 #[derive(Clone, Debug)]
@@ -28,6 +28,21 @@ pub struct Draft {
 pub(crate) struct Totals {
     pub rows: u64,
     pub counters: BTreeMap<u32, i64>,
+}
+
+impl Totals {
+    pub(crate) fn of(state: &TableState) -> Self {
+        Self {
+            rows: state.partition().rows,
+            counters: state.counters.clone(),
+        }
+    }
+
+    pub(crate) fn next_number(&mut self, id: u32) -> i64 {
+        let counter = self.counters.entry(id).or_default();
+        *counter += 1;
+        *counter
+    }
 }
 
 /// What one statement does to a draft.
@@ -47,10 +62,7 @@ pub struct Undo {
 impl Draft {
     /// Returns a draft without changes.
     pub fn new(base: Snapshot) -> Self {
-        let totals = Totals {
-            rows: base.state.partition().rows,
-            counters: base.state.counters.clone(),
-        };
+        let totals = Totals::of(&base.state);
         Self {
             base,
             records: Arc::default(),
@@ -61,6 +73,11 @@ impl Draft {
     /// Returns the committed state that it builds on.
     pub fn base(&self) -> &TableState {
         self.base.state()
+    }
+
+    /// Returns its rows without the changes.
+    pub fn snapshot(&self) -> &Snapshot {
+        &self.base
     }
 
     /// Reads its rows in the order of their keys.
@@ -196,9 +213,7 @@ impl TargetRows for DraftWriter<'_> {
     fn next_number(&mut self, column: usize) -> i64 {
         let column = self.codec.versions().current().columns.get(column);
         let id = column.map_or(ROW_COUNTER, |it| it.id);
-        let counter = self.changes.totals.counters.entry(id).or_default();
-        *counter += 1;
-        *counter
+        self.changes.totals.next_number(id)
     }
 
     fn restart_numbers(&mut self) {

@@ -29,6 +29,12 @@ pub enum Error {
     /// The response to a commit was lost, and so was the answer in the journal.
     #[error("it is not known whether the transaction was committed")]
     InDoubt(#[source] client::Error),
+    /// Two new rows of a replacement have this key.
+    #[error("an earlier row has the same key, {0:.200}")]
+    DuplicateKey(String),
+    /// The caller has ended the work, or its temporary file has failed.
+    #[error("{0}")]
+    Host(query::Error),
     /// A key or a row exceeds its limit.
     #[error("a {part} has {bytes} bytes as JSON, and the maximum is {limit}")]
     TooLarge {
@@ -72,6 +78,8 @@ impl From<Error> for query::Error {
             Error::Conflict | Error::NewerVersion => ("40001", "Run the transaction again."),
             Error::Dropped => ("42P01", "Another session has dropped it."),
             Error::InDoubt(_) => ("40003", "Read the table to find out."),
+            Error::DuplicateKey(_) => ("23505", "Correct the row, or choose another key."),
+            Error::Host(error) => return error,
             Error::TooLarge { .. } => ("54000", "Store large values elsewhere."),
         };
 

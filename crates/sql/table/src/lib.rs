@@ -8,6 +8,7 @@
 //! A [`Follower`] decides what a reader reads next, and when it may show what it has. [`Reader`]
 //! keeps local copies with it, and hands out [`Snapshot`]s. A [`Draft`] puts uncommitted changes
 //! over a snapshot, and [`Writer`] commits them unless what they were computed from has changed.
+//! A [`Replacement`] finds the changes that turn a snapshot into any number of given rows.
 //!
 //! Invariants:
 //!
@@ -28,8 +29,10 @@ mod follower;
 pub mod journal;
 mod log;
 mod reader;
+mod replace;
 mod rows;
 mod snapshot;
+mod spool;
 mod writer;
 
 pub use commit::Commit;
@@ -39,8 +42,10 @@ pub use error::{Error, Loss, Result};
 pub use follower::{Follower, Step};
 pub use journal::{Moment, TableId, TableState, TopicIdentity};
 pub use reader::{CopySpace, OpenSpace, Reader};
-pub use rows::{MAX_RECORD_BYTES, RowCodec, RowRecord, VERSION_HEADER, header_version};
+pub use replace::{Difference, Part, Replacement, RowCounts, Workspace};
+pub use rows::{EncodedRow, MAX_RECORD_BYTES, RowCodec, RowRecord, VERSION_HEADER, header_version};
 pub use snapshot::Snapshot;
+pub use spool::Spool;
 pub use writer::Writer;
 
 #[cfg(test)]

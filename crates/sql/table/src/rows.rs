@@ -5,13 +5,18 @@
 //! deletion is a tombstone. Each record has the number of its version in a header.
 //!
 //! Without a primary key, the key is `{"_row":NUMBER}`. A row keeps that when it is updated.
+mod cells;
+mod members;
+
+pub use cells::EncodedRow;
+
 use crate::{Error, Loss, Result, Versions};
 use bytes::Bytes;
+use members::Members;
 use query::{
     Type, Value, Zone,
     algebra::{canonical_number, encode_key},
 };
-use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
 /// The header that has the number of a record's version, in decimal digits.
@@ -53,13 +58,13 @@ pub struct RowCodec {
     versions: Versions,
     /// The columns, and then the number of the row if the table needs that.
     fields: Vec<(String, Type)>,
+    /// The JSON before the value of each field: its name and a colon.
+    labels: Vec<Vec<u8>>,
     key: Vec<usize>,
     /// For each version, the name that each of the present columns had in it.
     names: Vec<Vec<Option<String>>>,
     utc: Zone,
 }
-
-type Members<'a> = BTreeMap<String, &'a RawValue>;
 
 impl RowCodec {
     /// Returns the codec of a table.
@@ -85,6 +90,7 @@ impl RowCodec {
 
         Self {
             versions: versions.clone(),
+            labels: fields.iter().map(|(name, _)| label(name)).collect(),
             fields,
             key,
             names,
@@ -130,12 +136,16 @@ impl RowCodec {
         };
         let index = record.version.checked_sub(1).ok_or(Loss::Unreadable)?;
         let names = self.names.get(index as usize).ok_or(Error::NewerVersion)?;
-        let members = members(value)?;
+        let members = Members::read(value)?;
 
         let mut row = Vec::with_capacity(columns.len());
         for &column in columns {
             row.push(match names.get(column) {
-                Some(Some(name)) => self.member(&members, name, column)?,
+                Some(Some(name)) => match self.member(&members, name, column) {
+                    // The column got its type when all rows had NULL, so a later record replaces this.
+                    Err(_) if self.was_untyped(column, index) => Value::Null,
+                    value => value?,
+                },
                 Some(None) => self.missing_value(column)?,
                 None => self.decode_key(&record.key)?.swap_remove(0),
             });
@@ -144,7 +154,7 @@ impl RowCodec {
     }
 
     pub(crate) fn decode_key(&self, key: &[u8]) -> Result<Vec<Value>> {
-        let members = members(key)?;
+        let members = Members::read(key)?;
         self.key
             .iter()
             .map(|&it| self.member(&members, &self.fields[it].0, it))
@@ -170,10 +180,8 @@ impl RowCodec {
             if json.len() > 1 {
                 json.push(b',');
             }
-            let (name, kind) = &self.fields[column];
-            write_string(name, &mut json);
-            json.push(b':');
-            self.write_value(&value, *kind, &mut json);
+            json.extend_from_slice(&self.labels[column]);
+            self.write_value(&value, self.fields[column].1, &mut json);
         }
         json.push(b'}');
         json.into_boxed_slice().into()
@@ -193,14 +201,14 @@ impl RowCodec {
     }
 
     fn member(&self, members: &Members<'_>, name: &str, column: usize) -> Result<Value> {
-        match members.get(name).ok_or(Loss::Unreadable)?.get() {
-            "null" => Ok(Value::Null),
-            quoted if quoted.starts_with('"') => {
-                let text: String = serde_json::from_str(quoted).map_err(|_| Loss::Unreadable)?;
-                self.parse(&text, column)
-            }
-            bare => self.parse(bare, column),
-        }
+        self.parse_cell(members.get(name, column)?, column)
+            .map_err(|_| Loss::Unreadable.into())
+    }
+
+    fn was_untyped(&self, column: usize, version_index: u32) -> bool {
+        let id = self.versions.current().columns[column].id;
+        let version = self.versions.iter().nth(version_index as usize);
+        version.is_some_and(|it| it.columns.iter().any(|old| old.id == id && old.is_untyped))
     }
 
     fn missing_value(&self, column: usize) -> Result<Value> {
@@ -222,15 +230,23 @@ pub(crate) fn sort_key(key: &[Value]) -> Bytes {
     bytes.into_boxed_slice().into()
 }
 
-fn members(json: &[u8]) -> Result<Members<'_>, Loss> {
-    serde_json::from_slice(json).map_err(|_| Loss::Unreadable)
+/// Returns the key of a row in a table without a primary key.
+pub(crate) fn row_number_key(number: i64) -> String {
+    format!("{{\"{ROW_NUMBER}\":{number}}}")
+}
+
+fn label(name: &str) -> Vec<u8> {
+    let mut json = Vec::new();
+    write_string(name, &mut json);
+    json.push(b':');
+    json
 }
 
 fn write_string(text: &str, json: &mut Vec<u8>) {
     serde_json::to_writer(json, text).expect("a vector takes any text");
 }
 
-fn check_size(part: &'static str, bytes: usize, limit: usize) -> Result<()> {
+pub(crate) fn check_size(part: &'static str, bytes: usize, limit: usize) -> Result<()> {
     if bytes > limit {
         return Err(Error::TooLarge { part, bytes, limit });
     }

@@ -23,6 +23,12 @@ impl Snapshot {
         &self.state
     }
 
+    /// Returns its rows in the order of their keys.
+    pub fn records(&self) -> impl Iterator<Item = Result<RowRecord>> {
+        self.range(Bytes::new(), AFTER_ALL_KEYS)
+            .map(|entry| Ok(entry?.1))
+    }
+
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<RowRecord>> {
         let Some(entries) = &self.entries else {
             return Ok(None);

@@ -4,8 +4,8 @@
 //! its producer and then read the journal knows the last moment. If another one writes after that,
 //! it has fenced this one, whose commit then fails.
 use crate::{
-    Commit, Draft, Error, Moment, Result, TopicIdentity, VERSION_HEADER,
-    commit::JournalEntries,
+    Commit, Error, Moment, Result, TopicIdentity, VERSION_HEADER,
+    commit::{JournalEntries, TableWrite},
     journal::{MOMENT_KEY, to_json},
     log::{JournalTail, Log},
 };
@@ -13,7 +13,7 @@ use client::{
     Cluster, ErrorCode, Producer,
     admin::IsolationLevel::{ReadCommitted, ReadUncommitted},
     consumer::ConsumedRecord,
-    producer::{Config, Header, Record, Transaction, TransactionalProducer},
+    producer::{Codec, Compression, Config, Header, Record, Transaction, TransactionalProducer},
 };
 use std::{
     hash::{BuildHasher, RandomState},
@@ -25,6 +25,15 @@ use tokio::time::{Instant, sleep, timeout};
 const TIMEOUT: Duration = Duration::from_secs(30);
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);
 const MAX_BACKOFF: Duration = Duration::from_millis(500);
+
+/// From this size on, the rows of a replacement are compressed, and get more time.
+const BULK_BYTES: u64 = 64 << 10;
+const BULK_BATCH_BYTES: usize = 512 << 10;
+const BULK_BUFFER_BYTES: usize = 8 << 20;
+const BULK_LINGER: Duration = Duration::from_millis(20);
+const MIN_BULK_BYTES_PER_SECOND: u64 = 512 << 10;
+/// The default of the brokers' `transaction.max.timeout.ms`.
+const MAX_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Writes the tables of one journal.
 #[derive(Debug)]
@@ -58,7 +67,8 @@ impl Writer {
     pub async fn commit(&mut self, commit: &Commit) -> Result<()> {
         let began = Instant::now();
         let mut backoff = FIRST_BACKOFF;
-        while began.elapsed() < TIMEOUT {
+        let limit = bulk_timeout(commit).unwrap_or(TIMEOUT);
+        while began.elapsed() < limit {
             match Box::pin(self.attempt(commit)).await {
                 Ok(Attempt::Committed) => return Ok(()),
                 Ok(Attempt::Aborted) => {}
@@ -78,21 +88,27 @@ impl Writer {
         // A producer would let the broker create a missing topic anew.
         self.journal.check_identity().await?;
 
+        // A producer has one timeout for all its transactions, so a large commit gets its own.
+        let bulk_timeout = bulk_timeout(commit);
+        if bulk_timeout.is_some() {
+            self.producer = None;
+        }
+
         // The transaction may have read a moment that another writer has made since.
         if self.producer.is_none() || commit.after(&self.tail.moment).is_err() {
-            self.take_over().await?;
+            self.take_over(bulk_timeout).await?;
         }
-        let mut entries = commit.after(&self.tail.moment)?;
 
         // The producer returns only after a success, also if this call is dropped.
         let mut producer = self.producer.take().expect("the writer has taken over");
+        let mut entries = commit.after(&self.tail.moment)?;
         let transaction = producer.begin().await?;
         let Some(offset) = self.send(&transaction, commit, &mut entries).await? else {
             return Ok(Attempt::Aborted);
         };
 
         match transaction.commit().await {
-            Ok(()) => self.producer = Some(producer),
+            Ok(()) => self.producer = bulk_timeout.is_none().then_some(producer),
             Err(error) => {
                 match timeout(2 * TIMEOUT, self.was_committed(offset, &entries.moment)).await {
                     Ok(Ok(Some(true))) => {}
@@ -113,16 +129,24 @@ impl Writer {
     }
 
     /// Fences all other writers, and reads what they have committed.
-    async fn take_over(&mut self) -> Result<()> {
+    async fn take_over(&mut self, bulk_timeout: Option<Duration>) -> Result<()> {
         self.producer = None;
 
-        let config = Config {
+        let mut config = Config {
             transactional_id: Some(self.journal.topic.name.clone()),
             transaction_timeout: TIMEOUT,
             max_block: TIMEOUT,
             linger: Duration::ZERO,
             ..Config::default()
         };
+        if let Some(timeout) = bulk_timeout {
+            config.transaction_timeout = timeout;
+            // Each row repeats the names of the columns, which makes plain JSON larger than CSV.
+            config.compression = Codec::with_level(Compression::Zstd, 1);
+            config.batch_size = BULK_BATCH_BYTES;
+            config.buffer_memory = BULK_BUFFER_BYTES;
+            config.linger = BULK_LINGER;
+        }
         let producer = Producer::new(&self.journal.cluster, config)
             .init_transactions()
             .await?;
@@ -144,16 +168,17 @@ impl Writer {
         commit: &Commit,
         entries: &mut JournalEntries,
     ) -> Result<Option<i64>> {
-        for (id, state) in &mut entries.moment.tables {
-            let Some(draft) = commit.written.get(id).filter(|it| !it.records.is_empty()) else {
+        for mut write in commit.writes() {
+            let state = entries.moment.tables.get_mut(write.id);
+            let Some(state) = state.filter(|_| write.count > 0) else {
                 continue;
             };
-            let Some(last) = send_rows(transaction, &state.topic.name, draft).await? else {
+            let Some(last) = send_rows(transaction, &state.topic.name, &mut write).await? else {
                 return Ok(None);
             };
 
             let partition = &mut state.partitions[0];
-            if last + 1 < partition.end + draft.records.len() as i64 {
+            if last + 1 < partition.end + write.count as i64 {
                 return Err(Log::new(&self.journal.cluster, &state.topic).shortened());
             }
             partition.end = last + 1;
@@ -210,6 +235,7 @@ impl Writer {
         for state in commit
             .written
             .keys()
+            .chain(commit.replaced.keys())
             .filter_map(|id| self.tail.moment.tables.get(id))
         {
             ends.push((
@@ -230,14 +256,22 @@ impl Writer {
     }
 }
 
+/// Returns how long the transaction of a large commit may take, and `None` for any other.
+fn bulk_timeout(commit: &Commit) -> Option<Duration> {
+    let bytes: u64 = commit.replaced.values().map(|it| it.spool.bytes()).sum();
+    let timeout = TIMEOUT + Duration::from_secs(bytes / MIN_BULK_BYTES_PER_SECOND);
+    (bytes >= BULK_BYTES).then_some(timeout.min(MAX_TIMEOUT))
+}
+
 /// Returns the offset of the last row.
 async fn send_rows(
     transaction: &Transaction<'_>,
     topic: &str,
-    draft: &Draft,
+    write: &mut TableWrite<'_>,
 ) -> Result<Option<i64>> {
     let mut last = None;
-    for row in draft.records.values() {
+    for row in &mut write.records {
+        let row = row?;
         let version = row.version.to_string();
         let headers = [Header {
             key: VERSION_HEADER.as_bytes(),

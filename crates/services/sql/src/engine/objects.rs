@@ -182,7 +182,10 @@ impl View {
             oid: self.oid(),
             schema: self.schema.clone(),
             name: self.name.clone(),
-            columns: self.query.columns.iter().map(ViewColumn::column).collect(),
+            columns: match &self.stored {
+                Some(stored) => stored.columns(),
+                None => self.query.columns.iter().map(ViewColumn::column).collect(),
+            },
             key: match &self.stored {
                 Some(stored) => stored.versions.current().key_positions(),
                 None => key.unwrap_or_default().to_vec(),

@@ -14,6 +14,14 @@ pub(crate) struct StoredTable {
     pub topics: Option<TableTopics>,
 }
 
+impl StoredTable {
+    /// Returns its columns with the hidden ones, which the query of its view lacks.
+    pub(crate) fn columns(&self) -> Vec<query::Column> {
+        let columns = self.versions.current().columns.iter();
+        columns.map(table::TableColumn::column).collect()
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct TableTopics {
     pub rows: TopicIdentity,
@@ -39,6 +47,7 @@ impl View {
             .current()
             .columns
             .iter()
+            .filter(|it| !it.is_hidden)
             .map(|it| ViewColumn {
                 name: it.name.clone(),
                 type_oid: it.kind().oid(),

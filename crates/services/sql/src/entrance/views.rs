@@ -4,12 +4,14 @@
 //! `session` keeps the edits of its transaction: `editor` makes one for each statement, and `commit`
 //! writes them all and waits for the materialized views. `script` does the same for HTTP.
 //! `writes` changes the rows of stored tables, and `table_commit` commits those around the edits.
+//! `load` replaces the rows that are from one file.
 mod commit;
 mod editor;
 pub(crate) mod inspection;
+pub(crate) mod load;
 pub(crate) mod routing;
 pub(crate) mod scope;
-pub(super) mod script;
+pub(crate) mod script;
 pub(crate) mod session;
 pub(crate) mod subscription;
 mod table_commit;

@@ -6,6 +6,7 @@
 //!
 //! The crate `web` serves the port. It checks logins, limits connections and bodies, and refuses
 //! requests from pages of other sites.
+mod load;
 mod messages;
 mod modules;
 mod page;
@@ -94,7 +95,7 @@ fn options(server: &Server) -> web::ServerOptions {
     let setting = |name| server.components.engine.setting(name).unwrap_or_default();
     let mut options = web::ServerOptions::new("SQL");
     options.max_body_bytes = MAX_BODY_BYTES;
-    options.streaming_paths = vec!["/inserts-stream"];
+    options.streaming_paths = vec!["/inserts-stream", load::PATH];
 
     // Whoever has bound the listener reports an invalid address.
     for name in ["listeners", "ksql.advertised.listener"] {
@@ -162,6 +163,7 @@ fn routes() -> Routes<Server> {
         .get(STATUS_PATH, MONITORING, own_status)
         .get(QUERIES_PATH, Need::Login, own_queries)
         .post(PAGES_ROUTE, Need::Login, store_page);
+    let routes = load::add_routes(routes);
     page::add_routes(modules::add_routes(routes))
 }
 

@@ -59,6 +59,11 @@ impl StoredTables {
         Ok(self.journal(journal)?.writer.lock_owned().await)
     }
 
+    /// Returns an empty map on the disk, which is deleted when it is dropped.
+    pub(crate) fn temporary_space(&self) -> Result<CopySpace> {
+        Ok(temporary_space(&self.storage).map_err(table::Error::Disk)?)
+    }
+
     /// Deletes the copies of dropped tables. Those of a busy reader go after the next command.
     pub(crate) fn forget_dropped(&self) {
         let engine = self.engine.current();
@@ -87,13 +92,7 @@ impl StoredTables {
     fn journal(&self, topic: &TopicIdentity) -> Result<Journal> {
         let cluster = self.applications()?.cluster();
         let storage = Arc::clone(&self.storage);
-        let open_space = move || {
-            let (state, namespace) = storage.temporary()?;
-            Ok(CopySpace {
-                state,
-                guard: Box::new(namespace),
-            })
-        };
+        let open_space = move || temporary_space(&storage);
 
         let mut journals = self.journals.lock();
         let journal = journals.entry(topic.clone()).or_insert_with(|| Journal {
@@ -102,4 +101,12 @@ impl StoredTables {
         });
         Ok(journal.clone())
     }
+}
+
+fn temporary_space(storage: &Arc<Storage>) -> Result<CopySpace, streams::BoxError> {
+    let (state, namespace) = storage.temporary()?;
+    Ok(CopySpace {
+        state,
+        guard: Box::new(namespace),
+    })
 }

@@ -122,6 +122,8 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
         "POST /query",
         "POST /query-stream",
         "POST /inserts-stream",
+        "POST /load",
+        "GET /load/{schema}/{table}",
         "POST /close-query",
         "GET /ws/query",
         "GET /is_valid_property/{name}",

@@ -1,6 +1,7 @@
 //! Turns one statement into a change of a copy of the catalog, if its caller may make that.
 mod alter;
 mod create;
+mod file;
 mod remove;
 mod table;
 

@@ -84,7 +84,7 @@ fn materialized_views(scope: &Scope<'_>) -> Result<Rows> {
 fn columns_of(view: &View) -> Rows {
     let table = view.table();
     let mut rows = Vec::new();
-    for (index, column) in table.columns.iter().enumerate() {
+    for (index, column) in table.columns.iter().filter(|it| !it.is_hidden).enumerate() {
         let role = if table.key.contains(&index) {
             "KEY"
         } else {

@@ -27,6 +27,38 @@ pub(crate) async fn run(
     session: &Session,
     statement: PostgresStatement,
 ) -> Result<Option<StatementResponse>> {
+    let text = match &statement {
+        PostgresStatement::Definition(request) => request.text.clone(),
+        PostgresStatement::Write { text, .. } => text.clone(),
+    };
+
+    let work = move |views: &mut ViewSession<'_>| match &statement {
+        PostgresStatement::Definition(request) => views
+            .run(request)
+            .and_then(|response| views.commit().map(|()| response)),
+        PostgresStatement::Write { verb, text } => write(views, *verb, text).map(Some),
+    };
+    let (response, control) = in_session(adhoc, executor, access, session, work).await?;
+    if !control.temporary_views.lock().is_empty() {
+        return Err(Error::new(
+            SqlState::FEATURE_NOT_SUPPORTED,
+            "a temporary view needs a session of the PostgreSQL port",
+        ));
+    }
+    Ok(response.map(|response| StatementResponse {
+        risks: std::iter::from_fn(|| control.warnings.pop()).collect(),
+        ..StatementResponse::new(&text, response)
+    }))
+}
+
+/// Does some work on a thread and in a session of its own, which end if the client leaves.
+pub(crate) async fn in_session<T: Send + 'static>(
+    adhoc: &Arc<AdHocQueries>,
+    executor: &Arc<Executor>,
+    access: &Access,
+    session: &Session,
+    work: impl FnOnce(&mut ViewSession<'_>) -> Result<T> + Send + 'static,
+) -> Result<(T, Arc<Control>)> {
     let (sender, mut outcomes) = mpsc::channel(1);
     let watched = sender.downgrade();
     let control = Control::new(
@@ -44,10 +76,6 @@ pub(crate) async fn run(
         state: Arc::new(state),
     };
     let executor = Arc::clone(executor);
-    let text = match &statement {
-        PostgresStatement::Definition(request) => request.text.clone(),
-        PostgresStatement::Write { text, .. } => text.clone(),
-    };
 
     spawn_limited(adhoc, &control, move || {
         let mut views = ViewSession {
@@ -55,27 +83,12 @@ pub(crate) async fn run(
             executor: &executor,
             edits: &mut Vec::new(),
         };
-        let outcome = match &statement {
-            PostgresStatement::Definition(request) => views
-                .run(request)
-                .and_then(|response| views.commit().map(|()| response)),
-            PostgresStatement::Write { verb, text } => write(&views, *verb, text).map(Some),
-        };
         // It fails only if the client has left.
-        let _ = sender.try_send(outcome);
+        let _ = sender.try_send(work(&mut views));
     })?;
 
-    let response = outcomes.recv().await.ok_or_else(thread_failed)??;
-    if !control.temporary_views.lock().is_empty() {
-        return Err(Error::new(
-            SqlState::FEATURE_NOT_SUPPORTED,
-            "a temporary view needs a session of the PostgreSQL port",
-        ));
-    }
-    Ok(response.map(|response| StatementResponse {
-        risks: std::iter::from_fn(|| control.warnings.pop()).collect(),
-        ..StatementResponse::new(&text, response)
-    }))
+    let outcome = outcomes.recv().await.ok_or_else(thread_failed)??;
+    Ok((outcome, control))
 }
 
 /// Returns the rows of RETURNING, or else the command tag.

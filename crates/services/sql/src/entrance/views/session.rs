@@ -96,7 +96,7 @@ impl ViewSession<'_> {
     }
 
     /// Fails unless all servers can apply a command about schemas and views.
-    fn check_servers(&self) -> Result<()> {
+    pub(super) fn check_servers(&self) -> Result<()> {
         let Client {
             adhoc,
             access,
@@ -114,7 +114,7 @@ impl ViewSession<'_> {
             .map_err(|failure| error_of(access, &failure))
     }
 
-    fn check_servers_have_tables(&self) -> Result<()> {
+    pub(super) fn check_servers_have_tables(&self) -> Result<()> {
         let Client {
             access, control, ..
         } = &self.client;

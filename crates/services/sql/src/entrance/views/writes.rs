@@ -118,14 +118,7 @@ impl<'a> PlannedWrite<'a> {
     }
 
     fn check_rights(&self) -> Result<()> {
-        if !self
-            .scope
-            .engine()
-            .is_enabled(&Session::default(), INSERTS_ENABLED)
-        {
-            let message = format!("this server writes no rows, because {INSERTS_ENABLED} is false");
-            return Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message));
-        }
+        check_writes_enabled(&self.scope)?;
 
         // The rights on the topic of a new table are checked when COMMIT has named it.
         let topics = self
@@ -247,7 +240,18 @@ impl<'a> PlannedWrite<'a> {
     }
 }
 
-fn plan(scope: &Scope<'_>, text: &str, types: &[Type]) -> Result<Vec<Write>> {
+pub(super) fn check_writes_enabled(scope: &Scope<'_>) -> Result<()> {
+    if scope
+        .engine()
+        .is_enabled(&Session::default(), INSERTS_ENABLED)
+    {
+        return Ok(());
+    }
+    let message = format!("this server writes no rows, because {INSERTS_ENABLED} is false");
+    Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, message))
+}
+
+pub(super) fn plan(scope: &Scope<'_>, text: &str, types: &[Type]) -> Result<Vec<Write>> {
     let rules_of = |table: &Table| match scope.execution.stored_table(table) {
         Some((_, stored)) => Ok(stored.versions.current().rules()),
         None => Err(

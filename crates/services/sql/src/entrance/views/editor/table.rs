@@ -6,6 +6,7 @@ use crate::{
         objects::{Notes, View, ViewQuery, ksql_name},
         stored_table::StoredTable,
     },
+    stored::file::MAX_COLUMNS,
     topology::random_seed,
 };
 use postgres_wire::codes;
@@ -21,9 +22,6 @@ use std::sync::Arc;
 use table::{Description, TableColumn, Versions};
 use web::Operation;
 
-/// PostgreSQL's limit.
-const MAX_COLUMNS: usize = 1600;
-
 /// The maximum number of constraints or actions in one statement.
 const MAX_CLAUSES: usize = 500;
 
@@ -31,9 +29,6 @@ impl Editor<'_> {
     pub(super) fn create_table(&mut self, create: &CreateTable) -> Result<String> {
         let schema = self.schema_for(&create.name);
         let name = &create.name.name;
-        if schema == TEMPORARY {
-            return Err(unsupported("a table cannot be temporary"));
-        }
         if self.objects.view(&schema, name).is_some()
             || self.scope.engine().is_declared(&ksql_name(&schema, name))
         {
@@ -42,13 +37,25 @@ impl Editor<'_> {
                 Existing::Refuse | Existing::Replace => Err(duplicate(name)),
             };
         }
+        self.add_table(schema, name, self.first_description(create)?)
+    }
+
+    pub(super) fn add_table(
+        &mut self,
+        schema: String,
+        name: &str,
+        description: Description,
+    ) -> Result<String> {
+        if schema == TEMPORARY {
+            return Err(unsupported("a table cannot be temporary"));
+        }
         self.claim(&schema, name)?;
 
         let id = random_seed();
         let mut view = View {
             id,
             schema,
-            name: name.clone(),
+            name: name.to_owned(),
             kind: Kind::Table,
             privileges: self.roles.new_privileges(),
             query: ViewQuery::default(),
@@ -60,7 +67,7 @@ impl Editor<'_> {
         };
         view.set_stored(StoredTable {
             id: id.into(),
-            versions: Versions::new(self.first_description(create)?),
+            versions: Versions::new(description),
             topics: None,
         });
         self.validate_rules(&view)?;
@@ -190,16 +197,13 @@ impl Editor<'_> {
         }
 
         let column = TableColumn {
-            id,
-            name: name.clone(),
-            type_name: kind.name(),
             modifier: definition.modifier,
             rules: ColumnRules {
                 is_required: definition.is_required || identity.is_some(),
                 default: definition.default.as_deref().map(|it| self.expression(it)),
                 identity: *identity,
             },
-            missing_value: None,
+            ..TableColumn::new(id, name, *kind)
         };
         if !column.is_storable() {
             return Err(
@@ -284,7 +288,7 @@ impl Editor<'_> {
         Ok(value.map(|it| it.to_text(column.kind(), &Zone::utc())))
     }
 
-    fn validate_rules(&self, view: &View) -> Result<()> {
+    pub(super) fn validate_rules(&self, view: &View) -> Result<()> {
         let context = &*self.scope.context;
         view.stored.iter().try_for_each(|it| {
             it.versions
@@ -311,11 +315,12 @@ fn add_column(table: &mut Description, column: TableColumn) -> Result<()> {
         ));
     }
 
-    table.columns.push(column);
+    let position = table.columns.partition_point(|it| !it.is_hidden);
+    table.columns.insert(position, column);
     Ok(())
 }
 
-fn set_key(table: &mut Description, names: &[String]) -> Result<()> {
+pub(super) fn set_key(table: &mut Description, names: &[String]) -> Result<()> {
     if !table.key.is_empty() {
         return Err(Error::new(
             codes::INVALID_TABLE_DEFINITION,
@@ -386,8 +391,12 @@ fn follow_with_comments(action: &TableAction, notes: &mut Notes) {
     }
 }
 
+/// A hidden column cannot be altered, so it is not found.
 fn position(table: &Description, name: &str) -> Result<usize> {
-    let found = table.columns.iter().position(|it| it.name == name);
+    let found = table
+        .columns
+        .iter()
+        .position(|it| it.name == name && !it.is_hidden);
     found.ok_or_else(|| {
         Error::new(
             SqlState::UNDEFINED_COLUMN,
@@ -421,7 +430,7 @@ fn plain_rules<'a>(table: &'a mut Description, name: &str) -> Result<&'a mut Col
 }
 
 fn require_free_name(table: &Description, name: &str) -> Result<()> {
-    if position(table, name).is_ok() {
+    if table.columns.iter().any(|it| it.name == name) {
         return Err(Error::new(
             SqlState::DUPLICATE_COLUMN,
             format!("column \"{name}\" already exists"),
@@ -431,7 +440,7 @@ fn require_free_name(table: &Description, name: &str) -> Result<()> {
 }
 
 fn require_a_column(table: &Description) -> Result<()> {
-    if table.columns.is_empty() {
+    if table.columns.iter().all(|it| it.is_hidden) {
         return Err(unsupported("a table needs at least one column"));
     }
     Ok(())

@@ -1,0 +1,159 @@
+//! Turns the lines of an upload into rows of its table.
+//!
+//! The cells for a table that a load has created are checked and copied. With defaults, checks or
+//! lengths, each row goes through an `INSERT`, which is slower.
+use super::upload::malformed;
+use crate::{
+    entrance::views::{scope::Scope, writes::plan},
+    stored::file::{FILE_COLUMN, FileHeader},
+};
+use postgres_wire::Database;
+use query::{
+    Environment, Error, Result, SqlState, Value, algebra::canonical_number, quote_identifier,
+};
+use serde_json::value::{RawValue, to_raw_value};
+use std::sync::Arc;
+use table::{EncodedRow, Replacement, RowCodec, Spool, TableColumn};
+
+const ROWS_PER_CHECK: usize = 256;
+
+/// Where the cells of a file belong in its table.
+pub(super) struct Layout<'a> {
+    file: &'a FileHeader,
+    codec: &'a RowCodec,
+    /// The column of each cell. The name of the file is a further, last cell.
+    positions: Vec<usize>,
+}
+
+impl<'a> Layout<'a> {
+    pub(super) fn new(file: &'a FileHeader, codec: &'a RowCodec) -> Result<Self> {
+        let columns = &codec.versions().current().columns;
+        let names = file
+            .columns
+            .iter()
+            .map(|it| it.name.as_str())
+            .chain([FILE_COLUMN]);
+        let positions: Option<_> = names
+            .map(|name| columns.iter().position(|it| it.name == name))
+            .collect();
+
+        // A column is missing only if another session has just altered the table.
+        Ok(Self {
+            file,
+            codec,
+            positions: positions.ok_or(table::Error::Conflict)?,
+        })
+    }
+
+    pub(super) fn file_column(&self) -> usize {
+        self.positions[self.file.columns.len()]
+    }
+
+    pub(super) fn put_all(
+        &self,
+        scope: &Scope<'_>,
+        rows: &Spool,
+        target: &mut Replacement<'_>,
+    ) -> Result<()> {
+        let table = self.codec.versions().current();
+        let is_plain = |it: &TableColumn| {
+            it.modifier < 0 && it.rules.default.is_none() && it.rules.identity.is_none()
+        };
+        if !table.checks.is_empty() || !table.columns.iter().all(is_plain) {
+            return self.insert_all(scope, rows, target);
+        }
+
+        let cell_of = |column| self.positions.iter().position(|it| *it == column);
+        let sources = Vec::from_iter((0..table.columns.len()).map(cell_of));
+        let mut row = EncodedRow::default();
+        self.for_each(scope, rows, |cells| {
+            self.codec.encode_cells(
+                |column| sources[column].map_or(RawValue::NULL, |it| cells[it]),
+                &mut row,
+            )?;
+            Ok(target.put(&row)?)
+        })
+    }
+
+    fn insert_all(
+        &self,
+        scope: &Scope<'_>,
+        rows: &Spool,
+        target: &mut Replacement<'_>,
+    ) -> Result<()> {
+        let table = self.codec.versions().current();
+        let columns = Vec::from_iter(self.positions.iter().map(|it| &table.columns[*it]));
+        let names = Vec::from_iter(columns.iter().map(|it| quote_identifier(&it.name))).join(", ");
+        let parameters = Vec::from_iter((1..=columns.len()).map(|number| format!("${number}")));
+        let text = format!(
+            "INSERT INTO {} ({names}) OVERRIDING SYSTEM VALUE VALUES ({}) RETURNING {names}",
+            self.file.table_name(),
+            parameters.join(", ")
+        );
+
+        let types = Vec::from_iter(columns.iter().map(|it| it.kind()));
+        let insert = plan(scope, &text, &types)?.swap_remove(0);
+        let environment = Arc::clone(&scope.context) as Arc<dyn Environment>;
+        self.for_each(scope, rows, |cells| {
+            let values = cells
+                .iter()
+                .zip(&self.positions)
+                .map(|(cell, column)| self.codec.parse_cell(cell, *column));
+            let values = values.collect::<Result<Vec<_>>>()?;
+            let result = insert.execute(&values, &environment, &scope.context.options(), target)?;
+
+            match values.iter().zip(&result.rows[0]).position(is_rounded) {
+                Some(index) => Err(Error::new(
+                    SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
+                    format!(
+                        "column \"{}\" would round {}",
+                        columns[index].name, cells[index]
+                    ),
+                )
+                .with_hint("Round it in the file, or use a column of plain numeric.")),
+                None => Ok(()),
+            }
+        })
+    }
+
+    /// Visits the cells of each row, and adds its line to an error.
+    fn for_each(
+        &self,
+        scope: &Scope<'_>,
+        rows: &Spool,
+        mut visit: impl FnMut(&[&RawValue]) -> Result<()>,
+    ) -> Result<()> {
+        let name = to_raw_value(&self.file.file).map_err(malformed)?;
+        for (index, entry) in rows.entries().enumerate() {
+            if index % ROWS_PER_CHECK == 0 {
+                scope.execution.check_interrupt()?;
+            }
+
+            let entry = entry?;
+            let parsed = str::from_utf8(&entry)
+                .ok()
+                .and_then(|it| serde_json::from_str::<Vec<&RawValue>>(it).ok());
+            let width = self.file.columns.len();
+            let Some(mut items) = parsed.filter(|it| it.len() == 1 + width) else {
+                return Err(malformed(format!(
+                    "row {} is no JSON array of a line number and {width} cells",
+                    index + 1
+                )));
+            };
+
+            items.push(&name);
+            visit(&items[1..]).map_err(|error| {
+                Error::new(
+                    error.code(),
+                    format!("line {:.20}: {}", items[0].get(), error.message()),
+                )
+                .with_hint(error.hint().unwrap_or("Nothing was changed."))
+            })?;
+        }
+        Ok(())
+    }
+}
+
+fn is_rounded((given, stored): (&Value, &Value)) -> bool {
+    matches!(given, Value::Numeric(_)) && canonical_number(given) != canonical_number(stored)
+}

@@ -1,0 +1,286 @@
+//! Replaces the rows of a table, or of one part of it, by writing only the difference.
+//!
+//! A corrected file and a new snapshot of a database are both this operation. Readers need no
+//! special case for it, because its result is one commit of rows and tombstones.
+//!
+//! With a primary key, rows are matched by their keys, and a new row also takes over its key from
+//! another part. Without one, they are matched by their content, so the order does not matter, and
+//! a changed row is a deletion and an insertion.
+//!
+//! Memory does not grow with the table. All calls block on the disk.
+mod multiset;
+
+use crate::{
+    CopySpace, EncodedRow, Error, Result, RowCodec, RowRecord, Snapshot, Spool, TableState,
+    draft::{ROW_COUNTER, Totals},
+    rows::{MAX_RECORD_BYTES, check_size, row_number_key, sort_key},
+};
+use bytes::{Buf, Bytes};
+use multiset::Multiset;
+use query::{Value, write::TargetRows};
+use serde::Serialize;
+
+/// A scan of the old rows asks after so many whether it must end.
+const ROWS_PER_CHECK: usize = 256;
+
+/// The rows that are replaced.
+#[derive(Clone, Debug)]
+pub enum Part {
+    /// The whole table.
+    All,
+    /// Those with this value in the column at this position.
+    Equal(usize, Value),
+}
+
+/// What a replacement needs of its caller.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct Workspace<'a> {
+    /// Takes the hashes by which rows are matched.
+    pub hashes: CopySpace,
+    /// Takes the records to write.
+    pub records: Spool,
+    /// Fails if the work must end.
+    pub check_interrupt: &'a dyn Fn() -> query::Result<()>,
+}
+
+/// How many rows a replacement affects.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct RowCounts {
+    /// The new rows that match no old one.
+    pub inserted: u64,
+    /// The new rows whose key had other values, or was in another part.
+    pub updated: u64,
+    /// The new rows that the table has already.
+    pub unchanged: u64,
+    /// The old rows of the part that match no new one.
+    pub deleted: u64,
+    /// All rows that the part had before.
+    pub previous: u64,
+    /// All rows that the table has afterwards.
+    pub total: u64,
+}
+
+/// The outcome of a [`Replacement`], for a [`Commit`](crate::Commit).
+#[derive(Debug)]
+pub struct Difference {
+    /// What it will do.
+    pub counts: RowCounts,
+    pub(crate) base: TableState,
+    pub(crate) totals: Totals,
+    /// Each entry has the length of the key, the key, and the row unless it is deleted.
+    pub(crate) spool: Spool,
+    version: u32,
+}
+
+impl Difference {
+    /// Whether the table has the new rows already.
+    pub fn is_empty(&self) -> bool {
+        self.spool.count() == 0
+    }
+
+    /// Returns the rows and tombstones to write. No two have the same key.
+    pub fn records(&self) -> impl Iterator<Item = Result<RowRecord>> {
+        self.spool.entries().map(|entry| {
+            let mut entry = entry?;
+            let length = entry.get_u32() as usize;
+            Ok(RowRecord {
+                version: self.version,
+                key: entry.split_to(length),
+                value: Some(entry).filter(|row| !row.is_empty()),
+            })
+        })
+    }
+
+    fn push(&mut self, key: &[u8], row: &[u8]) -> Result<()> {
+        check_size("row", key.len() + row.len(), MAX_RECORD_BYTES)?;
+        self.spool
+            .push(&[&(key.len() as u32).to_be_bytes(), key, row])
+    }
+}
+
+/// Takes the new rows of a part, in any order.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct Replacement<'a> {
+    old: OldRows<'a>,
+    /// With a primary key, the keys of the new rows. Without, the old rows that are unmatched.
+    matching: Multiset,
+    difference: Difference,
+}
+
+impl<'a> Replacement<'a> {
+    /// Begins to replace a part of a snapshot. The codec may have later versions than that.
+    pub fn new(
+        snapshot: &'a Snapshot,
+        codec: &'a RowCodec,
+        part: Part,
+        workspace: Workspace<'a>,
+    ) -> Result<Self> {
+        let old = OldRows {
+            snapshot,
+            codec,
+            part,
+            check_interrupt: workspace.check_interrupt,
+        };
+        let mut matching = Multiset::new(workspace.hashes);
+        let mut counts = RowCounts::default();
+        if !old.has_key() {
+            counts.previous =
+                old.for_each(|record| matching.insert(&old.content(record)?).map(drop))?;
+        }
+
+        let difference = Difference {
+            counts,
+            base: snapshot.state.clone(),
+            totals: Totals::of(&snapshot.state),
+            spool: workspace.records,
+            version: codec.versions().number(),
+        };
+        Ok(Self {
+            old,
+            matching,
+            difference,
+        })
+    }
+
+    /// Takes a new row. It fails if an earlier one has the same primary key.
+    pub fn put(&mut self, row: &EncodedRow) -> Result<()> {
+        if self.old.has_key() {
+            return self.put_by_key(row);
+        }
+        if self.matching.remove(&row.json)? {
+            self.difference.counts.unchanged += 1;
+            return Ok(());
+        }
+
+        let number = self.difference.totals.next_number(ROW_COUNTER);
+        self.difference.counts.inserted += 1;
+        self.difference
+            .push(row_number_key(number).as_bytes(), &row.json)
+    }
+
+    /// Deletes the old rows that no new one has matched.
+    pub fn finish(self) -> Result<Difference> {
+        let Self {
+            old,
+            mut matching,
+            mut difference,
+        } = self;
+
+        if old.has_key() || !matching.is_empty() {
+            difference.counts.previous = old.for_each(|record| {
+                let is_gone = if old.has_key() {
+                    !matching.contains(&record.key)?
+                } else {
+                    matching.remove(&old.content(record)?)?
+                };
+                if is_gone {
+                    difference.counts.deleted += 1;
+                    difference.push(&record.key, &[])?;
+                }
+                Ok(())
+            })?;
+        }
+
+        difference.totals.rows += difference.counts.inserted;
+        difference.totals.rows -= difference.counts.deleted;
+        difference.counts.total = difference.totals.rows;
+        Ok(difference)
+    }
+
+    fn put_by_key(&mut self, row: &EncodedRow) -> Result<()> {
+        let key = self.old.codec.tombstone(&row.key)?.key;
+        if !self.matching.insert(&key)? {
+            return Err(Error::DuplicateKey(
+                String::from_utf8_lossy(&key).into_owned(),
+            ));
+        }
+
+        let counts = &mut self.difference.counts;
+        match self.old.snapshot.get(&sort_key(&row.key))? {
+            Some(record) if self.old.content(&record)? == row.json => {
+                counts.unchanged += 1;
+                return Ok(());
+            }
+            Some(_) => counts.updated += 1,
+            None => counts.inserted += 1,
+        }
+        self.difference.push(&key, &row.json)
+    }
+}
+
+/// Lets a plain `INSERT` give the new rows, after defaults and constraints. It sees no old row.
+impl TargetRows for Replacement<'_> {
+    fn get(&self, _: &[Value]) -> query::Result<Option<Vec<Value>>> {
+        Ok(None)
+    }
+
+    fn insert(&mut self, row: &[Value]) -> query::Result<()> {
+        Ok(self.put(&self.old.codec.encode_values(row))?)
+    }
+
+    fn delete(&mut self, _: &[Value]) -> query::Result<()> {
+        unreachable!("only a row that exists is deleted")
+    }
+
+    fn next_number(&mut self, column: usize) -> i64 {
+        // The number of a row is given later, and only if the row is new.
+        let column = self.old.codec.versions().current().columns.get(column);
+        column.map_or(0, |it| self.difference.totals.next_number(it.id))
+    }
+
+    fn restart_numbers(&mut self) {
+        unreachable!("INSERT restarts no identity column")
+    }
+}
+
+struct OldRows<'a> {
+    snapshot: &'a Snapshot,
+    codec: &'a RowCodec,
+    part: Part,
+    check_interrupt: &'a dyn Fn() -> query::Result<()>,
+}
+
+impl OldRows<'_> {
+    fn has_key(&self) -> bool {
+        !self.codec.versions().current().key.is_empty()
+    }
+
+    /// Visits the rows of the part, and returns their number.
+    fn for_each(&self, mut visit: impl FnMut(&RowRecord) -> Result<()>) -> Result<u64> {
+        let mut count = 0;
+        for (index, entry) in self.snapshot.records().enumerate() {
+            if index % ROWS_PER_CHECK == 0 {
+                (self.check_interrupt)().map_err(Error::Host)?;
+            }
+
+            let record = entry?;
+            if self.is_in_part(&record)? {
+                visit(&record)?;
+                count += 1;
+            }
+        }
+        Ok(count)
+    }
+
+    fn is_in_part(&self, record: &RowRecord) -> Result<bool> {
+        let Part::Equal(column, value) = &self.part else {
+            return Ok(true);
+        };
+        Ok(self
+            .codec
+            .decode(record, &[*column])?
+            .is_some_and(|row| row[0] == *value))
+    }
+
+    /// Returns the JSON that the latest version gives a row, so that equal rows have equal bytes.
+    fn content(&self, record: &RowRecord) -> Result<Bytes> {
+        if record.version == self.codec.versions().number() {
+            return Ok(record.value.clone().unwrap_or_default());
+        }
+        let row = self.codec.decode(record, &self.codec.all_columns())?;
+        Ok(row.map_or_else(Bytes::new, |row| self.codec.encode_values(&row).json.into()))
+    }
+}
+
+#[cfg(test)]
+mod tests;
