@@ -1,6 +1,6 @@
-//! Pure: a column of the stream, and how a cell becomes its JSON.
+//! Pure: a column of the file, and how a cell becomes its JSON.
 
-use crate::time_unit::TimeUnit;
+use crate::{Options, table::columns::StoredColumn, time_unit::TimeUnit};
 use schema::{
     data::{Decimal, Kind, Logical, Schema},
     infer::{
@@ -18,7 +18,7 @@ use sql_plan::{
 /// Room for the digits of Parquet's and Avro's decimals, and for their sums.
 const DECLARED_WHOLE_DIGITS: u32 = 48;
 
-/// A column of the stream.
+/// A column of the table or the stream.
 #[derive(Clone, Debug)]
 pub struct Column {
     /// Its name in the file.
@@ -37,7 +37,9 @@ pub struct Column {
     pub(crate) digits: Option<Numbers>,
     units: Vec<&'static str>,
     /// Whether the file declares the type, so that its JSON needs no conversion.
-    is_declared: bool,
+    pub(crate) is_declared: bool,
+    /// Set if the file goes into a table.
+    pub(crate) stored: Option<StoredColumn>,
 }
 
 impl Column {
@@ -64,6 +66,7 @@ impl Column {
             digits: None,
             units: Vec::new(),
             is_declared: false,
+            stored: None,
         }
     }
 
@@ -73,12 +76,27 @@ impl Column {
 
     /// Returns its name as a query in PostgreSQL's dialect writes it.
     pub fn name(&self) -> String {
-        name_in_query(&self.declared_name())
+        match &self.stored {
+            Some(stored) => query::quote_identifier(&stored.name),
+            None => name_in_query(&self.declared_name()),
+        }
     }
 
-    pub(crate) fn declare(&mut self, schema: &Schema) {
-        let kind = TimeUnit::of(schema).map_or_else(|| declared_type(schema), TimeUnit::sql_type);
-        if matches!(kind, SqlType::Time | SqlType::Timestamp) {
+    /// Returns its type in the dialect of its table or stream.
+    pub fn type_name(&self) -> String {
+        match &self.stored {
+            Some(stored) if stored.kind == query::Type::Timestamp => stored.kind.name(),
+            Some(stored) => stored.kind.to_string(),
+            None => self.kind.to_string(),
+        }
+    }
+
+    pub(crate) fn declare(&mut self, schema: &Schema, options: &Options) {
+        let unit = TimeUnit::of(schema, options);
+        let kind = unit.map_or_else(|| declared_type(schema), TimeUnit::sql_type);
+        if unit.is_some_and(TimeUnit::is_finer_than_milliseconds) && options.table.is_some() {
+            self.notes.push("to the microsecond".to_owned());
+        } else if matches!(kind, SqlType::Time | SqlType::Timestamp) {
             self.notes.push("in milliseconds".to_owned());
         }
         self.kind = kind;
@@ -86,7 +104,7 @@ impl Column {
     }
 
     /// Notes how the cells are read with the column's type.
-    pub(crate) fn describe(&mut self, cells: &ColumnSurvey) {
+    pub(crate) fn describe(&mut self, cells: &ColumnSurvey, options: &Options) {
         self.has_values = cells.values + cells.placeholders > 0;
         self.digits = Some(cells.numbers(self.notation.mark.unwrap_or(DecimalMark::Point)));
         self.units.clone_from(&cells.units);
@@ -131,7 +149,11 @@ impl Column {
             (self.kind == SqlType::Timestamp, "in UTC"),
             (
                 !is_text && cells.has_fine_times,
-                "the stream shows milliseconds, and the topic has all digits",
+                if options.table.is_some() {
+                    "to the microsecond"
+                } else {
+                    "the stream shows milliseconds, and the topic has all digits"
+                },
             ),
             (
                 !is_text && !cells.units.is_empty(),
@@ -155,10 +177,17 @@ impl Column {
 
     /// Appends a cell as JSON. Returns `None` if the type would change it.
     pub(crate) fn write(&self, cell: Cell<'_>, out: &mut String) -> Option<()> {
+        if self.kind == SqlType::String || self.is_declared {
+            write_unchanged(cell, out);
+            return Some(());
+        } else if self.takes_as_plain_number(cell) {
+            out.push_str(cell.text());
+            return Some(());
+        }
+
         let text = cell.text().trim();
         match (&self.kind, cell) {
-            _ if self.is_declared => write_unchanged(cell, out),
-            (SqlType::String | SqlType::Bytes, _) => write_unchanged(cell, out),
+            (SqlType::Bytes, _) => write_unchanged(cell, out),
             _ if is_placeholder(text) => out.push_str("null"),
             (SqlType::Boolean, _) => out.push_str(&read_boolean(text)?.to_string()),
             (SqlType::Time, _) => write_text(out, &read_time_of_day(text)?),
@@ -171,6 +200,19 @@ impl Column {
             _ => return None,
         }
         Some(())
+    }
+
+    /// Whether a cell is certain to fit, and to be its own JSON. That spares most numbers a conversion.
+    fn takes_as_plain_number(&self, cell: Cell<'_>) -> bool {
+        match (&self.kind, cell.plain_scale()) {
+            (SqlType::Bigint, Some(0)) => true,
+            (&SqlType::Decimal { precision, scale }, Some(places)) => {
+                self.notation.mark == Some(DecimalMark::Point)
+                    && places <= scale as usize
+                    && cell.text().len() + scale as usize <= precision as usize
+            }
+            _ => false,
+        }
     }
 
     fn time(&self, text: &str) -> Option<WrittenTime> {

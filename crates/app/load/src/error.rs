@@ -20,6 +20,20 @@ pub enum Error {
     /// The SQL server refuses a statement, or cannot be reached.
     #[error("{0}")]
     Sql(String),
+    /// The SQL server does not take the file for a table.
+    #[error("{message}")]
+    Refused {
+        /// The status of its response.
+        status: web::StatusCode,
+        /// Its reason.
+        message: String,
+    },
+    /// The SQL server cannot be asked about a table.
+    #[error(transparent)]
+    Http(#[from] web::Error),
+    /// The request with the rows for a table has got no response.
+    #[error("{0}; the file is loaded either whole or not at all, and it is safe to load it again")]
+    Interrupted(web::Error),
     /// The file cannot be read.
     #[error(transparent)]
     Io(#[from] std::io::Error),
@@ -49,6 +63,10 @@ pub struct Choice {
 }
 
 impl Error {
+    pub(crate) fn ask_about_rejections(message: String) -> Self {
+        Self::question(message, "rejections", &[("allow", "load the other rows")])
+    }
+
     pub(crate) fn question(
         message: String,
         option: &'static str,

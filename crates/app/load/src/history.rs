@@ -1,6 +1,6 @@
 //! Finds out which rows of a file a topic has, from the headers of its records.
 
-use crate::{Observer, Plan, Result, plan::Record, rows::Rows};
+use crate::{Error, Observer, Plan, Result, plan::Record, rows::Rows};
 use client::{
     Cluster, Consumer,
     admin::IsolationLevel,
@@ -13,6 +13,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 pub(crate) const HEADER: &str = "mainstem.load";
 /// The first record of a file has this too. Its value is a [`FileName`].
 pub(crate) const NAME_HEADER: &str = "mainstem.load.name";
+/// Every record of a stored table has it.
+const TABLE_HEADER: &str = "mainstem.table.version";
 const PREFETCH_BYTES: usize = 4 << 20;
 /// The records of further files count as those of another program.
 const MAX_FILES: usize = 100_000;
@@ -133,6 +135,13 @@ impl History {
                     let header = headers.iter().find(|it| it.key[..] == *key.as_bytes())?;
                     header.value.as_deref()
                 };
+                if value_of(TABLE_HEADER).is_some() {
+                    // One further record, or the deletion of the topic, would destroy the table.
+                    return Err(Error::Invalid(format!(
+                        "the topic {topic} has the rows of a table; add --table, or choose a --name"
+                    )));
+                }
+
                 let name = value_of(NAME_HEADER).and_then(FileName::parse);
                 history.add(value_of(HEADER).and_then(Mark::parse), name);
             }

@@ -1,10 +1,11 @@
-//! Loads a person's file into a topic and a stream, for `mainstem load` and the console.
+//! Loads a person's file into a table or a stream, for `mainstem load` and the console.
 //!
 //! A [`Source`] is read twice, a row at a time. The first pass makes a [`Plan`] with the type of
-//! each column, or ends with a [`Question`]. Only then does a [`Load`] write the rows, as JSON.
+//! each column, or ends with a [`Question`]. Only then are the rows written: by [`Tables`] through
+//! the SQL server, or by a [`Load`] to the topic of a stream.
 //!
-//! Each record has a header with a checksum of the rows up to it. So the topic itself knows which
-//! part of a file it has, and a second load adds only the rest.
+//! Each record of a stream has a header with a checksum of the rows up to it. So the topic knows
+//! which part of a file it has, and a second load adds only the rest.
 //!
 //! Invariant: a row is written with all its digits, or is reported with its line. All calls block.
 #![forbid(unsafe_code)]
@@ -23,6 +24,7 @@ mod rows;
 mod source;
 mod stream;
 mod survey;
+mod table;
 mod target;
 mod time_unit;
 mod workbook;
@@ -33,6 +35,7 @@ pub use error::{Choice, Error, Question};
 pub use options::Options;
 pub use plan::Plan;
 pub use source::Source;
+pub use table::{TableCounts, Tables};
 pub use target::{SqlServer, Target};
 pub use writer::{Counts, Load};
 

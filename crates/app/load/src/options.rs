@@ -1,6 +1,6 @@
 //! Pure: what a person has chosen. The command line, the console and answers all set it by name.
 
-use crate::{Error, Result};
+use crate::{Error, Result, Source, name::name_after, table::columns::ExistingTable};
 use file_io::format::charset::Charset;
 use schema::infer::{DateOrder, DecimalMark, Notation};
 use sql_plan::text::{SqlType, parse_columns};
@@ -52,6 +52,12 @@ pub struct Options {
     pub(crate) notation: Notation,
     pub(crate) types: Vec<(String, NamedType)>,
     pub(crate) existing: Option<Existing>,
+    /// Set if the file goes into a table. The fields below it are only for tables.
+    pub(crate) table: Option<ExistingTable>,
+    pub(crate) schema: Option<String>,
+    pub(crate) file_name: Option<String>,
+    pub(crate) allows_deletions: bool,
+    pub(crate) allows_rejections: bool,
 }
 
 /// What the value of an option must be.
@@ -79,13 +85,34 @@ impl Options {
         })
     }
 
+    /// Returns the name of a file's table or stream.
+    pub(crate) fn name_for(&self, source: &Source) -> String {
+        let default = || name_after(source.stem_and_ending().0, self.sheet.as_deref());
+        self.name.clone().unwrap_or_else(default)
+    }
+
+    pub(crate) fn schema(&self) -> &str {
+        self.schema.as_deref().unwrap_or("public")
+    }
+
+    /// Whether a cell that does not fit becomes NULL, so that its row stays.
+    pub(crate) fn keeps_odd_rows(&self) -> bool {
+        self.empties_odd_cells.unwrap_or(self.table.is_some())
+    }
+
     fn try_set(&mut self, option: &str, value: &str) -> Result<(), Expected> {
         use DateOrder::{DayFirst, MonthFirst, YearFirst};
         use TextFormat::{Csv, Json, Lines};
 
         match option {
             "name" if is_name(value) => self.name = Some(value.to_owned()),
-            "name" => return Err("up to 200 of the characters a-z, A-Z, 0-9, _ and -".into()),
+            "schema" if is_name(value) => self.schema = Some(value.to_owned()),
+            "name" | "schema" => {
+                return Err("up to 200 of the characters a-z, A-Z, 0-9, _ and -".into());
+            }
+            "as" => self.file_name = Some(value.to_owned()),
+            "deletions" => self.allows_deletions = is_allowed(value)?,
+            "rejections" => self.allows_rejections = is_allowed(value)?,
             "key" => self.key = Some(value.to_owned()),
             "time" => self.time = Some(value.to_owned()),
             "sheet" => self.sheet = Some(value.to_owned()),
@@ -144,6 +171,10 @@ pub(crate) fn is_name(text: &str) -> bool {
         && text
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
+}
+
+fn is_allowed(value: &str) -> Result<bool, Expected> {
+    Ok(one_of(value, &[("allow", true), ("ask", false)])? == Some(true))
 }
 
 fn one_of<T: Copy>(value: &str, choices: &[(&'static str, T)]) -> Result<Option<T>, Expected> {

@@ -3,7 +3,6 @@
 use crate::{
     Column, Error, Observer, Options, Result, Source,
     column::write_unchanged,
-    name::name_after,
     options::Existing,
     rejection::{Reason, Rejection},
     rows::{Row, Rows},
@@ -15,12 +14,12 @@ use sql_plan::{json::write_text, text::SqlType};
 use std::path::PathBuf;
 
 /// What brokers take by default, less the room for a batch's and a record's headers.
-const MAX_RECORD_BYTES: usize = 1_000_000;
+pub(crate) const MAX_RECORD_BYTES: usize = 1_000_000;
 
 /// What a file will become.
 #[derive(Debug)]
 pub struct Plan {
-    /// The name of the topic and of the stream.
+    /// The name of the table, or of the topic and the stream.
     pub name: String,
     /// The columns, in the order of the file.
     pub columns: Vec<Column>,
@@ -35,6 +34,7 @@ pub struct Plan {
     /// Indexes into `columns`.
     pub(crate) key: Option<usize>,
     pub(crate) time: Option<usize>,
+    pub(crate) table_key: Vec<usize>,
     /// The ids of the files that the same command has loaded into the topic.
     pub(crate) companions: Vec<u64>,
 }
@@ -49,11 +49,9 @@ pub(crate) struct Record {
     pub odd_cells: Vec<Rejection>,
 }
 
-impl Record {
-    pub(crate) fn report_odd_cells(&self, observer: &mut dyn Observer) {
-        for cell in &self.odd_cells {
-            observer.reject(&format!("{cell}, so it is NULL"));
-        }
+pub(crate) fn report_odd_cells(cells: &[Rejection], observer: &mut dyn Observer) {
+    for cell in cells {
+        observer.reject(&format!("{cell}, so it is NULL"));
     }
 }
 
@@ -105,10 +103,7 @@ impl Plan {
             }
         }
 
-        let name = options
-            .name
-            .clone()
-            .unwrap_or_else(|| name_after(source.stem_and_ending().0, options.sheet.as_deref()));
+        let name = options.name_for(&source);
         let plan = Self {
             name,
             columns,
@@ -118,6 +113,7 @@ impl Plan {
             options,
             key,
             time,
+            table_key: Vec::new(),
             path: PathBuf::new(),
             companions: Vec::new(),
         };
@@ -169,8 +165,12 @@ impl Plan {
         let mut rows = Rows::open(&self.source, &self.options)?;
         let mut rejected = 0;
         while let Some(row) = rows.next_row()? {
-            match row.and_then(|row| self.record(&row)) {
-                Ok(record) => record.report_odd_cells(observer),
+            let checked = row.and_then(|row| match self.options.table {
+                Some(_) => self.write_table_row(&row, &mut String::new()),
+                None => self.record(&row).map(|record| record.odd_cells),
+            });
+            match checked {
+                Ok(odd_cells) => report_odd_cells(&odd_cells, observer),
                 Err(reason) => {
                     rejected += 1;
                     observer.reject(&reason.to_string());
@@ -224,7 +224,7 @@ impl Plan {
                 };
                 let rejection = Rejection::Row(line, reason);
                 let is_essential = index == self.key || index == self.time;
-                if is_essential || self.options.empties_odd_cells != Some(true) {
+                if is_essential || !self.options.keeps_odd_rows() {
                     return Err(rejection);
                 }
                 record.odd_cells.push(rejection);

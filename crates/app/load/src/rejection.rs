@@ -31,4 +31,6 @@ pub(crate) enum Reason {
     TooLarge { size: usize, limit: usize },
     #[error("the column of --time is empty, or before 1970")]
     NoTime,
+    #[error("the column {0} is in the key, and is empty")]
+    NoKey(String),
 }

@@ -86,7 +86,7 @@ impl Row {
 }
 
 pub(crate) struct Rows<'a> {
-    options: &'a Options,
+    pub options: &'a Options,
     input: Input,
     format: ReadFormat,
     reader: Box<dyn Reader>,
@@ -183,7 +183,7 @@ impl<'a> Rows<'a> {
         for (name, content) in &mut fields {
             if let Some(schema) = &self.declared
                 && let Some(field) = schema.field(name.as_str())
-                && let Some(unit) = TimeUnit::of(&field.schema)
+                && let Some(unit) = TimeUnit::of(&field.schema, self.options)
                 && let Some(time) = unit.convert(content)
             {
                 *content = time;

@@ -123,6 +123,9 @@ impl Source {
         match Container::detect(input)? {
             Some(Container::Avro) => return Ok(ReadFormat::Avro),
             Some(Container::Orc) => return Ok(ReadFormat::Orc(Precision::Milliseconds)),
+            Some(Container::Parquet) if options.table.is_some() => {
+                return Ok(ReadFormat::Parquet(Precision::Exact));
+            }
             Some(Container::Parquet) => return Ok(ReadFormat::Parquet(Precision::Milliseconds)),
             None => {}
         }

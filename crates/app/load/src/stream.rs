@@ -1,6 +1,6 @@
 //! Pure: the statements for a plan, and whether an existing stream can hold its rows.
 
-use crate::{Column, Plan, column::name_in_query};
+use crate::{Column, Plan, column::name_in_query, options::NamedType};
 use serde_json::Value;
 use sql_plan::text::{self, ColumnRole, SqlType, Statement, quoted};
 
@@ -38,7 +38,10 @@ impl Plan {
 
     /// Returns a query to begin with, in PostgreSQL's dialect.
     pub fn first_query(&self) -> String {
-        let stream = name_in_query(&self.stream_name());
+        let mut stream = name_in_query(&self.stream_name());
+        if let Some(schema) = &self.options.schema {
+            stream = format!("{}.{stream}", query::quote_identifier(schema));
+        }
         let amount = self
             .columns
             .iter()
@@ -72,6 +75,26 @@ impl Plan {
                 column.notes = vec!["text, as in the stream".to_owned()];
             }
         }
+    }
+
+    /// Returns the stream's type for each column that only its odd cells have made text.
+    pub(crate) fn types_hidden_by_odd_cells(
+        &self,
+        description: &Value,
+    ) -> Vec<(String, NamedType)> {
+        let guessed = self.columns.iter().filter(|it| {
+            it.kind == SqlType::String && it.has_values && !it.is_named && !it.is_declared
+        });
+        let named = |column: &Column| {
+            let kind = match described_type(description, column)? {
+                // The numbers choose their type, so that one with too many digits is no odd cell.
+                SqlType::Bigint | SqlType::Double | SqlType::Decimal { .. } => NamedType::Number,
+                SqlType::String => return None,
+                kind => NamedType::Exact(kind),
+            };
+            Some((column.field.clone(), kind))
+        };
+        guessed.filter_map(named).collect()
     }
 
     /// Says why the stream of this description would misread the rows, if it would.

@@ -65,14 +65,18 @@ impl Survey {
         let is_misread =
             survey.rows == 0 || survey.separator.is_some() && 2 * survey.rows < rows.count;
         if let Some(reason) = first_rejection.filter(|_| is_misread) {
-            let hint = survey.separator.map_or(
+            let hint = survey.separator.as_ref().map_or(
                 "",
                 |_| "; if rows only lack their last cells, add --short-rows pad",
             );
-            return Err(Error::Invalid(format!(
-                "most rows cannot be read, such as {reason}{hint}"
-            )));
-        } else if survey.fields.is_empty() {
+            let message = format!("most rows cannot be read, such as {reason}{hint}");
+            if rows.options.table.is_none() || survey.rows == 0 {
+                return Err(Error::Invalid(message));
+            } else if !rows.options.allows_rejections {
+                return Err(Error::ask_about_rejections(message));
+            }
+        }
+        if survey.fields.is_empty() {
             return Err(Error::Invalid("the file has no rows".to_owned()));
         }
 
@@ -85,10 +89,14 @@ impl Survey {
             );
         }
         if survey.separator.is_some() && rejected_since >= MIN_ROWS_OF_SECOND_TABLE {
-            notes.push(format!(
+            let note = format!(
                 "all {rejected_since} rows after line {last_good_line} are rejected; if the table \
                  begins there, add --skip-lines {last_good_line}"
-            ));
+            );
+            if rows.options.table.is_some() && !rows.options.allows_rejections {
+                return Err(Error::ask_about_rejections(note));
+            }
+            notes.push(note);
         }
         Ok(Self {
             notes,
@@ -163,16 +171,8 @@ impl Survey {
 
     /// Returns the index of the column that an option names.
     pub(crate) fn position(&self, option: &str, name: &str) -> Result<usize> {
-        let names = || self.fields.iter().map(|(name, _)| name.as_str());
-        names()
-            .position(|it| it == name)
-            .or_else(|| names().position(|it| it.eq_ignore_ascii_case(name)))
-            .ok_or_else(|| {
-                Error::Invalid(format!(
-                    "--{option} names `{name}`, but the columns are {:.400}",
-                    Vec::from_iter(names()).join(", ")
-                ))
-            })
+        let fields = Vec::from_iter(self.fields.iter().map(|(name, _)| name.as_str()));
+        position(&fields, option, name)
     }
 
     pub(crate) fn columns(
@@ -190,20 +190,35 @@ impl Survey {
         let mut columns = Vec::new();
         for ((field, cells), named) in self.fields.iter().zip(named) {
             let mut column = Column::new(field, &columns);
-            match self
+            let declared = self
                 .declared
                 .as_ref()
-                .and_then(|schema| schema.field(field))
-                .filter(|_| named.is_none())
-            {
-                Some(declared) => column.declare(&declared.schema),
-                None if named.is_none() && code_columns.contains(&columns.len()) => {
-                    let note = "stays text, because cells such as 1.1 and 1.10 differ (--type)";
-                    column.notes.push(note.to_owned());
-                }
-                None => self
-                    .infer(&mut column, (cells, named), likely, options)
-                    .map_err(|ambiguity| question(field, ambiguity))?,
+                .and_then(|schema| schema.field(field));
+            if let (Some(declared), None) = (declared, named) {
+                column.declare(&declared.schema, options);
+                columns.push(column);
+                continue;
+            }
+
+            let existing = options.table.as_ref().and_then(|table| table.find(&column));
+            let reading = match (named, existing) {
+                (None, Some(existing)) => existing.reading(field, cells, options)?,
+                _ => named.cloned(),
+            };
+            if reading.is_none() && cells.values > 0 && code_columns.contains(&columns.len()) {
+                let note = if options.table.is_some() {
+                    "stays text, as in the workbook (--type)"
+                } else {
+                    "stays text, because cells such as 1.1 and 1.10 differ (--type)"
+                };
+                let is_surprising =
+                    options.table.is_none() || cells.looks_numeric() || cells.looks_like_times();
+                column.notes.extend(is_surprising.then(|| note.to_owned()));
+            } else {
+                self.infer(&mut column, (cells, reading.as_ref()), likely, options)
+                    .map_err(|ambiguity| question(field, ambiguity, options))?;
+                column.is_named = named.is_some();
+                column.describe(cells, options);
             }
             columns.push(column);
         }
@@ -319,8 +334,6 @@ impl Survey {
                 chosen => chosen,
             };
         }
-        column.is_named = named.is_some();
-        column.describe(cells);
         Ok(())
     }
 
@@ -346,6 +359,19 @@ impl Survey {
     }
 }
 
+/// Returns the index of the field that an option names.
+pub(crate) fn position(fields: &[&str], option: &str, name: &str) -> Result<usize> {
+    let exact = fields.iter().position(|it| *it == name);
+    exact
+        .or_else(|| fields.iter().position(|it| it.eq_ignore_ascii_case(name)))
+        .ok_or_else(|| {
+            Error::Invalid(format!(
+                "--{option} names `{name}`, but the columns are {:.400}",
+                fields.join(", ")
+            ))
+        })
+}
+
 /// Returns the name of the first member whose values have several types.
 fn mixed_part<'a>(name: &'a str, shape: &'a Shape) -> Option<&'a str> {
     match shape {
@@ -369,7 +395,7 @@ fn agreed<T: Copy + PartialEq>(mut all: impl Iterator<Item = T>) -> Option<T> {
     all.all(|other| other == first).then_some(first)
 }
 
-fn question(field: &str, ambiguity: Ambiguity) -> Error {
+fn question(field: &str, ambiguity: Ambiguity, options: &Options) -> Error {
     let place = |Example { line, text }| format!("line {line}: `{text}` in the column {field}");
     match ambiguity {
         Ambiguity::Mark(example) => Error::question(
@@ -407,18 +433,20 @@ fn question(field: &str, ambiguity: Ambiguity) -> Error {
                 ColumnType::Timestamp => "timestamp",
                 _ => "number",
             };
+            let consequence = if options.keeps_odd_rows() {
+                format!("take NULL for {}", terminal::counted(count, "cell"))
+            } else {
+                format!("reject {}", terminal::counted(count, "row"))
+            };
             Error::question(
                 format!(
-                    "{} is no {kind}, although most of its values are",
+                    "{} is no {kind}, although most of its values are (--null names a text for missing values)",
                     place(example)
                 ),
                 "type",
                 &[
                     (&format!("{field}=text"), "keep all as text"),
-                    (
-                        &format!("{field}={kind}"),
-                        &format!("reject {}", terminal::counted(count, "row")),
-                    ),
+                    (&format!("{field}={kind}"), &consequence),
                 ],
             )
         }

@@ -1,7 +1,7 @@
 //! Prepares the topic and the stream. It changes nothing before all questions are answered.
 
 use crate::{
-    Error, Observer, Plan, Result,
+    Error, Observer, Options, Plan, Result, Source,
     history::{History, Mark, Namesake},
     options::{Existing, is_name},
 };
@@ -45,38 +45,48 @@ pub(crate) struct Contents {
 }
 
 impl Target<'_> {
-    /// Gives a plan the exact name of its file, if the user may not use the default name. That has
-    /// `_` for each `-`, so it lies outside a team's prefix such as `shop-`.
-    pub fn fit_name(&self, plan: &mut Plan) {
-        let stem = plan.source.stem_and_ending().0.to_owned();
-        let is_default = plan.options.name.is_none() && plan.options.sheet.is_none();
-        if !is_default || stem == plan.name || !is_name(&stem) {
+    /// Chooses the exact name of a file, if the user may not use the default name. That has `_` for
+    /// each `-`, so it lies outside a team's prefix such as `shop-`.
+    pub fn fit_name(&self, source: &Source, options: &mut Options) {
+        let stem = source.stem_and_ending().0;
+        let default = options.name_for(source);
+        let is_default =
+            options.name.is_none() && options.sheet.is_none() && options.schema.is_none();
+        if !is_default || stem == default || !is_name(stem) {
             return;
         }
 
-        let look_up = self.cluster.fresh_topic(&plan.name, OnUnknownTopic::Fail);
+        let look_up = self.cluster.fresh_topic(&default, OnUnknownTopic::Fail);
         let code = self
             .runtime
             .block_on(look_up)
             .err()
             .and_then(|it| it.code());
         if code == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) {
-            plan.name = stem;
+            options.name = Some(stem.to_owned());
         }
     }
 
-    /// Adapts a plan to the topic and the stream that it will add to, if they exist. A failure is
-    /// left for the start of the load, which asks the same servers.
-    pub fn fit_existing(&self, plan: &mut Plan) {
+    /// Adapts a plan to the topic and the stream that it will add to, if they exist. A failure of a
+    /// server is left for the start of the load, which asks it again.
+    pub fn fit_existing(&self, plan: &mut Plan, observer: &mut dyn Observer) -> Result<()> {
         if plan.options.existing == Some(Existing::Replace) {
-            return;
+            return Ok(());
         }
 
         plan.notes
             .extend(self.runtime.block_on(self.retention_note(&plan.name)));
-        if let Ok(Some(description)) = self.describe_stream(plan) {
-            plan.adopt_text_columns(&description);
+        let Ok(Some(description)) = self.describe_stream(plan) else {
+            return Ok(());
+        };
+
+        let types = plan.types_hidden_by_odd_cells(&description);
+        if plan.options.keeps_odd_rows() && !types.is_empty() {
+            plan.options.types.extend(types);
+            plan.columns = Plan::new(&plan.source, &plan.options, observer)?.columns;
         }
+        plan.adopt_text_columns(&description);
+        Ok(())
     }
 
     /// A topic that somebody else has created usually deletes its records after a week.
@@ -116,7 +126,8 @@ impl Target<'_> {
         {
             return Err(Error::question(
                 format!(
-                    "the stream {} {conflict}, so this file needs another --name or a new start",
+                    "the stream {} {conflict}, so this file needs another --name or a new start; \
+                     with --table, later files can change the columns",
                     plan.name
                 ),
                 "existing",
@@ -177,7 +188,7 @@ impl Target<'_> {
         }) = history
         {
             return Err(Error::Invalid(format!(
-                "the topic {} has {} that no load has written; delete it, or choose a --name",
+                "the topic {} has {} that no load has written; choose a --name",
                 plan.name,
                 counted(*count, "record")
             )));
@@ -185,7 +196,9 @@ impl Target<'_> {
 
         // The server refuses this while queries read the stream, so it comes first.
         if has_stream {
-            self.execute(&format!("DROP STREAM {};", quoted(&plan.stream_name())))?;
+            let advice = "A table (--table) can be corrected while views read it.";
+            self.execute(&format!("DROP STREAM {};", quoted(&plan.stream_name())))
+                .map_err(|error| Error::Sql(format!("{error} {advice}")))?;
         }
         if history.is_some() {
             self.runtime
@@ -206,7 +219,7 @@ impl Target<'_> {
         };
         if found["topic"] != plan.name || found["type"] != "STREAM" {
             return Err(Error::Invalid(format!(
-                "{name} is a table, or the stream of another topic; choose a --name"
+                "{name} is a table, or the stream of another topic; add --table, or choose a --name"
             )));
         }
 
@@ -241,13 +254,15 @@ fn check_addition(plan: &Plan, history: &History, observer: &mut dyn Observer) -
         choices.extend((history.foreign_records == 0).then_some(REPLACE));
         let records = counted(history.records, "record");
         let message = format!(
-            "the topic {topic} has {records} already, and this file does not begin with them"
+            "the topic {topic} has {records} already, and this file does not begin with them; \
+             only a table (--table) follows the corrections of a file"
         );
         return Err(Error::question(message, "existing", &choices));
     }
 
     // Replacing is no answer here, because it would delete the command's earlier files.
-    let advice = "if this file corrects them, load all files again with --existing replace";
+    let advice = "if this file corrects them, load all files again with --existing replace, \
+            or into a table with --table";
     match history.namesake(plan) {
         Namesake::Absent => {}
         Namesake::Possible => observer.reject(&format!(

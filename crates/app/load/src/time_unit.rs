@@ -1,6 +1,6 @@
 //! Pure: the dates and times that Avro, ORC and Parquet store as numbers.
 
-use crate::rows::Content;
+use crate::{Options, rows::Content};
 use schema::{
     avro::LOGICAL_TYPE,
     data::{Logical, Schema},
@@ -11,14 +11,21 @@ use sql_plan::text::SqlType;
 const MILLISECOND: i128 = 1_000_000;
 const DAY: i128 = 86_400_000 * MILLISECOND;
 
-/// What a column counts since 1970.
+/// What a column counts since 1970, or since midnight.
 #[derive(Clone, Copy)]
 pub(crate) struct TimeUnit {
     nanos: i128,
+    is_time_of_day: bool,
 }
 
 impl TimeUnit {
-    pub(crate) fn of(schema: &Schema) -> Option<Self> {
+    pub(crate) fn of(schema: &Schema, options: &Options) -> Option<Self> {
+        if options.table.is_some()
+            && let Some(unit) = Self::only_in_tables(schema)
+        {
+            return Some(unit);
+        }
+
         let nanos = match (schema.logical(), schema.parameter(LOGICAL_TYPE)) {
             (Some(Logical::Date), _) => DAY,
             (Some(Logical::Timestamp), _) | (_, Some("local-timestamp-millis")) => MILLISECOND,
@@ -26,11 +33,36 @@ impl TimeUnit {
             (_, Some("timestamp-nanos" | "local-timestamp-nanos")) => 1,
             _ => return None,
         };
-        Some(Self { nanos })
+        Some(Self {
+            nanos,
+            is_time_of_day: false,
+        })
+    }
+
+    /// A stream keeps these as numbers. The reader of Parquet gives fine times Debezium's names.
+    fn only_in_tables(schema: &Schema) -> Option<Self> {
+        let (nanos, is_time_of_day) = match (schema.logical(), schema.name()) {
+            (Some(Logical::Time), _) => (MILLISECOND, true),
+            (_, Some("io.debezium.time.MicroTime")) => (1000, true),
+            (_, Some("io.debezium.time.NanoTime")) => (1, true),
+            (_, Some("io.debezium.time.MicroTimestamp")) => (1000, false),
+            (_, Some("io.debezium.time.NanoTimestamp")) => (1, false),
+            _ => return None,
+        };
+        Some(Self {
+            nanos,
+            is_time_of_day,
+        })
+    }
+
+    pub(crate) fn is_finer_than_milliseconds(self) -> bool {
+        self.nanos < MILLISECOND
     }
 
     pub(crate) fn sql_type(self) -> SqlType {
-        if self.nanos == DAY {
+        if self.is_time_of_day {
+            SqlType::Time
+        } else if self.nanos == DAY {
             SqlType::Date
         } else {
             SqlType::Timestamp
@@ -41,6 +73,12 @@ impl TimeUnit {
     pub(crate) fn convert(self, content: &Content) -> Option<Content> {
         let count: i64 = content.cell()?.text().parse().ok()?;
         let nanos = i128::from(count) * self.nanos;
+        if self.is_time_of_day {
+            let time = query::Value::Time(i64::try_from(nanos / 1000).ok()?);
+            let text = time.to_text(query::Type::Time, &query::Zone::utc());
+            return Some(Content::String(text.as_str().into()));
+        }
+
         let mut time = WrittenTime::from_nanos(nanos)?;
         time.has_time = self.nanos != DAY;
 

@@ -104,7 +104,11 @@ pub(crate) fn to_csv(mut file: File, options: &Options) -> Result<Sheet> {
     Ok(Sheet {
         csv,
         notes,
-        code_columns: codes.columns(),
+        code_columns: if options.table.is_some() {
+            codes.text_columns(0..=(last - first) as usize)
+        } else {
+            codes.columns()
+        },
     })
 }
 

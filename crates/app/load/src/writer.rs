@@ -4,7 +4,7 @@ use crate::{
     Error, Observer, Plan, Result, Source, Target,
     history::{FileName, HEADER, History, Mark, NAME_HEADER},
     lock::LoadLock,
-    plan::Record,
+    plan::{Record, report_odd_cells},
     rows::Rows,
     target::Contents,
 };
@@ -152,7 +152,7 @@ impl<'a> Load<'a> {
                         self.has_warned = true;
                         observer.reject(warning);
                     }
-                    record.report_odd_cells(observer);
+                    report_odd_cells(&record.odd_cells, observer);
                     self.send(&record).await?;
                 }
                 Err(reason) => {

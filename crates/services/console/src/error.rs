@@ -78,6 +78,9 @@ impl From<load::Error> for Error {
     fn from(error: load::Error) -> Self {
         match error {
             load::Error::Client(error) => error.into(),
+            load::Error::Refused { status, message } if status == StatusCode::FORBIDDEN => {
+                Self::new(status, message)
+            }
             load::Error::Io(error) => {
                 Self::unavailable(format!("the console cannot keep the file: {error}"))
             }

@@ -1,17 +1,16 @@
-//! `mainstem load`: turns files into topics and streams.
+//! `mainstem load`: turns files into tables, or into topics and streams.
 
 mod arguments;
 mod dialogue;
+mod table;
 
 pub(crate) use arguments::Arguments;
 
-use super::rest;
 use crate::{
-    cluster::Service,
     failure::{Exit, Failure},
     output,
 };
-use dialogue::{Report, ask, shell_word, show_counts, show_plan};
+use dialogue::{Report, ask, show_counts, show_first_query, show_plan};
 use load::{Error, Load, Options, Plan, Source, SqlServer, Target};
 use std::{collections::BTreeMap, fs::File, io, path::Path, time::Duration};
 use terminal::{Interrupt, counted};
@@ -21,7 +20,9 @@ const PREVIEW_ROWS: usize = 10;
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let options = arguments.options()?;
-    if arguments.follow && !matches!(&arguments.files[..], [only] if only.is_file()) {
+    if arguments.table {
+        return table::run(arguments, &options);
+    } else if arguments.follow && !matches!(&arguments.files[..], [only] if only.is_file()) {
         return Err(Failure::new(
             Exit::Usage,
             "--follow needs one file that exists, and no pipe",
@@ -30,12 +31,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         return load_files(arguments, options, None);
     }
 
-    // Reading blocks this thread, so the client needs another.
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()
-        .map_err(Error::Io)?;
+    let runtime = runtime()?;
     let mut target = Target {
         runtime: runtime.handle().clone(),
         cluster: runtime.block_on(arguments.cluster.connect())?,
@@ -45,13 +41,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         return load_files(arguments, options, Some(&target));
     }
 
-    let lookup = rest::Lookup {
-        service: Service::SQL,
-        url: arguments.sql_url.clone(),
-        login: arguments.login.clone(),
-        cluster: &arguments.cluster,
-    };
-    let server = lookup.find_beside_brokers()?;
+    let server = arguments.sql_lookup().find_beside_brokers()?;
     let sql: SqlServer<'_> = &|body| {
         let request = server.request(web::Method::POST, "/ksql").json(body);
         match runtime.block_on(request.send()) {
@@ -101,7 +91,7 @@ impl Loader<'_> {
         let mut options = self.options.clone();
         loop {
             let mut report = Report::new(source.size());
-            let mut plan = match Plan::new(&source, &options, &mut report) {
+            let plan = match self.plan((&source, path), options.clone(), &mut report) {
                 Ok(plan) => plan,
                 Err(error) => {
                     report.end_pass();
@@ -111,15 +101,7 @@ impl Loader<'_> {
             };
             report.end_pass();
 
-            plan.path = path.canonicalize().unwrap_or_default();
-            if let Some(target) = self.target {
-                target.fit_name(&mut plan);
-                if let Some(file_ids) = self.loaded.get(&plan.name) {
-                    plan.add_to(file_ids);
-                }
-                target.fit_existing(&mut plan);
-            }
-            self.review(&plan, &mut report)?;
+            review(self.arguments, &plan, &mut report)?;
             let Some(target) = self.target else {
                 return Ok(());
             };
@@ -137,33 +119,24 @@ impl Loader<'_> {
         }
     }
 
-    /// Shows the columns, and looks for rejected rows if that must happen before any is written.
-    fn review(&self, plan: &Plan, report: &mut Report) -> Result<(), Failure> {
-        show_plan(plan)?;
-        if !self.arguments.dry_run && !self.arguments.strict {
-            return Ok(());
-        }
+    fn plan(
+        &self,
+        (source, path): (&Source, &Path),
+        mut options: Options,
+        report: &mut Report,
+    ) -> Result<Plan, Error> {
+        let Some(target) = self.target else {
+            return Plan::new(source, &options, report);
+        };
+        target.fit_name(source, &mut options);
 
-        let rejected = plan.check(report)?;
-        report.end_pass();
-        if self.arguments.strict && rejected > 0 {
-            return Err(Failure::new(
-                Exit::Usage,
-                format!(
-                    "nothing was written, because {} would be rejected",
-                    counted(rejected, "row")
-                ),
-            ));
-        } else if self.arguments.dry_run {
-            plan.preview(PREVIEW_ROWS)?
-                .iter()
-                .try_for_each(|row| output::say(row))?;
-            output::say(&format!(
-                "Nothing was written. {} would be rejected.",
-                counted(rejected, "row")
-            ))?;
+        let mut plan = Plan::new(source, &options, report)?;
+        plan.path = path.canonicalize().unwrap_or_default();
+        if let Some(file_ids) = self.loaded.get(&plan.name) {
+            plan.add_to(file_ids);
         }
-        Ok(())
+        target.fit_existing(&mut plan, report)?;
+        Ok(plan)
     }
 
     fn write(
@@ -183,10 +156,7 @@ impl Loader<'_> {
 
         show_counts(&plan.name, load.counts)?;
         if !self.arguments.no_stream {
-            output::say(&format!(
-                "Try: mainstem sql --dialect postgres -e {}",
-                shell_word(&plan.first_query())
-            ))?;
+            show_first_query(plan)?;
         }
         if !self.arguments.follow {
             return Ok(());
@@ -202,6 +172,43 @@ impl Loader<'_> {
         load.check_not_doubled()?;
         show_counts(&plan.name, load.counts)
     }
+}
+
+/// Shows the columns, and looks for rejected rows if that must happen before any is written.
+fn review(arguments: &Arguments, plan: &Plan, report: &mut Report) -> Result<(), Failure> {
+    show_plan(plan)?;
+    if !arguments.dry_run && !arguments.strict {
+        return Ok(());
+    }
+
+    let rejected = plan.check(report)?;
+    report.end_pass();
+    if arguments.strict && rejected > 0 {
+        return Err(Failure::new(
+            Exit::Usage,
+            format!(
+                "nothing was written, because {} would be rejected",
+                counted(rejected, "row")
+            ),
+        ));
+    } else if arguments.dry_run {
+        plan.preview(PREVIEW_ROWS)?
+            .iter()
+            .try_for_each(|row| output::say(row))?;
+        output::say(&format!(
+            "Nothing was written. {} would be rejected.",
+            counted(rejected, "row")
+        ))?;
+    }
+    Ok(())
+}
+
+/// Reading blocks the main thread, so the client needs another.
+fn runtime() -> Result<tokio::runtime::Runtime, Error> {
+    Ok(tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()?)
 }
 
 fn open(path: &Path) -> Result<Source, Error> {

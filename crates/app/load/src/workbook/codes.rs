@@ -1,7 +1,7 @@
 //! Pure: finds the columns of a sheet whose texts only look like numbers.
 //!
-//! Amounts are often stored as text, so such cells become numbers. That must not merge the items
-//! `1.1` and `1.10`.
+//! Amounts are often stored as text, so in a stream such cells become numbers. That must not merge
+//! the items `1.1` and `1.10`. In a table, a column of texts stays text.
 
 use calamine::DataRef;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,7 @@ pub(super) struct CodeFinder {
     lengths: BTreeMap<(usize, u64), usize>,
     with_merged_texts: BTreeSet<usize>,
     with_real_numbers: BTreeSet<usize>,
+    with_times_or_booleans: BTreeSet<usize>,
 }
 
 impl CodeFinder {
@@ -23,6 +24,9 @@ impl CodeFinder {
         match value {
             DataRef::Int(_) | DataRef::Float(_) => {
                 self.with_real_numbers.insert(column);
+            }
+            DataRef::DateTime(_) | DataRef::DateTimeIso(_) | DataRef::Bool(_) => {
+                self.with_times_or_booleans.insert(column);
             }
             DataRef::String(text) => self.observe_text(column, text.trim()),
             DataRef::SharedString(text) => self.observe_text(column, text.trim()),
@@ -45,6 +49,13 @@ impl CodeFinder {
             }
             _ => {}
         }
+    }
+
+    /// Returns the columns that have only texts, or texts that would become the same number.
+    pub(super) fn text_columns(&self, all: impl Iterator<Item = usize>) -> BTreeSet<usize> {
+        let typed = &self.with_real_numbers | &self.with_times_or_booleans;
+        all.filter(|it| !typed.contains(it) || self.with_merged_texts.contains(it))
+            .collect()
     }
 
     /// Returns the columns that have only texts, of which some would become the same number.

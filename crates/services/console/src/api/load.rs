@@ -13,7 +13,7 @@ use axum::{
     extract::{Path, Query},
     http::{Method, StatusCode},
 };
-use load::{Load, Observer, Options, Plan, Source, SqlServer, Target};
+use load::{Load, Observer, Options, Plan, Source, SqlServer, Tables, Target};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::{
@@ -41,6 +41,9 @@ pub(super) struct Part {
 struct Request {
     options: Vec<(String, String)>,
     is_dry_run: bool,
+    /// Without a SQL server, the file still goes to a topic.
+    #[serde(default)]
+    prefers_table: bool,
 }
 
 pub(super) async fn create(access: Access, bytes: Bytes) -> Reply {
@@ -120,29 +123,54 @@ fn plan_and_write(
         options.set(name, value)?;
     }
 
-    let mut plan = Plan::new(source, &options, &mut report)?;
     let topics = Target {
         runtime: Handle::current(),
         cluster: access.cluster.clone(),
         sql: None,
     };
-    topics.fit_name(&mut plan);
+    topics.fit_name(source, &mut options);
 
-    let counts = if request.is_dry_run {
-        json!({ "rejected": plan.check(&mut report)? })
-    } else {
-        json!(write(access, &mut plan, &mut report)?)
+    let sql = access.console.settings.sql.as_ref();
+    let begin_request = sql.filter(|_| request.prefers_table).map(|upstream| {
+        |method: Method, path: &str| {
+            let request = upstream.request_for(&access.caller, method, path);
+            topics
+                .runtime
+                .block_on(request)
+                .map_err(|error| load::Error::Sql(error.message))
+        }
+    });
+    let tables = begin_request.as_ref().map(|request| Tables {
+        runtime: Handle::current(),
+        request,
+    });
+
+    let mut plan = match &tables {
+        Some(tables) => tables.plan(source, &options, &mut report)?,
+        None => Plan::new(source, &options, &mut report)?,
     };
+    let (counts, summary) = match &tables {
+        _ if request.is_dry_run => (json!({ "rejected": plan.check(&mut report)? }), None),
+        Some(tables) => {
+            let counts = tables.write(&plan, &mut report)?;
+            access.console.sampler.refresh();
+            (json!(counts), Some(counts.summary(&plan.name)))
+        }
+        None => (json!(write(access, &mut plan, &mut report)?), None),
+    };
+
     let columns = plan
         .columns
         .iter()
-        .map(|it| json!({ "field": it.field, "type": it.kind.to_string(), "notes": it.notes }));
+        .map(|it| json!({ "field": it.field, "type": it.type_name(), "notes": it.notes }));
     Ok(json!({
         "name": plan.name,
         "columns": Vec::from_iter(columns),
         "notes": plan.notes,
         "preview": plan.preview(PREVIEW_ROWS)?,
         "counts": counts,
+        "isTable": tables.is_some(),
+        "summary": summary,
         "rejections": report.rejections,
         "query": access.console.settings.sql.as_ref().map(|_| plan.first_query()),
     }))
@@ -171,7 +199,7 @@ fn write(
         sql: sql.as_ref().map(|sql| sql as SqlServer<'_>),
     };
 
-    target.fit_existing(plan);
+    target.fit_existing(plan, report)?;
     let mut load = Load::start(plan, &target, report)?;
     load.write(report)?;
     access.console.sampler.refresh();

@@ -1,16 +1,21 @@
 //! The options of `mainstem load`.
 
-use crate::{cluster::ClusterArguments, commands::rest::LoginArguments};
+use crate::{
+    cluster::{ClusterArguments, Service},
+    commands::rest::{LoginArguments, Lookup},
+};
 use clap::Args;
 use std::path::PathBuf;
 
-/// Load files into topics and streams, ready for SQL.
+/// Load files into tables or streams, ready for SQL.
 ///
 /// It reads CSV, JSON, .xlsx, Parquet, Avro and ORC, also compressed, and finds the types of the
-/// columns. Where a file is ambiguous, it asks. A second load adds only the new rows.
+/// columns. Where a file is ambiguous, it asks. With --table, a second load writes what has changed
+/// in the file. Without, it makes a topic and a stream, to which it can only add rows.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
-  mainstem load sales.csv
+  mainstem load sales.csv --table
+  mainstem load 01.csv 02.csv --table --name sales --key id
   mainstem load sales.csv --dry-run               # only shows the columns
   mainstem load report.xlsx --sheet Orders --key id --time ordered
   mainstem load app.log --follow
@@ -19,10 +24,25 @@ pub(crate) struct Arguments {
     /// Files to load. `-` is standard input.
     #[arg(value_name = "FILE", required = true)]
     pub(super) files: Vec<PathBuf>,
-    /// Name of the topic and the stream. Default: that of each file.
+    /// Load into a table, which follows the corrections of its files.
+    #[arg(long, conflicts_with_all = ["time", "existing", "follow", "no_stream"])]
+    pub(super) table: bool,
+    /// Schema of the table. Default: `public`.
+    #[arg(long, value_name = "NAME", requires = "table")]
+    schema: Option<String>,
+    /// Name under which the table keeps the file's rows. Default: the file's, without folders.
+    #[arg(long = "as", value_name = "NAME", requires = "table")]
+    file_name: Option<String>,
+    /// What to do if most of a file's earlier rows would go: `allow` or `ask`. Default: `ask`.
+    #[arg(long, value_name = "ACTION", requires = "table")]
+    deletions: Option<String>,
+    /// What to do if most of a file would be rejected: `allow` or `ask`. Default: `ask`.
+    #[arg(long, value_name = "ACTION", requires = "table")]
+    rejections: Option<String>,
+    /// Name of the table, or of the topic and the stream. Default: that of each file.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Column that becomes the key of the records.
+    /// Column that becomes the key. A table takes several, with commas between them.
     #[arg(long, value_name = "COLUMN")]
     key: Option<String>,
     /// Column with the time of each row, for windows and joins.
@@ -56,7 +76,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "ACTION")]
     short_rows: Option<String>,
     /// What to do with a cell that does not fit its column: `null`, or `reject` its row. Default:
-    /// `reject`.
+    /// `null` for a table, and `reject` for a stream or with --strict.
     #[arg(long, value_name = "ACTION")]
     odd_cells: Option<String>,
     /// Text between cells, or `tab`. Default: detected.
@@ -100,9 +120,22 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
+    pub(super) fn sql_lookup(&self) -> Lookup<'_> {
+        Lookup {
+            service: Service::SQL,
+            url: self.sql_url.clone(),
+            login: self.login.clone(),
+            cluster: &self.cluster,
+        }
+    }
+
     pub(super) fn options(&self) -> Result<load::Options, load::Error> {
         let given = [
             ("name", self.name.as_slice()),
+            ("schema", self.schema.as_slice()),
+            ("as", self.file_name.as_slice()),
+            ("deletions", self.deletions.as_slice()),
+            ("rejections", self.rejections.as_slice()),
             ("key", self.key.as_slice()),
             ("time", self.time.as_slice()),
             ("existing", self.existing.as_slice()),
@@ -125,6 +158,9 @@ impl Arguments {
 
         let mut options = load::Options::default();
         options.follows = self.follow;
+        if self.strict {
+            options.set("odd-cells", "reject")?;
+        }
         for (name, values) in given {
             values
                 .iter()

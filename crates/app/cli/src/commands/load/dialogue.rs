@@ -1,6 +1,7 @@
 //! What `mainstem load` shows and asks.
 
 use crate::{
+    commands::rest::refusal,
     confirm,
     failure::{Exit, Failure},
     output::{self, Column, Format, Row},
@@ -83,7 +84,7 @@ pub(super) fn show_plan(plan: &Plan) -> Result<(), Failure> {
     }
     let rows = plan.columns.iter().map(|column| ColumnRow {
         name: column.name(),
-        kind: column.kind.to_string(),
+        kind: column.type_name(),
         notes: column.notes.join("; "),
     });
     output::list(Format::Table, &Vec::from_iter(rows))
@@ -101,6 +102,11 @@ pub(super) fn show_counts(name: &str, counts: Counts) -> Result<(), Failure> {
         "{line}. Rejected {}.",
         counted(counts.rejected, "row")
     ))
+}
+
+pub(super) fn show_first_query(plan: &Plan) -> Result<(), Failure> {
+    let query = shell_word(&plan.first_query());
+    output::say(&format!("Try: mainstem sql --dialect postgres -e {query}"))
 }
 
 /// Lets a person answer a question. Any other error, and a question in a script, is a failure.
@@ -144,7 +150,7 @@ fn answers(question: &Question) -> Vec<String> {
 }
 
 /// Quotes a text for a shell, since the names in it come from a file.
-pub(super) fn shell_word(text: &str) -> String {
+fn shell_word(text: &str) -> String {
     if text
         .chars()
         .all(|it| it.is_alphanumeric() || "=_-".contains(it))
@@ -164,7 +170,14 @@ impl From<Error> for Failure {
             Error::Io(error) => {
                 Self::new(Exit::Usage, terminal::without_numbers(&error.to_string()))
             }
-            Error::Doubled(_) => Self::new(Exit::Other, error.to_string()),
+            Error::Doubled(_) | Error::Interrupted(_) => Self::new(Exit::Other, error.to_string()),
+            Error::Http(error) => Self::new(Exit::Other, error.to_string())
+                .next_step("start the platform, or name the SQL server with --sql-url"),
+            Error::Refused { status, message } => match status.as_u16() {
+                400 => Self::new(Exit::Usage, message),
+                code @ (401 | 403) => refusal(code.into(), &message),
+                _ => Self::new(Exit::Other, message),
+            },
             Error::Sql(reason) => Self::new(Exit::Other, reason),
             Error::Client(error) => error.into(),
         }
