@@ -14,6 +14,7 @@
 //! | `runtime` | what a worker does in both modes: clients, the loops of source and sink tasks, metrics, [`preview`] |
 //! | `standalone` | standalone mode, with its file of connectors |
 //! | `distributed` | distributed mode: the shared topics ([`state`]), the assignment of work ([`balance`]), exactly-once sources |
+//! | `jvm` | installs plug-ins in Java, and runs Apache Kafka's worker for them as a child process |
 //! | `control` | [`Connect`], through which programs and the REST API reach a worker of either mode |
 //! | `rest` | Kafka Connect's REST API |
 //!
@@ -43,6 +44,7 @@
 pub mod control;
 mod distributed;
 pub mod herder;
+mod jvm;
 mod plugins;
 pub mod rest;
 mod runtime;

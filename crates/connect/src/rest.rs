@@ -6,7 +6,7 @@
 //! - Passwords are shown as `[hidden]`. In a new configuration, `[hidden]` stands for the known
 //!   password.
 //! - `GET /metrics` has the worker's metrics for Prometheus.
-//! - It can include the connectors of Apache Kafka's worker; see `java`.
+//! - It can include the connectors of Apache Kafka's worker; see `java` and `installation`.
 //!
 //! A page in a browser must not control a worker on the same machine. So `web` checks `Host` and
 //! `Origin`, and bodies must be `application/json`, which browsers send to other sites only with
@@ -19,6 +19,7 @@ mod changes;
 mod connectors;
 mod group;
 mod iceberg;
+mod installation;
 mod java;
 mod loggers;
 mod modules;
@@ -108,6 +109,7 @@ fn routes(has_admin: bool) -> Routes<Api> {
         );
     let routes = plugins::add_routes(group::add_routes(connectors::add_routes(routes)));
     let routes = iceberg::add_routes(modules::add_routes(routes));
+    let routes = installation::add_routes(routes);
     if has_admin {
         loggers::add_routes(routes)
     } else {
@@ -127,6 +129,7 @@ fn router(connect: Connect, address: SocketAddr) -> Routes {
     let has_admin = !config.settings().contains_key("admin.listeners");
     let api = Api {
         worker_id: format!("{host}:{port}").into(),
+        is_on_loopback: address.ip().is_loopback(),
         connect,
     };
     routes(has_admin).map(|router| {
@@ -172,7 +175,14 @@ async fn health(Call { api, .. }: Call) -> Response {
     }
 
     let message = "Worker has completed startup and is ready to handle requests.";
-    Json(json!({ "status": "healthy", "message": message })).into_response()
+    let mut health = json!({ "status": "healthy", "message": message });
+
+    // A probe must not restart the built-in connectors because of Java.
+    let java = &api.connect.shared.java;
+    if java.is_used() {
+        health["java"] = if java.is_up() { "up" } else { "down" }.into();
+    }
+    Json(health).into_response()
 }
 
 async fn metrics(Call { api, .. }: Call) -> ApiResult<Response> {

@@ -7,6 +7,7 @@ pub(crate) mod defaults;
 pub(crate) mod exactly_once;
 pub(crate) mod group;
 pub(crate) mod java;
+pub(crate) mod jvm;
 pub(crate) mod overrides;
 pub(crate) mod review;
 pub(crate) mod secrets;

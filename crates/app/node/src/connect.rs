@@ -53,7 +53,7 @@ impl Settings {
     /// constant, so a test reviews them instead of each start.
     ///
     /// The connectors are kept beside the offsets, in a file of the same name with the extension
-    /// `connectors.json`.
+    /// `connectors.json`. Installed plug-ins are in a folder with the extension `plugins`.
     pub fn embedded(kafka: SocketAddr, offsets_file: &Path) -> Self {
         let properties = Properties::from([
             ("bootstrap.servers".to_owned(), kafka.to_string()),
@@ -67,6 +67,10 @@ impl Settings {
                     .with_extension("connectors.json")
                     .display()
                     .to_string(),
+            ),
+            (
+                "mainstem.java.dir".to_owned(),
+                offsets_file.with_extension("plugins").display().to_string(),
             ),
             // After a kill, connectors repeat what they did since the last commit.
             ("offset.flush.interval.ms".to_owned(), "1000".to_owned()),

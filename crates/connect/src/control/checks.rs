@@ -139,9 +139,11 @@ impl Connect {
     /// Checks a configuration without trying it, and logs its settings without effect.
     async fn check(&self, settings: &Settings) -> Result<Validation, Problem> {
         if java::is_chosen(settings) {
-            let advice = match self.shared.java {
-                Some(_) => "a connector stays on its worker; delete it, and create it again",
-                None => "this worker has no `mainstem.java.worker.url`; set that",
+            let advice = if self.shared.java.is_used() {
+                "a connector stays on its worker; delete it, and create it again"
+            } else {
+                "this worker has no Java plug-ins; add them with `mainstem connect install`, or set \
+                 `mainstem.java.worker.url`"
             };
             return Err(Problem::Invalid(format!(
                 "`{}` is true, but {advice}",

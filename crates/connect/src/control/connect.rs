@@ -13,6 +13,7 @@ use crate::{
         topics::TopicOffsets,
     },
     herder::{Connector, Herder, Refusal, Request, State, Target, TaskId},
+    jvm::Installer,
     plugins::providers::Providers,
     runtime::{
         budget::Budget,
@@ -57,6 +58,8 @@ pub struct Connect {
     /// `None` in standalone mode.
     pub(crate) group: Option<Arc<GroupLink>>,
     pub(crate) library: Option<Arc<wasm::Library>>,
+    /// `None` if this worker may not run Java itself.
+    pub(crate) installer: Option<Arc<Installer>>,
 }
 
 impl Connect {
@@ -160,18 +163,15 @@ impl Connect {
             spawn(standalone::run(shared.clone(), file, inbox, changed));
         }
 
-        if let Some(java) = shared.java.clone() {
-            spawn(
-                Supervisor {
-                    shared: shared.clone(),
-                    java,
-                    group: group.clone(),
-                }
-                .run(changes.clone()),
-            );
-        }
+        let supervisor = Supervisor {
+            shared: shared.clone(),
+            java: shared.java.clone(),
+            group: group.clone(),
+        };
+        spawn(supervisor.run(changes.clone()));
 
         Ok(Self {
+            installer: Installer::start(&shared, group.clone()),
             shared,
             messages,
             changes,
@@ -329,16 +329,20 @@ impl Connect {
         Ok((self.settled(name).await?, is_new))
     }
 
-    /// Like [`Connect::put`], but gives a connector that this worker cannot run to the one in
-    /// `mainstem.java.worker.url`.
+    /// Like [`Connect::put`], but gives a connector that this worker cannot run to its Java
+    /// worker.
     pub async fn put_or_forward(&self, name: &str, settings: Settings) -> Result<(), Problem> {
         let is_foreign =
             java::is_needed(self.catalogue(), &settings) && self.connector(name).await.is_err();
-        let Some(worker) = self.shared.java.as_ref().filter(|_| is_foreign) else {
+        let worker = &self.shared.java;
+        if !is_foreign || !worker.is_used() {
             return self.put(name, settings).await.map(drop);
-        };
+        }
 
         let failed = |error: Error| Problem::Failed(error.to_string());
+        if let Some(installer) = &self.installer {
+            installer.ready().await.map_err(failed)?;
+        }
         let path = connector_path(name, "/config").map_err(failed)?;
         let body = serde_json::json!(settings);
         let passwords = worker.passwords(&settings).await.map_err(failed)?;
@@ -380,17 +384,18 @@ impl Connect {
     /// Returns the metrics of the worker for Prometheus.
     pub async fn metrics(&self) -> Result<String, Problem> {
         let shared = self.shared.clone();
-        let of_java = shared
-            .java
-            .as_ref()
-            .map(|java| java.metrics())
-            .unwrap_or_default();
+        let of_java = shared.java.metrics();
         self.look(move |herder| shared.metrics.page(herder, &shared.budget) + &of_java)
             .await
     }
 
     /// Stops all connectors, and waits until their positions are committed.
     pub async fn stop(&self) {
-        let _ = ask(&self.messages, Message::Stop).await;
+        let java = async {
+            if let Some(installer) = &self.installer {
+                installer.stop().await;
+            }
+        };
+        let _ = tokio::join!(ask(&self.messages, Message::Stop), java);
     }
 }

@@ -10,13 +10,20 @@ use crate::{
     runtime::{
         admission::readmit_to_java,
         context::WorkerContext,
-        java_worker::{JavaWorker, Report, connector_path, items},
+        java_worker::{JavaWorker, Link, Report, connector_path, items},
     },
 };
 use serde_json::Value;
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use tokio::sync::watch;
 use web::{Method, Owners};
+
+/// How often to look whether a Java worker has started.
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Supervisor {
     pub(super) shared: Arc<WorkerContext>,
@@ -30,6 +37,14 @@ impl Supervisor {
         let mut schedule = RestartSchedule::default();
         let mut was_up = true;
         while changes.has_changed().is_ok() {
+            if matches!(
+                self.java.link(),
+                Link::Unused | Link::Starting | Link::Down(_)
+            ) {
+                tokio::time::sleep(IDLE_INTERVAL).await;
+                continue;
+            }
+
             let report = self.round(&mut schedule).await;
             if was_up && let Err(error) = &report {
                 tracing::warn!("{error}");
@@ -134,7 +149,6 @@ impl RestartSchedule {
 mod tests {
     use super::*;
     use crate::config_def::{ConfigDef, Settings, keys::long};
-    use std::time::Duration;
 
     #[test]
     fn restarts_back_off_and_can_be_turned_off() {

@@ -33,6 +33,8 @@ pub(crate) struct GroupView {
     pub(crate) parts: BTreeSet<Part>,
     /// Where everything runs. Only the leader knows.
     pub(crate) owners: BTreeMap<Part, String>,
+    /// The addresses of all workers. Only the leader's list is up to date.
+    pub(crate) workers: Vec<String>,
     /// The key that signs requests between workers, if the group does so.
     pub(crate) key: Option<SessionKey>,
     pub(crate) is_sessioned: bool,

@@ -18,11 +18,9 @@ pub use connect_api::plugin::{ConnectorPlugin, Kind, Plugin, TaskPlugin};
 use serde::Serialize;
 
 /// What people can do about a class that the worker does not have.
-const NO_JAVA: &str = " This worker loads no Java classes. To use one, run Apache Kafka's worker (its \
-     `bin/connect-distributed.sh`) beside this one: with the same `bootstrap.servers`, and with a \
-     `group.id`, three storage topics and a port of its own. Put the jar into its `plugin.path`, \
-     and set `mainstem.java.worker.url` here to its address. This worker then forwards new \
-     connectors that need it.";
+const NO_JAVA: &str = " To add a class in Java, run `mainstem connect install` with its zip, folder or \
+     jar. If you run Apache Kafka's worker yourself, with a `group.id` of its own, name it in \
+     `mainstem.java.worker.url`.";
 
 /// All plug-ins of a worker.
 #[derive(Clone, Debug, Default)]

@@ -26,6 +26,8 @@ pub(super) struct Api {
     pub(super) connect: Connect,
     /// The worker's name in statuses.
     pub(super) worker_id: Arc<str>,
+    /// Whether only this machine can reach the port.
+    pub(super) is_on_loopback: bool,
 }
 
 /// An error as the API answers it.
@@ -79,7 +81,7 @@ pub(super) struct Call {
     pub(super) caller: Caller,
     /// The connector, plug-in or logger in the path. Empty if it has none.
     pub(super) name: String,
-    /// The task in the path. Empty if it has none.
+    /// The task or the jar in the path. Empty if it has none.
     pub(super) task: String,
     pub(super) headers: HeaderMap,
     pub(super) bytes: Bytes,

@@ -8,7 +8,9 @@ use crate::distributed::{
     forward::{self, ALGORITHM, Destination, SIGNATURE, SignatureError},
     link::GroupLink,
 };
+use crate::jvm::{RELAY_PATH, RelayedRequest};
 use axum::{
+    Json,
     body::to_bytes,
     extract::{Request, State},
     http::{Method, StatusCode, header},
@@ -28,6 +30,7 @@ pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
             endpoint(put_tasks),
         )
         .put("/connectors/{name}/fence", Need::Nothing, endpoint(fence))
+        .post(RELAY_PATH, Need::Nothing, endpoint(deliver_to_java))
 }
 
 fn conflict() -> ErrorResponse {
@@ -163,6 +166,21 @@ async fn fence(call: Call) -> ApiResult<StatusCode> {
     let group = verify(&call)?;
     group.fence(&call.api.connect.shared, &call.name).await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+async fn deliver_to_java(call: Call) -> ApiResult<Response> {
+    verify(&call)?;
+    if call.api.connect.installer.is_none() {
+        return Err(wrong_method());
+    }
+
+    let request: RelayedRequest = call.body()?;
+    Ok(
+        match Box::pin(request.deliver(&call.api.connect.shared.java)).await? {
+            (status, Value::Null) => status.into_response(),
+            (status, body) => (status, Json(body)).into_response(),
+        },
+    )
 }
 
 /// Checks that a request comes from a worker of this group.

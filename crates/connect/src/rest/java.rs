@@ -22,7 +22,8 @@ use crate::{
         messages::Problem,
     },
     settings::{
-        java::{class_of, is_chosen, is_needed},
+        java::{class_of, is_chosen, is_needed, plugins},
+        jvm::OVERRIDES,
         secrets::{self, Secrets},
     },
 };
@@ -73,7 +74,7 @@ impl From<Error> for ErrorResponse {
 /// Where a connector runs.
 impl Call {
     pub(super) fn java_worker(&self) -> ApiResult<Option<Arc<JavaWorker>>> {
-        let java = self.api.connect.shared.java.clone();
+        let java = Some(self.api.connect.shared.java.clone()).filter(|java| java.is_used());
         if java.is_some() && self.headers.contains_key(FORWARDED) {
             let text = "this address is not Apache Kafka's worker, but one that forwards connectors \
                  itself";
@@ -83,12 +84,7 @@ impl Call {
     }
 
     fn java(&self) -> &JavaWorker {
-        self.api
-            .connect
-            .shared
-            .java
-            .as_deref()
-            .expect("only a worker with a Java worker forwards")
+        &self.api.connect.shared.java
     }
 
     /// Finds out which worker has a connector. Returns whether there are two workers, and neither
@@ -115,7 +111,20 @@ impl Call {
         settings: &'a Settings,
     ) -> Step<'a, ApiResult<()>> {
         Box::pin(async move {
-            if self.locate(name).await? && is_needed(self.api.connect.catalogue(), settings) {
+            let needs_java = is_needed(self.api.connect.catalogue(), settings);
+            let is_new = match self.locate(name).await {
+                // A built-in connector does not depend on Java, unless that is known to have its name.
+                Err(outage) if outage.0 == StatusCode::SERVICE_UNAVAILABLE && !needs_java => {
+                    self.java_connectors = self.java().last_connectors();
+                    if self.java_connectors.contains_key(name) {
+                        return Err(outage);
+                    }
+                    true
+                }
+                located => located?,
+            };
+
+            if is_new && needs_java {
                 self.is_forwarded =
                     is_chosen(settings) || self.java().has_class(class_of(settings)).await?;
             }
@@ -159,7 +168,10 @@ impl Call {
         if let Some(state) = state {
             body["initial_state"] = state.to_ascii_uppercase().into();
         }
-        let (_, info) = mask.check(self.java().send(Method::POST, "/connectors", &body).await?)?;
+        self.require_default_converters(&settings).await?;
+        let response = self.java().send(Method::POST, "/connectors", &body).await?;
+        let (_, info) = self.with_remedy(mask.check(response), &settings).await?;
+        self.java().remember(name, &info);
         Ok(self.configured(name, self.shown_info(&mask, info), true))
     }
 
@@ -167,11 +179,13 @@ impl Call {
         Box::pin(async move {
             let path = connector_path(&self.name, "/config")?;
             let (settings, mask) = self.with_passwords(&self.name, settings).await?;
-            let (status, info) = mask.check(
-                self.java()
-                    .send(Method::PUT, &path, &json!(settings))
-                    .await?,
-            )?;
+            self.require_default_converters(&settings).await?;
+            let response = self
+                .java()
+                .send(Method::PUT, &path, &json!(settings))
+                .await?;
+            let (status, info) = self.with_remedy(mask.check(response), &settings).await?;
+            self.java().remember(&self.name, &info);
             Ok(self.configured(
                 &self.name,
                 self.shown_info(&mask, info),
@@ -207,6 +221,54 @@ impl Call {
                 .for_each(|error| mask.hide(error));
         }
         Ok(result)
+    }
+
+    /// A child has the default converters of this worker, but Java's validation ignores defaults.
+    async fn require_default_converters(&self, settings: &Settings) -> ApiResult<()> {
+        let config = self.api.connect.config();
+        for key in ["key.converter", "value.converter"] {
+            let is_inherited = self.java().is_child()
+                && !settings.contains_key(key)
+                && !config.with_prefix(OVERRIDES).contains_key(key);
+            let class = config.string(key);
+            if is_inherited && !self.java().has_class(class).await? {
+                let remedy = self.remedy(&format!("{key}."), class);
+                return Err(bad_request(format!(
+                    "The connector inherits the worker's `{key}`. {remedy}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Explains a refusal by the first class that Java lacks, if there is one.
+    async fn with_remedy<T>(&self, result: ApiResult<T>, settings: &Settings) -> ApiResult<T> {
+        let Err(ErrorResponse(StatusCode::BAD_REQUEST, message)) = result else {
+            return result;
+        };
+        for (prefix, class) in plugins(settings) {
+            if let Ok(false) = self.java().has_class(class).await {
+                let remedy = self.remedy(&prefix, class);
+                return Err(bad_request(format!("{remedy}. {message}")));
+            }
+        }
+        Err(bad_request(message))
+    }
+
+    /// `prefix` is that of the class's settings.
+    fn remedy(&self, prefix: &str, class: &str) -> String {
+        let mut text = if self.java().is_child() {
+            format!("Java lacks {class}; add its jars with `mainstem connect install`")
+        } else {
+            format!("Java lacks {class}; add its jars to the Java worker's `plugin.path`")
+        };
+        let key = prefix.trim_end_matches('.');
+        if key.ends_with(".converter") {
+            text += &format!(", or set `{key}=org.apache.kafka.connect.json.JsonConverter`");
+        } else if !key.is_empty() && self.api.connect.catalogue().definition(class).is_some() {
+            text += ", or do this step in SQL: built-in classes run only in built-in connectors";
+        }
+        text
     }
 
     /// Replaces `[hidden]` by the stored passwords. The caller has been admitted as the owner.

@@ -43,11 +43,17 @@ async fn list(call: Call) -> ApiResult<Json<Value>> {
     let mut plugins = call.api.connect.catalogue().list();
     plugins.retain(|plugin| all || matches!(plugin.kind, Kind::Source | Kind::Sink));
     let mut listing: Vec<_> = plugins.iter().map(|plugin| json!(plugin)).collect();
-    if let Some(worker) = call.java_worker()? {
-        let others = worker
+
+    // Forms for built-in connectors need this list also while Java is down.
+    if let Some(worker) = call.java_worker()?
+        && let Ok(others) = worker
             .get(&format!("/connector-plugins?connectorsOnly={}", !all))
-            .await?;
-        let is_new = |other: &&Value| !plugins.iter().any(|own| other["class"] == own.class);
+            .await
+    {
+        let is_new = |other: &&Value| {
+            other["class"] != "mainstem.MissingConverter"
+                && !plugins.iter().any(|own| other["class"] == own.class)
+        };
         listing.extend(items(&others).iter().filter(is_new).cloned());
     }
     Ok(Json(listing.into()))

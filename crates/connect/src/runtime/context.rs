@@ -5,6 +5,7 @@ use super::{
     clients::Clients,
     guard::{Authorizer, Guard},
     java_worker::JavaWorker,
+    losses::Losses,
     metrics::Metrics,
     offsets::OffsetStore,
 };
@@ -17,6 +18,7 @@ use crate::{
     plugins::{lookup, providers::Providers},
     settings::{
         connector::{self, Defaults},
+        defaults,
         secrets::Secrets,
         teams::OWNER,
         validation,
@@ -40,7 +42,7 @@ pub(crate) struct WorkerContext {
     /// The TLS and the login of the REST API.
     pub(crate) security: web::Security,
     pub(crate) authorizer: Arc<Authorizer>,
-    pub(crate) java: Option<Arc<JavaWorker>>,
+    pub(crate) java: Arc<JavaWorker>,
 }
 
 impl WorkerContext {
@@ -70,6 +72,18 @@ impl WorkerContext {
         resolved.extend(owner);
         super::oauth_allowlist::check(&self.config, &resolved)?;
         Ok(resolved)
+    }
+
+    /// Adds the defaults that an older connector keeps, so that checks see the same systems as its
+    /// tasks.
+    pub(crate) async fn with_kept_defaults(&self, mut settings: Settings) -> Result<Settings> {
+        let age_matters = !defaults::kept(defaults::UNKNOWN, &settings).is_empty();
+        if let Some(name) = settings.get("name").filter(|_| age_matters).cloned()
+            && let Some(generation) = Losses::new(&*self.offsets, &name).generation().await?
+        {
+            settings.extend(defaults::kept(generation, &settings));
+        }
+        Ok(settings)
     }
 
     pub(crate) fn definition(&self, settings: &Settings) -> Result<ConfigDef> {

@@ -1,7 +1,7 @@
 //! The client for Apache Kafka's worker, which runs the connectors whose classes this worker lacks.
 //!
-//! That worker alone stores its connectors, with their owners among the settings. So there is no
-//! copy that could be stale.
+//! That worker alone stores its connectors, with their owners among the settings. Its last list is
+//! kept only to know which names are taken during an outage.
 
 use crate::{
     Error, Result,
@@ -27,15 +27,34 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 const SILENT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 /// It gives up other requests after 90 seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(92);
+/// How often a request is repeated while the children of a group rebalance.
+const REBALANCE_RETRIES: usize = 20;
+const REBALANCE_BACKOFF: Duration = Duration::from_millis(500);
 
 pub(crate) struct JavaWorker {
-    url: Url,
     client: web::Client,
     state: Mutex<State>,
 }
 
+/// Where the Java worker is.
+#[derive(Clone, Default)]
+pub(crate) enum Link {
+    /// There is none.
+    #[default]
+    Unused,
+    /// Somebody else runs it.
+    External(Url),
+    /// It is a child of this process, as in the remaining cases.
+    Child(Url),
+    Starting,
+    /// It has failed for this reason, and has not started since.
+    Down(String),
+}
+
 #[derive(Default)]
 struct State {
+    link: Link,
+    last_connectors: JavaConnectors,
     /// The settings of each class that are passwords.
     passwords: BTreeMap<String, Vec<String>>,
     /// The names of the connectors that are being created, on either worker.
@@ -54,6 +73,7 @@ pub(crate) struct Report {
     pub(crate) failures: Vec<(String, u64)>,
 }
 
+#[derive(Clone)]
 pub(crate) struct JavaConnector {
     pub(crate) config: Settings,
     /// The response to `GET /connectors/NAME`.
@@ -63,6 +83,13 @@ pub(crate) struct JavaConnector {
 pub(crate) type JavaConnectors = BTreeMap<String, JavaConnector>;
 
 impl JavaConnector {
+    fn new(info: &Value) -> Self {
+        Self {
+            config: settings_of(&info["config"]),
+            info: info.clone(),
+        }
+    }
+
     pub(crate) fn kind(&self) -> Kind {
         if self.info["type"] == "sink" {
             Kind::Sink
@@ -88,10 +115,15 @@ impl std::fmt::Debug for JavaWorker {
 }
 
 impl JavaWorker {
-    /// Returns `None` if the worker's settings name none.
-    pub(crate) fn new(config: &Config) -> Result<Option<Arc<Self>>> {
+    pub(crate) fn new(config: &Config) -> Result<Arc<Self>> {
+        let mut java = Self {
+            client: web::Client::new().with_pool(),
+            state: Mutex::default(),
+        };
+        java.client.timeout = Some(REQUEST_TIMEOUT);
+
         let Some(url) = config.non_empty_string("mainstem.java.worker.url") else {
-            return Ok(None);
+            return Ok(Arc::new(java));
         };
         let url = Url::parse(url).map_err(|error| {
             Error::new(format!(
@@ -107,39 +139,91 @@ impl JavaWorker {
             tracing::warn!("for the Java worker: {notice}");
         }
 
-        let mut client = web::Client::new().with_pool();
-        (client.timeout, client.tls) = (Some(REQUEST_TIMEOUT), tls);
-        Ok(Some(Arc::new(Self {
-            url,
-            client,
-            state: Mutex::default(),
-        })))
+        java.client.tls = tls;
+        java.set_link(Link::External(url));
+        Ok(Arc::new(java))
+    }
+
+    pub(crate) fn link(&self) -> Link {
+        self.state().link.clone()
+    }
+
+    pub(crate) fn set_link(&self, link: Link) {
+        self.state().link = link;
+        self.set_report(None);
+    }
+
+    pub(crate) fn is_used(&self) -> bool {
+        !matches!(self.link(), Link::Unused)
+    }
+
+    pub(crate) fn is_child(&self) -> bool {
+        matches!(self.link(), Link::Child(_))
+    }
+
+    /// Whether the last round of supervision has reached the worker.
+    pub(crate) fn is_up(&self) -> bool {
+        self.state().report.is_some()
+    }
+
+    pub(crate) fn last_connectors(&self) -> JavaConnectors {
+        self.state().last_connectors.clone()
+    }
+
+    /// Adds a connector that was just configured to the last list.
+    pub(crate) fn remember(&self, name: &str, info: &Value) {
+        self.state()
+            .last_connectors
+            .insert(name.to_owned(), JavaConnector::new(info));
+    }
+
+    pub(crate) fn request(&self, method: Method, path: &str) -> Result<web::Request> {
+        let (Link::External(url) | Link::Child(url)) = self.link() else {
+            return Err(self.outage("is not running"));
+        };
+        let request = self.client.request(method, &url, path);
+        Ok(request
+            .header("Accept", "application/json")
+            .header(FORWARDED, "true"))
+    }
+
+    pub(crate) async fn exchange(&self, request: web::Request) -> Result<(StatusCode, Value)> {
+        let response = request
+            .send()
+            .await
+            .map_err(|error| self.outage(error.reason()))?;
+        Ok((
+            response.status,
+            serde_json::from_slice(&response.body).unwrap_or_default(),
+        ))
     }
 
     /// Returns the status and the JSON of any response. Null stands for no body, in both
     /// directions.
-    pub(crate) fn send(
-        &self,
+    pub(crate) fn send<'a>(
+        &'a self,
         method: Method,
-        path: &str,
-        body: &Value,
-    ) -> Step<'_, Result<(StatusCode, Value)>> {
-        let mut request = self.client.request(method, &self.url, path);
-        if !body.is_null() {
-            request = request.json(body.to_string());
-        }
-
+        path: &'a str,
+        body: &'a Value,
+    ) -> Step<'a, Result<(StatusCode, Value)>> {
         Box::pin(async move {
-            let sent = request
-                .header("Accept", "application/json")
-                .header(FORWARDED, "true")
-                .send()
-                .await;
-            let response = sent.map_err(|error| self.outage(error.reason()))?;
-            Ok((
-                response.status,
-                serde_json::from_slice(&response.body).unwrap_or_default(),
-            ))
+            let mut retries = if self.is_child() {
+                REBALANCE_RETRIES
+            } else {
+                0
+            };
+            loop {
+                let mut request = self.request(method.clone(), path)?;
+                if !body.is_null() {
+                    request = request.json(body.to_string());
+                }
+
+                match self.exchange(request).await? {
+                    (StatusCode::CONFLICT, _) if retries > 0 => retries -= 1,
+                    response => return Ok(response),
+                }
+                tokio::time::sleep(REBALANCE_BACKOFF).await;
+            }
         })
     }
 
@@ -191,16 +275,11 @@ impl JavaWorker {
             let Value::Object(all) = self.get("/connectors?expand=info").await? else {
                 return Err(self.outage("does not respond as Kafka Connect does"));
             };
-            let connector = |(name, parts): (String, Value)| {
-                (
-                    name,
-                    JavaConnector {
-                        config: settings_of(&parts["info"]["config"]),
-                        info: parts["info"].clone(),
-                    },
-                )
-            };
-            Ok(all.into_iter().map(connector).collect_map())
+            let connector =
+                |(name, parts): (String, Value)| (name, JavaConnector::new(&parts["info"]));
+            let connectors: JavaConnectors = all.into_iter().map(connector).collect_map();
+            self.state().last_connectors.clone_from(&connectors);
+            Ok(connectors)
         })
     }
 
@@ -223,7 +302,11 @@ impl JavaWorker {
         let mut classes = items(&plugins)
             .iter()
             .filter_map(|plugin| plugin["class"].as_str());
-        Ok(classes.any(|class| names(class, Kind::Source).contains(&name)))
+        Ok(classes.any(|class| {
+            [Kind::Source, Kind::Converter]
+                .into_iter()
+                .any(|kind| names(class, kind).contains(&name))
+        }))
     }
 
     /// Returns the settings that the plug-ins of a connector declare as passwords.
@@ -320,6 +403,10 @@ impl JavaWorker {
     }
 
     pub(crate) fn metrics(&self) -> String {
+        if !self.is_used() {
+            return String::new();
+        }
+
         let (state, mut page) = (self.state(), telemetry::Encoder::default());
         let is_up = u64::from(state.report.is_some());
         page.gauge(
@@ -346,10 +433,19 @@ impl JavaWorker {
     }
 
     fn outage(&self, what: &str) -> Error {
-        let address = self.url.authority();
-        Error::retriable(format!(
-            "The Java worker at {address} {what}; start it, or correct `mainstem.java.worker.url`"
-        ))
+        Error::retriable(match self.link() {
+            Link::External(url) => format!(
+                "The Java worker at {} {what}; start it, or correct `mainstem.java.worker.url`",
+                url.authority()
+            ),
+            Link::Starting => "The Java worker is starting; try again in a moment".to_owned(),
+            Link::Down(reason) => {
+                format!("The Java worker is down: {reason}")
+            }
+            Link::Child(_) | Link::Unused => {
+                format!("The Java worker {what}; its lines are in this worker's log")
+            }
+        })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

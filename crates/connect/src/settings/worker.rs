@@ -9,7 +9,7 @@ mod tests;
 use super::{
     clients::{ClientType, is_client_setting},
     connector::{CONFLUENT_LICENSE, ONE_VERSION},
-    group,
+    group, jvm,
     overrides::OverridePolicy,
     review::Review,
     security, teams,
@@ -211,6 +211,7 @@ fn standalone() -> ConfigDef {
         )
         .at_least(1),
     ])
+    .merge(jvm::definition())
     .with_policy(policy())
 }
 
@@ -219,7 +220,7 @@ fn policy() -> Policy {
         .policy()
         .without_effect(
             ["plugin.path", "plugin.discovery"],
-            "plug-ins are compiled into the program",
+            "it counts only with `mainstem.java.enable=true`, or after `mainstem connect install`",
         )
         .without_effect(
             CONVERTERS.map(|name| format!("{name}.plugin.version")),
@@ -285,6 +286,7 @@ pub fn review_settings(
     review.add(teams::review(settings));
     review.by_policy(&Policy::new().obey([format!("{}*", teams::PREFIX)]));
     review.by_policy(&Policy::new().obey(["mainstem.java.worker.ssl.*"]));
+    review.by_policy(&jvm::policy(settings));
     review.add(security::review(settings));
 
     let of_port = settings

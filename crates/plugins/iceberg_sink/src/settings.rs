@@ -183,8 +183,8 @@ fn catalog_keys() -> Vec<Key> {
         secret("iceberg.catalog.jdbc.password", "That user's password."),
         optional(
             "iceberg.catalog.s3.remote-signing-enabled",
-            "`true` lets a REST catalog sign the requests to S3. Default: the sink signs them \
-             itself, also if the catalog offers to.",
+            "`true` lets a REST catalog sign the requests to S3. Default: it does so if it offers \
+             to, and the sink has no login of its own.",
         ),
         optional(
             "iceberg.catalog.prefix",

@@ -2,6 +2,8 @@
 mod api;
 mod dlq;
 mod iceberg;
+mod jars;
+mod plugins;
 mod run;
 mod snapshot;
 
@@ -36,6 +38,9 @@ pub(crate) enum Command {
   mainstem connect create file-source.json jdbc-sink.properties")]
     Create(Files),
     Iceberg(iceberg::Arguments),
+    Install(plugins::Install),
+    Uninstall(plugins::Uninstall),
+    Plugins(plugins::Plugins),
     /// Show the state of connectors and their tasks, with the reason for a failure.
     #[command(before_help = "Examples:
   mainstem connect status
@@ -209,6 +214,9 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
             worker,
         }) => output::wide_list(output.format, &all(&Api::new(worker)?)?, wide),
         Command::Create(arguments) => create(arguments),
+        Command::Install(arguments) => plugins::install(arguments),
+        Command::Uninstall(arguments) => plugins::uninstall(arguments),
+        Command::Plugins(arguments) => plugins::list(arguments),
         Command::Iceberg(arguments) => iceberg::run(arguments),
         Command::Status(Status {
             names,

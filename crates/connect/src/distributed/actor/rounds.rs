@@ -189,6 +189,7 @@ impl Actor {
             leader_url: last.map(|last| last.leader_url.clone()).unwrap_or_default(),
             parts: workers.membership.parts().iter().cloned().collect_set(),
             owners,
+            workers: workers.leader.workers.clone(),
             key: workers.configs.session_key().cloned(),
             is_sessioned: self.protocol == Protocol::Sessioned,
             tls: self.shared.security.client_tls(),

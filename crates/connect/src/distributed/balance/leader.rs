@@ -23,6 +23,8 @@ pub struct Leader {
     assignor: Assignor,
     /// The address of the worker that runs each part.
     owners: BTreeMap<Part, String>,
+    /// The addresses of all workers in the last round.
+    pub(crate) workers: Vec<String>,
 }
 
 pub use JoinResult as Joined;
@@ -48,6 +50,7 @@ impl Leader {
         Self {
             assignor: Assignor::new(max_delay),
             owners: BTreeMap::new(),
+            workers: Vec::new(),
         }
     }
 
@@ -72,6 +75,7 @@ impl Leader {
             members,
         } = joined;
         self.owners.clear();
+        self.workers = members.values().map(|member| member.url.clone()).collect();
 
         let newest = members
             .values()

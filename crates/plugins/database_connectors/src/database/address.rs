@@ -37,8 +37,8 @@ pub(crate) enum Error {
     NotJdbc,
     #[error(
         "databases of `jdbc:{0}:` are not supported; use jdbc:postgresql:, jdbc:mysql:, \
-         jdbc:mariadb: or jdbc:sqlite:, or run the connector in Apache Kafka's worker with \
-         `mainstem.java.worker.url`"
+         jdbc:mariadb: or jdbc:sqlite:, or add the Java connector and its driver with \
+         `mainstem connect install`"
     )]
     Unsupported(String),
     // What stands in the place of the port can be the beginning of a password.

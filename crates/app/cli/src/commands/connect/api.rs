@@ -59,14 +59,21 @@ impl Api {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Value, Failure> {
-        let mut request = self
-            .0
-            .request(method, path)
-            .header("Accept", "application/json");
-        if let Some(body) = body {
-            request = request.json(body.to_string());
-        }
+        let request = self.request(method, path);
+        self.exchange(match body {
+            Some(body) => request.json(body.to_string()),
+            None => request,
+        })
+    }
 
+    pub(super) fn request(&self, method: Method, path: &str) -> web::Request {
+        self.0
+            .request(method, path)
+            .header("Accept", "application/json")
+    }
+
+    /// Like [`Api::send`], for a request with other headers or another body.
+    pub(super) fn exchange(&self, request: web::Request) -> Result<Value, Failure> {
         let response = request.send_blocking().map_err(|error| {
             let step =
                 "start one with `mainstem connect run` or `mainstem dev`, or choose another with \

@@ -80,6 +80,7 @@ pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
     let signed = [
         "POST /connectors/{name}/tasks",
         "PUT /connectors/{name}/fence",
+        "POST /java-worker/requests",
     ];
     // The last three need rights on the name in their body, which the test of teams sends.
     let for_all_users = [
@@ -100,7 +101,7 @@ pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
         .walk(
             follower,
             &connect::rest::route_table(),
-            &[signed[0], signed[1], "GET /health"],
+            &[signed[0], signed[1], signed[2], "GET /health"],
             &for_all_users,
         )
         .await;
