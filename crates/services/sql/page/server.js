@@ -43,6 +43,12 @@ export async function ask(path, body, signal) {
   throw new Refusal(response.status, answer);
 }
 
+/** Returns the materialized views, or none if the server does not tell. */
+export async function materializedViews(signal) {
+  const answer = await fetch(`${ROOT}/views`, { signal }).then((response) => response.json()).catch(() => ({}));
+  return (answer.views ?? []).filter(({ isReplacement }) => !isReplacement);
+}
+
 /** Whether the server takes requests now. */
 export async function isThere() {
   return (await readiness()) === "there";

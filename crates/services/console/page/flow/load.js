@@ -44,7 +44,7 @@ async function queries(signal) {
 }
 
 /** @param {AbortSignal} signal @returns {Promise<FlowQuery[]>} */
-async function materializedViews(signal) {
+export async function materializedViews(signal) {
   if (!setup.hasSql) return [];
   /** @type {{ views: { name: string, state: string, sources: string[], topic: string, group: string, isReplacement: boolean }[] }} */
   const { views } = await get("sql/views", signal).catch((/** @type {unknown} */ error) => {

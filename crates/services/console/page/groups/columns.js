@@ -5,8 +5,9 @@ import { UNKNOWN, count, duration, rate } from "../ui/format.js";
 import { badge, link, stateBadge } from "../ui/layout.js";
 import { numberColumn } from "../ui/table.js";
 
-/** The group of a SQL query is shown by the id of the query. @param {string} id */
-export function groupLink(id) {
+/** The group of a SQL query is shown by the id of the query. @param {string} id @param {string} [view] Its materialized view. */
+export function groupLink(id, view) {
+  if (view) return [link(["groups", id], {}, view), badge("View")];
   const query = /^_confluent-ksql-.*?query_(.+)$/.exec(id)?.[1];
   return query ? [link(["groups", id], {}, query), badge("Query")] : link(["groups", id]);
 }

@@ -1,6 +1,7 @@
 /** The cluster at a glance: what is wrong, what flows, and who is behind. */
 /** @import { Health, Overview, Visit } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
+import { materializedViews } from "../flow/load.js";
 import { groupLink } from "../groups/columns.js";
 import { healthView } from "../health.js";
 import { address } from "../router.js";
@@ -21,9 +22,9 @@ export function view({ signal }) {
     numberColumn("Written", (topic) => topic.rate, rate),
     { ...numberColumn("Records", (topic) => topic.records), cell: (topic) => recordCount(topic.records, [topic]) },
   ];
-  /** @type {Column<Overview["slowest"][0]>[]} */
+  /** @type {Column<Overview["slowest"][0] & { view?: string }>[]} */
   const groupColumns = [
-    { title: "Group", cell: ({ id }) => groupLink(id) },
+    { title: "Group", cell: ({ id, view }) => groupLink(id, view) },
     numberColumn("Lag", (group) => group.pace.lag),
     numberColumn("Behind by", (group) => group.pace.lagMs, duration),
   ];
@@ -52,13 +53,27 @@ export function view({ signal }) {
     counts = found.counts;
     drawNumbers();
   });
+
+  /** By group. It has every group that the server was asked about. @type {Map<string | undefined, string>} */
+  const viewNames = new Map();
+  const drawGroups = () => slowest.update((latest?.slowest ?? []).map((group) => ({ ...group, view: viewNames.get(group.id) })));
+  const nameViews = async (/** @type {string[]} */ groups) => {
+    const unknown = groups.filter((id) => id.includes("query_view.") && !viewNames.has(id));
+    if (unknown.length === 0) return;
+
+    for (const id of unknown) viewNames.set(id, "");
+    // Without the SQL server, whose outage the health shows, groups keep their ids.
+    for (const { id, viewGroup } of await materializedViews(signal).catch(() => [])) viewNames.set(viewGroup, id);
+    drawGroups();
+  };
   const draw = (/** @type {Overview} */ overview) => {
     fill(cluster, overview.clusterId && `Cluster ${overview.clusterId}`);
     latest = overview;
     drawNumbers();
     charts.update(overview.chart);
     busiest.update(overview.busiest);
-    slowest.update(overview.slowest);
+    drawGroups();
+    nameViews(overview.slowest.map(({ id }) => id));
     demo.update(overview);
   };
   const all = (/** @type {string} */ section) => h("a", { href: address([section]) }, `All ${section}`);

@@ -1,5 +1,5 @@
-/** The dialog that turns a file into a topic and a stream. The server reads the file, as `mainstem load` does. */
-import { explain, get, send, sendBytes, url } from "../api.js";
+/** The dialog that turns a file into a table or a stream. The server reads the file, as `mainstem load` does. */
+import { explain, get, send, sendBytes, setup, url } from "../api.js";
 import { address, go } from "../router.js";
 import { ask, toast } from "../ui/dialog.js";
 import { fill, h } from "../ui/dom.js";
@@ -9,12 +9,17 @@ import { button, callout, codeBlock, withCode } from "../ui/layout.js";
 
 const PART_BYTES = 4 * 2 ** 20;
 const PROGRESS_INTERVAL = 500;
+/** @type {[string, string][]} */
+const TARGETS = [
+  ["table", "A table, which follows corrections"],
+  ["stream", "A stream, which programs can add to"],
+];
 const TYPES = ["text", "number", "date", "timestamp", "boolean"];
 
 /** @typedef {{ message: string, option: string, choices: { value: string, label: string }[] }} Question */
 /** @typedef {{ field: string, type: string, notes: string[] }} Column */
 /** @typedef {{ written: number, known: number, rejected: number }} Counts */
-/** @typedef {{ name: string, columns: Column[], notes: string[], preview: string[], counts: Counts, rejections: string[], query: string | null }} Plan */
+/** @typedef {{ name: string, columns: Column[], notes: string[], preview: string[], counts: Counts, rejections: string[], query: string | null, isTable: boolean, summary: string | null }} Plan */
 
 export function chooseFile() {
   const chooser = input({ type: "file" });
@@ -32,6 +37,7 @@ class LoadDialog {
   #status = h("p", { class: "quiet", role: "status" });
   #outcome = h("div", { class: "stack load-plan" });
   #more = textArea("", { placeholder: "separator=;", rows: 2, onchange: () => this.#review() });
+  #target = select(TARGETS, "table", { onchange: () => this.#changeTarget() });
   /** The options by their names, and each type by its column. @type {Map<string, [string, string]>} */
   #chosen = new Map();
   /** The server takes one request for a file at a time. @type {Promise<unknown>} */
@@ -48,13 +54,24 @@ class LoadDialog {
   open() {
     const name = input({ placeholder: "After the file" });
     name.oninput = () => this.#chosen.set("name", ["name", name.value.trim()]);
+    // The columns depend on the table of that name.
+    name.onchange = () => {
+      this.#chosen.delete("deletions");
+      this.#review();
+    };
+    const target = setup.hasSql ? [field("Load into", this.#target)] : [];
     const hint = withCode("Those of `mainstem load`, one name=value on each line.");
     const more = h("details", { class: "fold" }, h("summary", {}, "More options"), field("Options", this.#more, hint));
     ask({
       title: `Load ${this.file.name}`,
-      body: [field("Name of the topic and the stream", name), this.#status, this.#outcome, more],
+      body: [field("Name", name), ...target, this.#status, this.#outcome, more],
       confirm: "Load",
-      command: () => ["load", this.file.name, ...this.#options.flatMap(([option, value]) => [`--${option}`, value])],
+      command: () => [
+        "load",
+        this.file.name,
+        ...(this.#prefersTable ? ["--table"] : []),
+        ...this.#options.flatMap(([option, value]) => [`--${option}`, value]),
+      ],
       run: (signal) => this.#load(signal),
     });
     this.#status.closest("dialog")?.addEventListener("close", () => {
@@ -62,6 +79,15 @@ class LoadDialog {
       // An upload that cannot be discarded expires.
       this.#queue.then(async () => send("DELETE", await this.path)).catch(() => {});
     });
+    this.#review();
+  }
+
+  get #prefersTable() {
+    return setup.hasSql && this.#target.value === "table";
+  }
+
+  #changeTarget() {
+    for (const option of ["time", "existing", "deletions", "rejections"]) this.#chosen.delete(option);
     this.#review();
   }
 
@@ -89,7 +115,7 @@ class LoadDialog {
       const timer = setInterval(showProgress, PROGRESS_INTERVAL);
       this.#status.replaceChildren(line);
       try {
-        const reply = await send("POST", `${path}/load`, { options: this.#options, isDryRun });
+        const reply = await send("POST", `${path}/load`, { options: this.#options, isDryRun, prefersTable: this.#prefersTable });
         this.#outcome.replaceChildren();
         fill(this.#outcome, reply.question ? this.#questionView(reply.question) : this.#planView(reply));
         this.#isReviewed = !reply.question;
@@ -111,6 +137,7 @@ class LoadDialog {
 
   /** @param {AbortSignal} signal */
   async #load(signal) {
+    await this.#queue;
     const plan = this.#isReviewed ? await this.#request(false) : undefined;
     if (!plan) throw new Error("nothing is loaded yet; look at the question or the columns above first");
 
@@ -119,6 +146,8 @@ class LoadDialog {
       ? address(["sql"], { query, dialect: "postgres", from: "earliest", chart: "bars" })
       : address(["topics", name]);
     if (!signal.aborted) go(next);
+    if (plan.summary) return plan.summary;
+
     const known = counts.known > 0 ? `, which had ${count(counts.known)} already` : "";
     return `Loaded ${counted(counts.written, "row")} into ${name}${known}. Rejected ${counted(counts.rejected, "row")}.`;
   }
@@ -136,7 +165,7 @@ class LoadDialog {
   }
 
   /** @param {Plan} plan */
-  #planView({ name, columns, notes, preview, counts, rejections }) {
+  #planView({ name, columns, notes, preview, counts, rejections, isTable }) {
     /** @param {string} option @param {string} first @param {[string, string][]} others */
     const choice = (option, first, others) =>
       select([["", first], ...others], this.#chosen.get(option)?.[1], {
@@ -148,14 +177,15 @@ class LoadDialog {
     };
     /** @type {[string, string][]} */
     const names = columns.map((column) => [column.field, column.field]);
+    const key = field("Key", choice("key", "None", names));
 
     return [
       h("p", {}, `${name} gets ${counted(columns.length, "column")}. `, notes.map(explain).join(" ")),
       counts.rejected > 0 && callout("warning", `${counted(counts.rejected, "row")} will be left out.`),
-      counts.rejected > 0 && codeBlock("Rejected rows", rejections.join("\n")),
+      rejections.length > 0 && codeBlock("Rows and cells that do not fit", rejections.join("\n")),
       h("div", { class: "load-columns" }, columns.map(columnField)),
       codeBlock("First rows", preview.join("\n")),
-      fieldRow(field("Key", choice("key", "None", names)), field("Time of a row", choice("time", "When it is loaded", names))),
+      isTable ? key : fieldRow(key, field("Time of a row", choice("time", "When it is loaded", names))),
     ];
   }
 }

@@ -1,7 +1,8 @@
 /** Draws the answers to the statements that ran. */
-import { element } from "../elements.js";
+import { arrange, element } from "../elements.js";
 import { described } from "./entities.js";
 import { Grid } from "./grid.js";
+import { linkTo } from "./link.js";
 import { resultTools } from "./result-tools.js";
 
 /** How often new rows are drawn, in milliseconds. */
@@ -12,23 +13,27 @@ const SAMPLES = 10;
 /** Until the first answer comes, `welcome` is shown. */
 export function answersView(runner, welcome) {
   const main = element("section", { class: "answers", "aria-label": "Answers" }, welcome);
-  // The first answer takes the place of those of the last run.
+  const link = () => linkTo(runner.answers.value.flatMap(({ table }) => table ?? []));
+  let views = new Map();
   runner.answers.watch((answers) => {
-    if (answers.length === 1) main.replaceChildren();
-    if (answers.length > 0) main.append(view(answers.at(-1)));
+    // Those of the last run stay until the first new one comes.
+    if (answers.length === 0) return;
+    views = new Map(answers.map((answer) => [answer, views.get(answer) ?? view(answer, link)]));
+    arrange(main, [...views.values()]);
+    main.classList.toggle("several", answers.filter(({ table }) => table).length > 1);
   });
   runner.isRunning.watch((isRunning) => main.setAttribute("aria-busy", String(isRunning)));
   return main;
 }
 
-function view({ statement, entities = [], table, problem }) {
+function view({ statement, entities = [], table, problem }, link) {
   /** @type {HTMLElement[]} */
   const parts = [element("h2", {}, element("code", {}, statement.text))];
   for (const entity of entities) {
     parts.push(...entityView(described(entity)));
     for (const { message } of entity.warnings ?? []) parts.push(element("p", {}, `Warning: ${message}`));
   }
-  if (table) parts.push(...tableView(table));
+  if (table) parts.push(...tableView(table, link));
   if (problem) parts.push(problemView(problem));
   // Statements such as SET have no entity.
   if (parts.length === 1) parts.push(element("p", { role: "status" }, "Done"));
@@ -59,9 +64,9 @@ function listView({ heading, rows }) {
   return element("div", { class: "list", tabindex: "0", role: "group", "aria-label": "List" }, table);
 }
 
-function tableView(table) {
+function tableView(table, link) {
   const grid = new Grid(table);
-  const tools = resultTools(table, grid.main);
+  const tools = resultTools(table, grid.main, link);
   const counts = element("p", { class: "counts" });
   const status = element("p", { class: "status", role: "status" });
   const newest = element("button", { type: "button", onclick: () => grid.follow() }, "Show the newest rows");
@@ -105,10 +110,10 @@ const STATES = {
   failed: "Failed.",
 };
 
-function countsText({ rows, hasEnded }, perSecond) {
+function countsText({ rows, hasEnded, isLive }, perSecond) {
   const count = (number, what) => `${Math.round(number).toLocaleString("en")} ${what}`;
   const parts = [count(rows.total, rows.total === 1 ? "row" : "rows")];
-  if (!hasEnded) parts.push(count(perSecond, "a second"));
+  if (!hasEnded) parts.push(isLive ? "live" : count(perSecond, "a second"));
   if (rows.length < rows.total) parts.push(`the latest ${count(rows.length, "are kept")}`);
   return parts.join(" · ");
 }

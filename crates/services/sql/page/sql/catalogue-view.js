@@ -1,15 +1,25 @@
 /** Draws the catalogue: a list of each kind, whose entries open and offer statements. */
 import { arrange, element } from "../elements.js";
 import { role, typeText } from "./entities.js";
-import { literal, quoted } from "./tokens.js";
+import { inPostgres, literal, quoted } from "./tokens.js";
 
 /** Entries of a kind that are drawn. The filter finds the others. */
 const MOST = 200;
 
+/** A stored table or a materialized view. */
+async function relation(catalogue, name, topic) {
+  const statements = [`SELECT * FROM ${name} LIMIT 100;`, `SUBSCRIBE ${name};`];
+  return { columns: await catalogue.columns(name), facts: [["Topic", topic]], statements };
+}
+
 const source = (catalogue, isTable) => ({
   about: ({ isWindowed, valueFormat }) => (isWindowed ? `${valueFormat}, windowed` : valueFormat),
-  describe: async ({ name }) => {
-    const { fields, topic, readQueries, writeQueries } = await catalogue.describe(quoted(name));
+  describe: async ({ name, topic }) => {
+    // The list has the stored tables too, which only PostgreSQL's dialect describes.
+    const description = await catalogue.describe(quoted(name)).catch((error) => (isTable ? undefined : Promise.reject(error)));
+    if (!description) return relation(catalogue, inPostgres(name), topic);
+
+    const { fields, readQueries, writeQueries } = description;
     const isQueried = isTable && writeQueries.length > 0;
     return {
       columns: fields.map((field) => [field.name, typeText(field.schema), role(field)]),
@@ -30,6 +40,12 @@ const source = (catalogue, isTable) => ({
 const kinds = (catalogue, queryTopic) => [
   { title: "Streams", part: catalogue.streams, ...source(catalogue, false) },
   { title: "Tables", part: catalogue.tables, ...source(catalogue, true) },
+  {
+    title: "Materialized views",
+    part: catalogue.views,
+    about: ({ state }) => state,
+    describe: ({ name, topic }) => relation(catalogue, name, topic),
+  },
   {
     title: "Queries",
     part: catalogue.queries,

@@ -1,4 +1,5 @@
-/** What the server knows: streams, tables, queries, topics and connectors. It draws nothing. */
+/** What the server knows: streams, tables, views, queries, topics and connectors. It draws nothing. */
+import { materializedViews } from "../server.js";
 import { Watched } from "../watched.js";
 import { askSql } from "./session.js";
 
@@ -13,6 +14,7 @@ const NONE = { items: [], problem: "" };
 export class Catalogue {
   streams = new Watched(NONE);
   tables = new Watched(NONE);
+  views = new Watched(NONE);
   queries = new Watched(NONE);
   topics = new Watched(NONE);
   connectors = new Watched(NONE);
@@ -33,9 +35,14 @@ export class Catalogue {
     if (!answers) return;
     const [{ streams }, { tables }, { queries }, { topics }] = answers;
     set(this.streams, streams);
-    set(this.tables, tables);
     set(this.queries, queries.map((query) => ({ name: query.id, ...query })));
     set(this.topics, topics);
+
+    // To ksqlDB's dialect, a materialized view is a table.
+    const views = tables.length > 0 ? await materializedViews(AbortSignal.timeout(PATIENCE)) : [];
+    set(this.views, views.map(({ name, state, topic }) => ({ name: name.replace(/^public\./, ""), state, topic })));
+    const isView = (table) => views.some(({ name, topic }) => topic === table.topic && isSameName(name, table.name));
+    set(this.tables, tables.filter((table) => !isView(table)));
   }
 
   async #renewConnectors() {
@@ -43,11 +50,21 @@ export class Catalogue {
     if (answers) set(this.connectors, answers[0].connectors);
   }
 
+  /** The name, the type and the role of each column of a relation in PostgreSQL's dialect. */
+  async columns(name) {
+    const [{ rows }] = await (await askSql("/ksql?adhoc=true", `DESCRIBE ${name};`)).json();
+    return rows;
+  }
+
   /** Columns and uses of a stream or table. */
   async describe(name) {
     const [{ sourceDescription }] = await (await askSql("/ksql", `DESCRIBE ${name};`)).json();
     return sourceDescription;
   }
+}
+
+function isSameName(inPostgres, inKsql) {
+  return inPostgres.replace(/^public\.|"/g, "").toUpperCase() === inKsql.toUpperCase();
 }
 
 /** Asks in intervals while the page is visible, and at once when it becomes visible. */

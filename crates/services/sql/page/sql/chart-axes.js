@@ -1,9 +1,14 @@
 /** Chooses the range and the labels of an axis. It draws nothing. */
 
-/** @typedef {{ min: number, max: number, ticks: { value: number, lines: string[] }[] }} Axis */
+/** @typedef {{ min: number, max: number, ticks: { value: number, lines: string[] }[], angle?: number }} Axis */
 
 export const LETTER_WIDTH = 7;
-const MIN_LABEL_WIDTH = 36;
+/** The most letters of a label that is turned. */
+const TURNED_LETTERS = 12;
+const LAST_LETTERS = 3;
+/** The pixels that a label needs along the axis, if it is slanted or upright. */
+const SLANTED_WIDTH = 18;
+const UPRIGHT_WIDTH = 10;
 const [SECOND, MINUTE, HOUR, DAY] = [1000, 60_000, 3_600_000, 86_400_000];
 const CLOCK_STEPS = [
   ...[1, 2, 5, 10, 20, 50, 100, 200, 500],
@@ -54,16 +59,23 @@ export function timeAxis(min, max, steps) {
   return { min, max, ticks };
 }
 
-/** Shows as many labels as have room, each cut to its place. @param {string[]} labels @param {number} width @returns {Axis} */
+/** Turns the labels if they do not fit side by side. @param {string[]} labels @param {number} width @returns {Axis} */
 export function labelAxis(labels, width) {
-  const step = Math.ceil((labels.length * MIN_LABEL_WIDTH) / width);
-  const letters = Math.floor((step * width) / labels.length / LETTER_WIDTH);
+  const place = width / labels.length;
+  const room = Math.floor(place / LETTER_WIDTH);
+  const isTurned = room < TURNED_LETTERS && labels.some((label) => label.length > room);
+  const turn = place < SLANTED_WIDTH ? 90 : 55;
+  const angle = isTurned ? turn : 0;
+
+  const letters = isTurned ? TURNED_LETTERS : room;
+  const step = Math.ceil(UPRIGHT_WIDTH / place);
   const ticks = multiples(step, 0, Math.floor((labels.length - 1) / step)).map((value) => {
     const label = [...labels[value]];
-    const shown = label.length > letters ? [...label.slice(0, letters - 1), "…"] : label;
+    // Labels often differ only at their ends.
+    const shown = label.length > letters ? [...label.slice(0, letters - LAST_LETTERS - 1), "…", ...label.slice(-LAST_LETTERS)] : label;
     return { value, lines: [shown.join("")] };
   });
-  return { min: -0.5, max: labels.length - 0.5, ticks };
+  return { min: -0.5, max: labels.length - 0.5, ticks, angle };
 }
 
 /** Returns the next number that is 1, 2 or 5 times a power of ten. @param {number} least */

@@ -29,11 +29,11 @@ export class Points {
   #replaced = 0;
   #omitted = 0;
 
-  /** @param {Column[]} columns @param {Choice} choice @param {boolean} isLive */
-  constructor(columns, choice, isLive) {
+  /** @param {Column[]} columns @param {Choice} choice @param {boolean} isEndless */
+  constructor(columns, choice, isEndless) {
     this.columns = columns;
     this.choice = choice;
-    this.isLive = isLive;
+    this.isEndless = isEndless;
     const x = columns[choice.x];
     /** Whether points lie at their value, and not side by side. */
     this.isScaled = choice.kind === "line" && (!x || isTime(x) || isNumber(x));
@@ -57,7 +57,7 @@ export class Points {
     const name = by < 0 ? this.columns[y].name : readable(row[by], this.columns[by]).text;
     const isFull = !this.#values.has(key) && this.#values.size >= MAX_POINTS[kind];
     const hasNoPlace = this.isScaled && !Number.isFinite(this.#position(key));
-    if (hasNoPlace || (isFull && !this.isLive) || (!this.#series.has(name) && this.#series.size >= MAX_SERIES)) {
+    if (hasNoPlace || (isFull && !this.isEndless) || (!this.#series.has(name) && this.#series.size >= MAX_SERIES)) {
       this.#omitted++;
       return;
     }
@@ -73,10 +73,10 @@ export class Points {
     this.#series.add(name);
   }
 
-  /** Times have no zone in a result, and are in UTC. @param {string} key */
+  /** Times are in UTC. A live result has them in PostgreSQL's form. @param {string} key */
   #position(key) {
     if (!key.startsWith('"')) return Number(key);
-    const text = JSON.parse(key);
+    const text = JSON.parse(key).replace(" ", "T").replace(/\+00$/, "");
     return Date.parse(text.includes("T") ? `${text}Z` : text);
   }
 
@@ -94,7 +94,7 @@ export class Points {
   get caption() {
     const limits = `${MAX_POINTS[this.choice.kind].toLocaleString("en")} points and ${MAX_SERIES} series`;
     const omitted = `Rows left out: ${this.#omitted.toLocaleString("en")}. This chart has up to ${limits}, and a line needs an x.`;
-    const replaced = this.isLive
+    const replaced = this.isEndless
       ? "Each point shows its latest row."
       : "Several rows have the same point, which shows only the last. Add them up with GROUP BY.";
     return [this.#omitted > 0 && omitted, this.#replaced > 0 && replaced].filter(Boolean).join(" ");

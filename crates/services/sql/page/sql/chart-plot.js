@@ -27,14 +27,15 @@ export function plot(source, { points, names }, width, height) {
       .map(({ position, values }) => ({ position, value: Number(values.get(name)) })),
   );
 
-  const bottom = height - MARGIN.bottom;
-  const yAxis = valueAxis(allSeries, hasBars, bottom - MARGIN.top);
-  const y = scale(yAxis, bottom, MARGIN.top);
-
+  const yAxis = valueAxis(allSeries, hasBars, height - MARGIN.bottom - MARGIN.top);
   const left = Math.max(MARGIN.side, ...yAxis.ticks.map(({ lines }) => lines[0].length * LETTER_WIDTH + 2 * LABEL_GAP));
-  const right = Math.max(left + 1, width - MARGIN.side);
+  const right = Math.max(left + 1, width - (source.isScaled ? MARGIN.side : LABEL_GAP));
   const xAxis = positionAxis(source, points, right - left);
   const x = scale(xAxis, left, right);
+
+  const longestLabel = Math.max(...xAxis.ticks.map(({ lines }) => lines[0].length));
+  const bottom = height - (xAxis.angle ? longestLabel * LETTER_WIDTH + 2 * LABEL_GAP : MARGIN.bottom);
+  const y = scale(yAxis, bottom, MARGIN.top);
 
   const drawing = svg("svg", { "aria-hidden": "true" });
   for (const { value, lines } of yAxis.ticks) {
@@ -44,6 +45,11 @@ export function plot(source, { points, names }, width, height) {
     );
   }
   for (const { value, lines } of xAxis.ticks) {
+    if (xAxis.angle) {
+      const transform = `translate(${x(value)} ${bottom + LABEL_GAP}) rotate(-${xAxis.angle})`;
+      drawing.append(svg("text", { transform, dy: "0.35em", "text-anchor": "end" }, lines[0]));
+      continue;
+    }
     const spans = lines.map((text) => svg("tspan", { x: x(value), dy: LINE_HEIGHT }, text));
     drawing.append(svg("text", { y: bottom, "text-anchor": "middle" }, ...spans));
   }

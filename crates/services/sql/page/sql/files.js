@@ -13,7 +13,7 @@ export function csvLine(cells) {
   const cell = (/** @type {unknown} */ value) => {
     if (value == null) return "";
     const text = String(value);
-    if (/^-?\d+(\.\d+(E-?\d+)?)?$/.test(text)) return text;
+    if (/^-?\d+(\.\d+(E-?\d+)?|(\.\d+)?e[+-]\d+)?$/.test(text)) return text;
     return `"${/^([\t\r\n]|\s*[=+\-@＝＋－＠])/.test(text) ? "'" : ""}${text.replaceAll('"', '""')}"`;
   };
   return `${cells.map(cell).join(",")}\r\n`;

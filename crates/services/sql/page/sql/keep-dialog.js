@@ -28,7 +28,7 @@ export function keepDialog(query, page, kind) {
       const changes = commandId
         ? `SELECT * FROM ${commandId.split("/")[1]} EMIT CHANGES;`
         : `SUBSCRIBE ${VIEW_NAME.exec(statement.value)?.[1]};`;
-      const detail = { query: changes, choice: { kind } };
+      const detail = { query: changes, choices: [{ kind }] };
       dialog.close();
       page.dispatchEvent(new CustomEvent("show-query", { detail }));
     } catch (error) {

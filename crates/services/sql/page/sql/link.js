@@ -1,13 +1,16 @@
-/** A link that restores a query with its settings and its chart. */
+/** A link that restores the queries of a page, with their settings and their charts. */
 /** @import { Choice } from "./chart-data.js" */
 import { DIALECT, RESET } from "./session.js";
 
 /** Anybody can send a link, so it has only these settings. */
 const SETTINGS = { dialect: DIALECT, from: RESET };
 
-/** @param {string} query @param {Record<string, string>} settings @param {Choice} choice */
-export function linkTo(query, settings, { kind, x, y, by }) {
-  const parameters = new URLSearchParams({ query, chart: [kind, x, y, by].join(".") });
+/** @param {{ statement: { text: string }, settings: Record<string, string>, choice: Choice }[]} results */
+export function linkTo(results) {
+  const parameters = new URLSearchParams({ query: results.map(({ statement }) => statement.text).join("\n") });
+  for (const { choice } of results) parameters.append("chart", [choice.kind, choice.x, choice.y, choice.by].join("."));
+
+  const { settings } = results[0];
   for (const [name, setting] of Object.entries(SETTINGS)) if (settings[setting]) parameters.set(name, settings[setting]);
   return `${location.pathname}?${parameters}`;
 }
@@ -17,8 +20,11 @@ export function linked() {
   const parameters = new URLSearchParams(location.search);
   if (!parameters.get("query")) return undefined;
 
-  const [kind, ...columns] = (parameters.get("chart") ?? "").split(".");
-  const [x, y, by] = columns.map(Number);
+  const choices = parameters.getAll("chart").map((chart) => {
+    const [kind, ...columns] = chart.split(".");
+    const [x, y, by] = columns.map(Number);
+    return { kind, x, y, by };
+  });
   const properties = Object.fromEntries(Object.entries(SETTINGS).map(([name, setting]) => [setting, parameters.get(name)]));
-  return { query: parameters.get("query"), properties, choice: { kind, x, y, by } };
+  return { query: parameters.get("query"), properties, choices };
 }

@@ -43,10 +43,10 @@ export function sqlPage() {
     offer(`SELECT * FROM topics."${topic.replaceAll('"', '""')}" LIMIT 100;`);
     run();
   };
-  const showQuery = ({ query, properties = {}, choice }) => {
+  const showQuery = ({ query, properties = {}, choices }) => {
     remember({ properties });
     if (!editor.text.trimEnd().endsWith(query)) offer(query);
-    runner.run(query, choice);
+    runner.run(query, choices);
     catalogue.renew();
   };
 

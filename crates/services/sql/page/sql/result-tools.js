@@ -6,15 +6,14 @@ import { Points, likelyChoice } from "./chart-data.js";
 import { Chart } from "./chart.js";
 import { csvLine, download } from "./files.js";
 import { keepDialog } from "./keep-dialog.js";
-import { linkTo } from "./link.js";
 import { cells, isNumber } from "./rows.js";
 
-/** @typedef {{ columns: Column[], rows: Rows, isEndless: boolean, statement: { text: string }, settings: Record<string, string>, choice?: Partial<Choice> }} Result */
+/** @typedef {{ columns: Column[], rows: Rows & { revision?: number }, isLive: boolean, isEndless: boolean, statement: { text: string }, settings: Record<string, string>, choice?: Partial<Choice> }} Result */
 
 const KINDS = { table: "Table", line: "Lines", bars: "Bars", figure: "Figures" };
 
-/** @param {Result} result @param {HTMLElement} grid Is hidden while a chart is shown. */
-export function resultTools(result, grid) {
+/** @param {Result} result @param {HTMLElement} grid Is hidden while a chart is shown. @param {() => string} link That of the page. */
+export function resultTools(result, grid, link) {
   const { columns, rows } = result;
   const chart = new Chart();
   const notice = element("p", { class: "tool-notice", "aria-live": "polite" });
@@ -29,8 +28,11 @@ export function resultTools(result, grid) {
   const axes = [label("Value", selects.y), label("Along", selects.x), label("Series", selects.by)];
   /** @type {Points | undefined} */
   let points;
+  let drawnRevision;
 
   const restart = () => {
+    result.choice = choice();
+    drawnRevision = rows.revision;
     const hasChart = choice().kind !== "table";
     grid.hidden = hasChart;
     for (const part of [chart.main, ...axes]) part.hidden = !hasChart;
@@ -38,13 +40,18 @@ export function resultTools(result, grid) {
     points?.take(rows);
     if (points) chart.draw(points);
   };
+  const update = () => {
+    // Any row of a live result may have changed or gone, so its points are made anew.
+    if (rows.revision !== drawnRevision) restart();
+    else if (points?.take(rows)) chart.draw(points);
+  };
   const save = (/** @type {string} */ name, /** @type {typeof asCsv} */ write) => {
     download(name, write(columns, Array.from({ length: rows.length }, (_, place) => cells(rows.at(place)))));
     notice.textContent =
       rows.length < rows.total ? `The file has only the latest ${rows.length} of ${rows.total} rows. COPY in psql gives all.` : "";
   };
   const share = async () => {
-    history.replaceState(null, "", linkTo(result.statement.text, result.settings, choice()));
+    history.replaceState(null, "", link());
     const isCopied = await navigator.clipboard?.writeText(location.href).then(() => true, () => false);
     notice.textContent = isCopied ? "The link is copied." : "The address of this page is now the link.";
   };
@@ -55,8 +62,10 @@ export function resultTools(result, grid) {
     button("CSV", () => save("result.csv", asCsv)),
     button("JSON", () => save("result.json", asJson)),
     button("Copy link", share),
-    button("Keep up to date", () => keepDialog(result.statement.text, grid.closest("main"), choice().kind)),
   ];
+  const keep = () => keepDialog(result.statement.text, grid.closest("main"), choice().kind);
+  if (!result.isLive) actions.push(button("Keep up to date", keep));
+
   const bar = element(
     "div",
     { class: "result-tools", onchange: restart, hidden: columns.length === 0 },
@@ -65,7 +74,7 @@ export function resultTools(result, grid) {
     element("span", {}, ...actions),
   );
   restart();
-  return { parts: [bar, notice, chart.main], restart, update: () => points?.take(rows) && chart.draw(points) };
+  return { parts: [bar, notice, chart.main], restart, update };
 }
 
 /** A link can name columns that the result lacks. @param {Column[]} columns @param {Partial<Choice>} wanted */
