@@ -58,6 +58,8 @@ pub(crate) struct Directory {
     pub(crate) last_run: LastRun,
     /// A log has lost records since the last run.
     has_lost: AtomicBool,
+    /// Whether logs keep their removed records for an undo.
+    pub(crate) keeps_removed: AtomicBool,
     pub(crate) wal: WriteAheadLog,
     doomed: Mutex<Vec<PendingDeletion>>,
     recovery_points: Mutex<RecoveryPoints>,
@@ -123,6 +125,7 @@ impl Directory {
             flush_listener: OnceLock::new(),
             last_run: LastRun::default(),
             has_lost: AtomicBool::new(false),
+            keeps_removed: AtomicBool::new(false),
             wal,
             doomed: Mutex::default(),
             recovery_points: Mutex::default(),

@@ -8,7 +8,7 @@
 //! ```text
 //! TOPIC-PARTITION/  00000000000000000000.log  .index  .timeindex  .txnindex  .snapshot
 //!                   leader-epoch-checkpoint  partition.metadata  mainstem-manifest  missing-offsets  damaged-batches
-//!                   mainstem-remote-prefix
+//!                   mainstem-remote-prefix  mainstem-removed  mainstem-kept
 //! at the root       meta.properties  .lock  .kafka_cleanshutdown  recovery-point-offset-checkpoint
 //!                   replication-offset-checkpoint  log-start-offset-checkpoint  cleaner-offset-checkpoint  .mainstem-last-run
 //!                   .mainstem-scrubber  mainstem-NUMBER-MARKER.wal  TOPIC-PARTITION.ID-future/
@@ -66,6 +66,7 @@ mod manager;
 mod manifest;
 mod missing;
 mod names;
+mod notes;
 mod numbering;
 mod open_files;
 mod parallel;
@@ -94,11 +95,11 @@ pub use flusher::batch_flushes;
 pub use fs::FileSystem;
 pub use log::{
     DamageSummary, FlushCallback, Gap, Log, LogPin, ReadAhead, ReadAheadStep, Resumption,
-    SegmentFacts, empty_batch,
+    SegmentFacts, StartMove, empty_batch,
 };
 pub use manager::{
-    CreateLog, DirectoryDescription, LogDescription, LogManager, MetaProperties, MoveDescription,
-    MoveProgress, ScrubCounts,
+    CreateLog, DirectoryDescription, KeptLog, LogDescription, LogManager, MetaProperties,
+    MoveDescription, MoveProgress, ScrubCounts,
 };
 pub use names::{DirectoryId, InvalidPartitionName, TopicPartition};
 pub use verifications::{Admission, Guard};

@@ -31,6 +31,7 @@ mod pin;
 mod read;
 mod read_ahead;
 mod recovery;
+mod removed;
 mod repair;
 mod replay;
 mod retention;
@@ -46,6 +47,7 @@ pub(crate) use open::OpenLog;
 pub use past_damage::empty_batch;
 pub use pin::LogPin;
 pub use read_ahead::{ReadAhead, ReadAheadStep};
+pub use removed::StartMove;
 pub use repair::Gap;
 pub(crate) use round::flush_together;
 pub(crate) use scrub::ScrubCursor;
@@ -113,6 +115,8 @@ pub struct Log {
     pub(crate) checked: CheckedRanges,
     offsets: Offsets,
     remote: tiered::RemotePrefix,
+    /// No other lock is taken under it.
+    removed: Mutex<removed::RemovedPrefix>,
     /// Memory only.
     known_damage: Mutex<known_damage::KnownDamage>,
     /// Deleted or shut down. Set under the first two locks.
@@ -483,6 +487,10 @@ impl Log {
 
     pub(crate) fn directory(&self) -> &Directory {
         &self.files.directory
+    }
+
+    pub(crate) fn file_named(&self, name: &str) -> std::path::PathBuf {
+        self.files.named(name)
     }
 
     fn is_closed(&self) -> bool {

@@ -5,6 +5,7 @@
 //! [`LogManager::shutdown`] leaves it so that the next start need not check anything. A directory
 //! that fails on the way is offline; the others go on.
 mod deletion;
+mod kept;
 mod loading;
 mod maintenance;
 mod marks;
@@ -13,6 +14,7 @@ mod scrubber;
 mod slot;
 mod unopened;
 
+pub use kept::KeptLog;
 pub use moves::{MoveDescription, MoveProgress};
 pub use scrubber::ScrubCounts;
 
@@ -116,6 +118,8 @@ pub struct LogManager {
     /// Logs that were set aside, because they belonged to no topic. By their topic's id and the
     /// partition.
     strays: Mutex<BTreeMap<(TopicId, i32), UnopenedLog>>,
+    /// Logs of deleted topics that can come back, by the same key.
+    kept: Mutex<BTreeMap<(TopicId, i32), KeptLog>>,
     /// Held while logs come and go.
     changing: Mutex<()>,
     /// Logs neither come nor go any more.
@@ -175,6 +179,7 @@ impl LogManager {
             logs: RwLock::default(),
             broken: Mutex::default(),
             strays: Mutex::default(),
+            kept: Mutex::default(),
             changing: Mutex::default(),
             closed: AtomicBool::new(false),
             open_files,

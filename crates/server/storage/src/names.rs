@@ -114,6 +114,10 @@ pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 pub(crate) const MANIFEST: &str = "mainstem-manifest";
 /// Where a tiered log starts, and the leader epochs before its first segment.
 pub(crate) const REMOTE_PREFIX: &str = "mainstem-remote-prefix";
+/// When the log start offset has moved, and the leader epochs before it.
+pub(crate) const REMOVED: &str = "mainstem-removed";
+/// The offsets of a log when its topic was last deleted.
+pub(crate) const KEPT: &str = "mainstem-kept";
 pub(crate) const MISSING_OFFSETS: &str = "missing-offsets";
 pub(crate) const DAMAGED_BATCHES: &str = "damaged-batches";
 pub(crate) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
@@ -172,6 +176,17 @@ pub(crate) fn stray_folder_name(partition: &TopicPartition, unique: Uuid) -> Str
 /// The same for the copy of a log that moves to another directory.
 pub(crate) fn future_folder_name(partition: &TopicPartition, unique: Uuid) -> String {
     folder_name(partition, unique, "future")
+}
+
+/// The same for a log that is kept after the deletion of its topic.
+pub(crate) fn kept_folder_name(partition: &TopicPartition, topic_id: TopicId) -> String {
+    folder_name(partition, topic_id.0, "delete")
+}
+
+/// What such a name is made of.
+pub(crate) fn parse_kept_folder(name: &str) -> Option<(TopicPartition, TopicId)> {
+    let (partition, id) = name.strip_suffix("-delete")?.rsplit_once('.')?;
+    Some((partition.parse().ok()?, TopicId(id.parse().ok()?)))
 }
 
 /// What the name of a `-future` folder is made of.

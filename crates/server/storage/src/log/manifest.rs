@@ -60,6 +60,7 @@ impl Log {
         let manifest = self.manifest_at(end);
         let before = *self.manifest.lock();
         self.write_remote_prefix()?;
+        self.write_removed_prefix()?;
         let after = ManifestState::of(&manifest);
         let is_needless = manifest.start.max(end) == Offset::ZERO && before.written.is_none();
         if after.written == before.written || is_needless {

@@ -198,6 +198,7 @@ impl Log {
             || segments
                 .last()
                 .is_none_or(|last| last.base != recovered.active.base);
+        let removed = super::removed::RemovedPrefix::read(&files, &listing, manifest)?;
         let manifest = match manifest {
             Some(manifest) => ManifestState::of(manifest),
             None if end == Offset::ZERO => ManifestState::of_empty_log(),
@@ -207,6 +208,7 @@ impl Log {
         let remote = super::tiered::RemotePrefix::read(&files, &listing, start)?;
         let log = Arc::new_cyclic(|this| Self {
             remote,
+            removed: Mutex::new(removed),
             partition: open.partition,
             files,
             settings: open.settings,

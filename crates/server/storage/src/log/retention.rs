@@ -165,7 +165,7 @@ impl Log {
     }
 
     /// `written_ms` is when something was last appended.
-    fn aged(&self, written_ms: i64) -> Result<Vec<RetentionInfo>, Error> {
+    pub(super) fn aged(&self, written_ms: i64) -> Result<Vec<RetentionInfo>, Error> {
         let view = self.view.read();
         let mut aged = Vec::with_capacity(view.closed.len() + 1);
         for segment in view.closed.values() {
@@ -231,6 +231,10 @@ impl Log {
         self.update_manifest(flush)?;
         let mut writer = self.writer.lock();
 
+        // What is kept for an undo goes later.
+        let kept_from = self.kept_from();
+        let count = oldest[..count].partition_point(|segment| segment.end <= kept_from);
+
         // Oldest first: if it ends in the middle, the log has no hole.
         for segment in &oldest[..count] {
             self.view.write().closed.remove(&segment.base);
@@ -238,8 +242,7 @@ impl Log {
             self.files.discard(segment.base, due_ms)?;
         }
 
-        let start = self.log_start_offset();
-        let passed: Vec<_> = writer.snapshots.range(..start.0).copied().collect();
+        let passed: Vec<_> = writer.snapshots.range(..kept_from.0).copied().collect();
         for offset in passed {
             writer.snapshots.remove(&offset);
             self.remove_snapshot(Offset(offset));
@@ -252,6 +255,7 @@ impl Log {
         if offset <= self.log_start_offset() {
             return false;
         }
+        self.note_start_move();
         self.keep_epochs_before(offset);
         self.offsets.start.store(offset.0, Release);
         let mut view = self.view.write();

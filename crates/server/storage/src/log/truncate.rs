@@ -136,6 +136,7 @@ impl Log {
     fn start_over(&self, writer: &mut Writer, resumption: &Resumption) -> Result<(), Error> {
         let offset = resumption.end;
         writer.note_rewrite(Offset::ZERO);
+        self.removed.lock().retain(|_| false);
         self.lower_checkpoints(offset)?;
         let segments = self.view.read().segments();
         for segment in segments.iter().rev() {

@@ -60,7 +60,7 @@ impl LogManager {
     }
 
     /// `take_out` returns the directory that the log lies in.
-    fn take_out(
+    pub(super) fn take_out(
         &self,
         partitions: &[TopicPartition],
         take_out: impl Fn(&TopicPartition) -> Result<DirectoryId, Error>,

@@ -108,10 +108,18 @@ impl LogManager {
         let others = entries
             .iter()
             .filter(|entry| entry.is_folder && names::is_out_of_use(&entry.name));
-        let (renamed, mut lost): (Vec<_>, _) =
-            (others.map(|entry| entry.name.clone()).collect(), Vec::new());
+        let mut renamed: Vec<_> = others.map(|entry| entry.name.clone()).collect();
         let folders = self.sort_folders(directory, entries, now_ms);
+        if checkpoints.clean {
+            // An orderly stop writes no lines for a kept log, so they are about a later one.
+            let kept = self.kept.lock();
+            renamed.retain(|name| {
+                names::parse_kept_folder(name)
+                    .is_none_or(|(log, id)| !kept.contains_key(&(id, log.partition)))
+            });
+        }
 
+        let mut lost = Vec::new();
         for partition in self
             .former_names
             .insert_missing(checkpoints.all(), &folders)
@@ -207,7 +215,9 @@ impl LogManager {
         {
             let path = directory.path.join(&entry.name);
             if names::is_deleted_folder(&entry.name) {
-                directory.remove_later(path, true, now_ms);
+                if !self.note_kept(directory, &path) {
+                    directory.remove_later(path, true, now_ms);
+                }
             } else if let Some(partition) = names::parse_stray_folder(&entry.name) {
                 self.note_stray(directory, path, partition);
             } else if let Some(partition) = names::parse_log_folder(&entry.name) {

@@ -35,17 +35,22 @@ impl LogManager {
         count
     }
 
-    /// What is due by time: `flush.ms`, the removal of deleted files, recovery points, silent
-    /// producers, idle files. To be called every second or so.
-    pub fn maintain(&self, now_ms: i64) {
+    /// Removes the files that are deleted and due.
+    pub fn remove_deleted_files(&self, now_ms: i64) {
         // Before the folders of deleted logs go: one that only the checkpoints know counts as lost.
         // The directory reports a failure.
         if !self.former_names.is_empty() {
             let _ = self.checkpoint_log_start_offsets();
         }
+        self.online()
+            .for_each(|slot| slot.directory.remove_due(now_ms));
+    }
 
+    /// What is due by time: `flush.ms`, the removal of deleted files, recovery points, silent
+    /// producers, idle files. To be called every second or so.
+    pub fn maintain(&self, now_ms: i64) {
+        self.remove_deleted_files(now_ms);
         for slot in self.online() {
-            slot.directory.remove_due(now_ms);
             slot.directory.look_for_room();
             if slot.directory.wal.maintain(&slot.directory, now_ms) {
                 slot.flusher.drain();

@@ -124,8 +124,9 @@ impl LogManager {
         partition: &TopicPartition,
         topic_id: TopicId,
     ) -> Result<Option<UnopenedLog>, Error> {
-        let mut strays = self.strays.lock();
         let key = (topic_id, partition.partition);
+        self.release_kept(key);
+        let mut strays = self.strays.lock();
         let Some(stray) = strays.get(&key) else {
             return Ok(None);
         };
