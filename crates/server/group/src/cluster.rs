@@ -2,7 +2,7 @@
 //!
 //! The shell keeps one view up to date and hands a clone to each shard. Clones share everything.
 
-use super::{GroupId, GroupType};
+use super::{GroupId, GroupType, KeptTopic};
 use base::{ColdSort, TopicId};
 use config::{GroupSettings, ModernGroupConfig};
 use imbl::OrdMap;
@@ -63,6 +63,7 @@ impl Topic {
 pub struct Cluster {
     by_name: OrdMap<Text, Arc<Topic>>,
     by_id: OrdMap<TopicId, Arc<Topic>>,
+    pub(crate) kept_topics: OrdMap<TopicId, Arc<KeptTopic>>,
     topics_version: u64,
     names_version: u64,
     metadata_offset: i64,
@@ -179,6 +180,14 @@ impl Cluster {
             self.topics_version += 1;
             self.names_version += 1;
         }
+    }
+
+    /// Says what becomes of the offsets of a deleted topic. With `None` they are not kept.
+    pub fn set_kept_topic(&mut self, id: TopicId, topic: Option<KeptTopic>) {
+        match topic {
+            Some(topic) => self.kept_topics.insert(id, Arc::new(topic)),
+            None => self.kept_topics.remove(&id),
+        };
     }
 
     /// Sets the offset of the last metadata record in this view.

@@ -12,6 +12,7 @@
 use super::{
     GroupId,
     groups::{Group, Groups},
+    kept_offsets::is_kept_name,
     membership::RetentionStart,
     offsets::StoredOffset,
     records,
@@ -36,6 +37,8 @@ pub(crate) struct Expiry {
     /// The group that the search stopped at.
     resume_at: Option<GroupId>,
     search_at: Option<Instant>,
+    /// When the offsets of kept topics are looked at again.
+    pub(crate) move_at: Option<Instant>,
     deleted_offsets: VecDeque<DeletedOffset>,
 }
 
@@ -190,6 +193,7 @@ impl Group {
         };
         let expired = self.offsets.iter().filter(|(topic, partition, committed)| {
             is_expired(committed)
+                && !is_kept_name(topic)
                 && !self.membership.is_subscribed_to(topic)
                 && !self.offsets.is_open(topic, *partition)
         });

@@ -7,7 +7,7 @@ use super::{
     timers::{Timer, Timers},
     turn::{Transition, Turn, Undo},
 };
-use base::Offset;
+use base::{Offset, TopicId};
 use coordinator::{
     Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal,
     ReplayError, ReplayResult, Token,
@@ -60,6 +60,11 @@ impl GroupShard {
     /// Returns the committed offsets of a group that have no leader epoch.
     pub fn unchecked_offsets(&self, group_id: &GroupId) -> Vec<UncheckedOffset> {
         self.groups.unchecked_offsets(group_id)
+    }
+
+    /// Whether an offset of this deleted topic is not yet where the view of the cluster wants it.
+    pub fn has_misplaced_offsets(&self, id: TopicId) -> bool {
+        self.groups.has_misplaced_offsets(&self.cluster, id)
     }
 
     /// Replays a record, unless it belongs to a group that is not classic.
@@ -139,15 +144,23 @@ impl Coordinator for GroupShard {
             for group in groups.by_id.values_mut() {
                 group.membership.start(turn);
             }
+            groups.move_kept_offsets(turn);
             groups.search_after(turn, turn.config.offsets_retention_check_interval_ms);
         })
     }
 
     fn step(&mut self, now: Now, token: Token, request: AnyRequest) -> Transition {
+        let mut moves_offsets = false;
         if let AnyRequest::SetCluster(SetCluster(cluster)) = &request {
+            moves_offsets = self.cluster.kept_topics != cluster.kept_topics;
             self.cluster = cluster.clone();
         }
-        self.turn(now, |groups, turn| groups.dispatch(turn, token, request))
+        self.turn(now, |groups, turn| {
+            if moves_offsets {
+                groups.move_kept_offsets(turn);
+            }
+            groups.dispatch(turn, token, request);
+        })
     }
 
     fn tick(&mut self, now: Now) -> Transition {
@@ -179,6 +192,7 @@ impl Coordinator for GroupShard {
             }
             Timer::Member(group_id, member_id) => groups.judge_member(turn, &group_id, &member_id),
             Timer::Forget => groups.forget(turn),
+            Timer::MoveKept => groups.move_kept_offsets(turn),
             Timer::Expire => groups.expire(turn),
         })
     }

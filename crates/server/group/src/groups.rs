@@ -77,7 +77,7 @@ impl Groups {
                 );
             }
             Request::FetchOffsets(fetch) => {
-                let result = self.fetch(&fetch).map(Reply::FetchOffsets);
+                let result = self.fetch(turn, &fetch).map(Reply::FetchOffsets);
                 self.respond(turn, token, &fetch.group_id, result.map(AnyReply::Common));
             }
             Request::DeleteOffsets(delete) => {
@@ -252,6 +252,7 @@ impl Groups {
         if commit.producer.is_some() {
             check_group_id(&commit.group_id)?;
         }
+        self.check_offsets_placed(turn.cluster, &commit.group_id)?;
         match self.by_id.get_mut(&commit.group_id) {
             Some(group) => group.membership.accept_commit(turn, commit)?,
             // The replay of the first offset makes the group.
@@ -274,7 +275,8 @@ impl Groups {
         }
     }
 
-    fn fetch(&self, fetch: &FetchOffsets) -> Result<Vec<FetchedTopic>, Failure> {
+    fn fetch(&self, turn: &Turn<'_>, fetch: &FetchOffsets) -> Result<Vec<FetchedTopic>, Failure> {
+        self.check_offsets_placed(turn.cluster, &fetch.group_id)?;
         let Some(group) = self.by_id.get(&fetch.group_id) else {
             return Ok(GroupOffsets::default().fetch(fetch));
         };

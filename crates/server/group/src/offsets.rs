@@ -3,6 +3,7 @@
 use super::{
     Commit, CommitTopic, CommittedOffset, Error, FetchOffsets, FetchTopic, FetchedPartition,
     FetchedTopic, GroupConfig, TopicResult,
+    kept_offsets::is_kept_name,
     records::{self, OffsetValue},
     turn::Turn,
 };
@@ -83,6 +84,12 @@ impl GroupOffsets {
 
     pub(crate) fn has_open_transactions(&self) -> bool {
         !self.open.is_empty()
+    }
+
+    /// The topic of each offset that a transaction may commit.
+    pub(crate) fn pending_topic_ids(&self) -> impl Iterator<Item = TopicId> {
+        let pending = self.pending.values().flat_map(ByPartition::iter);
+        pending.map(|(.., stored)| stored.value.topic_id)
     }
 
     /// Anything a tombstone would remove.
@@ -242,7 +249,12 @@ impl GroupOffsets {
                 })
                 .collect(),
         };
-        self.committed.0.iter().map(topic).collect()
+        self.committed
+            .0
+            .iter()
+            .filter(|(name, _)| !is_kept_name(name))
+            .map(topic)
+            .collect()
     }
 
     fn stable(&self, topic: &str, partition: i32, required: bool) -> Result<(), Error> {

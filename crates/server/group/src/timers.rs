@@ -22,6 +22,8 @@ pub(crate) enum Timer {
     Member(GroupId, MemberId),
     /// Offsets of deleted topics are to be removed.
     Forget,
+    /// Offsets of kept topics may have to move.
+    MoveKept,
     /// Offsets and groups may have outlived their retention.
     Expire,
 }
