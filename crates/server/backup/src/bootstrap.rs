@@ -44,6 +44,7 @@ impl Bootstrap<'_> {
                 Record::RegisterBroker(broker) => features.clone_from(&broker.features),
                 Record::RegisterController(_) | Record::ProducerIds(_) => {}
                 Record::FeatureLevel(level) if *level.name == *feature::KRAFT_VERSION => {}
+                Record::Config(setting) if undo::catalog::is_about_disks(&setting) => {}
                 Record::Config(setting) if refers_to_brokers(&setting) => {
                     let key = &setting.name;
                     let resource = &setting.resource_name;

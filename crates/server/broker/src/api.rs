@@ -22,3 +22,4 @@ pub(crate) mod services;
 pub(crate) mod share_offsets;
 mod throttle;
 pub(crate) mod throttling;
+mod undoing;

@@ -28,3 +28,4 @@ pub(crate) mod silence;
 pub(crate) mod token_expiry;
 pub(crate) mod topic_creation;
 mod topic_rules;
+pub(crate) mod undo_expiry;

@@ -11,6 +11,7 @@ pub(crate) mod feature_levels;
 mod group_settings;
 pub(crate) mod internal_topics;
 pub(crate) mod limits;
+pub(crate) mod live_settings;
 pub(crate) mod metrics;
 pub(crate) mod principal;
 pub(crate) mod progress;

@@ -137,6 +137,15 @@ impl Changes {
                 self.topics_created.push(topic.clone());
                 (&none, topic)
             }
+            // It was deleted, and has come back under another name or from a backup.
+            Change::Updated { before, after }
+                if before.name != after.name
+                    || after.partitions.len() < before.partitions.len() =>
+            {
+                self.topics_deleted.push(before.clone());
+                self.topics_created.push(after.clone());
+                (&none, after)
+            }
             Change::Updated { before, after } => (&before.partitions, after),
         };
 

@@ -53,9 +53,11 @@ pub use partitions::{
 };
 pub use producer_ids::{PRODUCER_ID_BLOCK, ProducerIdBlock, allocate_producer_ids};
 pub use reassignment::{Reassignment, alter_reassignments};
-pub use requests::{Decide, Moment, QuorumMembers, Settings, TokenContext, remove_expired_tokens};
+pub use requests::{
+    Decide, Moment, QuorumMembers, Settings, TokenContext, UndoPolicy, remove_expired_tokens,
+};
 pub use sessions::Sessions;
-pub use topic_name::validate_topic_name;
+pub use topic_name::{check_collision, validate_topic_name};
 pub use topics::{
     CreateOptions, CreatedTopic, ManualAssignment, NewPartitions, NewTopic, TopicDefaults,
     TopicRef, create_partitions, create_topics, delete_topics,
@@ -116,6 +118,11 @@ pub trait ConfigSchema {
     ) -> Result<(), String> {
         Ok(())
     }
+
+    /// Whether a deleted topic is about to come back under this name.
+    fn is_reserved(&self, _image: &MetadataImage, _name: &str) -> bool {
+        false
+    }
 }
 
 /// A topic as it would be after a request.
@@ -133,6 +140,21 @@ pub struct ProposedTopic<'a> {
 }
 
 impl<'a> ProposedTopic<'a> {
+    /// Describes a topic that does not exist yet.
+    pub fn new(
+        name: &'a str,
+        partitions: usize,
+        replication_factor: usize,
+        configs: ConfigValues,
+    ) -> Self {
+        Self {
+            name,
+            partitions,
+            replication_factor,
+            configs,
+        }
+    }
+
     /// Returns the topic as it is, if it exists.
     pub fn unchanged(image: &MetadataImage, name: &'a str) -> Option<Self> {
         let topic = image.topic_named(name)?;

@@ -21,6 +21,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 mod unclean_elections;
+mod undo;
 
 pub use unclean_elections::UncleanElection;
 
@@ -141,7 +142,7 @@ impl MetadataImage {
     /// go. The records of a snapshot do not, nor is more than the last 100,000 deletions
     /// remembered: `false` means that nothing is known.
     pub fn was_deleted(&self, id: TopicId) -> bool {
-        self.deleted_topics.contains(id)
+        self.deleted_topics.contains(id) && !self.topics.contains_key(&id)
     }
 
     /// Returns the number of topics.

@@ -14,7 +14,7 @@ use wire::Text;
 pub struct Topic {
     /// The name of the topic.
     pub name: Text,
-    /// The id, which is never used again.
+    /// The id, which no other topic ever gets.
     pub id: TopicId,
     /// The partitions, by index.
     pub partitions: OrdMap<i32, Arc<Partition>>,

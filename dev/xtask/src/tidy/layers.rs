@@ -49,6 +49,7 @@ const PLACES: &[Place] = &[
     place("metadata", 4, Kind::PureCore),
     place("coordinator", 4, Kind::PureCore),
     place("group", 5, Kind::PureCore),
+    place("undo", 5, Kind::PureCore),
     place("txn", 5, Kind::PureCore),
     place("transport", 5, Kind::Shell),
     place("storage", 5, Kind::Shell),

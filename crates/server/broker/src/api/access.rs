@@ -298,8 +298,10 @@ impl<'a> Access<'a> {
                 .find(|spec| spec.key as i16 == header.request_api_key);
             let is_declared =
                 spec.is_some_and(|spec| spec.authorization.permissions().contains(&permission));
+            // The requests of `undo` share this key, and have permissions of their own.
+            let may_be_undo = header.request_api_key == protocol::ApiKey::DeleteTopics as i16;
             assert!(
-                is_declared,
+                is_declared || may_be_undo,
                 "the SPEC of {} lacks {permission:?}",
                 self.context.api_name()
             );

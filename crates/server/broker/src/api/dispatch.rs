@@ -9,7 +9,7 @@ use super::{
     invocation::{Error, Invocation, Responder},
     request::{ConnectionContext, ReadBuffer, Reply, RequestContext},
     routes::route,
-    throttling,
+    throttling, undoing,
 };
 use bytes::Bytes;
 use protocol::{ApiKey, Message, ProduceRequest, RequestHeader};
@@ -68,6 +68,7 @@ pub(crate) fn start(
     throttling::charge_request(&context, key, length);
 
     let started = match connection.is_for_controllers {
+        _ if undo::UndoRequest::is_in(key, version, &reader) => undoing::start(context, reader)?,
         true => controller_handlers::route(context, key, reader)?,
         false => route(context, key, reader)?,
     };

@@ -6,6 +6,12 @@ pub(crate) trait ErrorCodes {
     fn each_error_code(&self, note: impl FnMut(i16));
 }
 
+impl ErrorCodes for undo::UndoResponse {
+    fn each_error_code(&self, mut note: impl FnMut(i16)) {
+        note(self.code().0);
+    }
+}
+
 /// Notes the `error_code` of everything that lies at the end of a path of lists.
 macro_rules! note {
     ($note:ident, $at:expr, []) => {

@@ -15,6 +15,7 @@ mod offsets;
 mod tokens;
 mod topics;
 mod transactions;
+mod undoing;
 
 use super::{
     access::Access,

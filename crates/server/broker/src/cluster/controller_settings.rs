@@ -5,13 +5,14 @@ use crate::context::{
     NodeContext,
     config_view::{self, to_properties},
     feature_levels::store_of,
-    internal_topics,
+    internal_topics, live_settings,
     principal::Principal,
 };
 use ::metadata::{
-    ConfigResource, ConfigResourceType, ConfigValues, MetadataImage, VersionRange,
+    ConfigResource, ConfigResourceType, ConfigValues, MetadataImage, Record, Topic, VersionRange,
     controller::{
-        ConfigSchema, NewTopic, ProposedTopic, QuorumMembers, Settings, TokenContext, TopicDefaults,
+        ConfigSchema, NewTopic, ProposedTopic, QuorumMembers, Settings, TokenContext,
+        TopicDefaults, UndoPolicy,
     },
 };
 use config::{DelegationTokenConfig, Properties, Scope, Target, policy::Notice};
@@ -20,6 +21,7 @@ use std::{
     sync::{Arc, OnceLock},
     time::Duration,
 };
+use undo::catalog::{self, Reservation};
 use wire::Text;
 
 /// The settings of this node, as the controller reads them.
@@ -74,6 +76,10 @@ impl ConfigSchema for ControllerSettings {
 
     fn check_topic(&self, image: &MetadataImage, topic: &ProposedTopic<'_>) -> Result<(), String> {
         topic_rules::check(&self.node, image, topic)
+    }
+
+    fn is_reserved(&self, image: &MetadataImage, name: &str) -> bool {
+        catalog::all::<Reservation>(image).any(|reservation| reservation.attempt.name == name)
     }
 
     fn is_list(&self, resource_type: ConfigResourceType, key: &str) -> bool {
@@ -149,7 +155,7 @@ pub(crate) fn warn_about_stored(node: &NodeContext) {
     }
 
     for (resource, values) in node.image().configs() {
-        let Some(target) = target(resource) else {
+        let Some(target) = target(resource).filter(|_| resource.undo_topic_id().is_none()) else {
             continue;
         };
         if target == Target::Group {
@@ -230,6 +236,26 @@ impl Settings for ControllerSettings {
 
     fn outdated_broker(&self) -> Option<base::NodeId> {
         self.node.outdated_broker()
+    }
+
+    fn undo_policy(&self) -> UndoPolicy {
+        let now_ms = self.node.now_ms();
+        let backup = self.node.config.backup();
+        UndoPolicy {
+            now_ms,
+            records_ms: live_settings::undo_retention_ms(&self.node),
+            backups_ms: match backup.mainstem_backup_url {
+                Some(_) => now_ms.saturating_sub(backup.retained_since_ms(now_ms)),
+                None => 0,
+            },
+        }
+    }
+
+    fn keep_topic(&self, image: &MetadataImage, topic: &Topic) -> Vec<Record> {
+        if internal_topics::is_internal(&topic.name) {
+            return Vec::new();
+        }
+        undo::controller::keep(image, topic, self.undo_policy())
     }
 
     fn delegation_tokens(&self) -> Option<TokenContext<'_>> {

@@ -77,9 +77,10 @@ pub(crate) fn registered() -> BTreeMap<Text, VersionRange> {
     let offered = SUPPORTED
         .iter()
         .map(|feature| (feature.name, feature.range));
-    let mark = (COORDINATORS_MARK, VersionRange { min: 0, max: 1 });
+    let marks =
+        [COORDINATORS_MARK, undo::FEATURE_MARK].map(|name| (name, VersionRange { min: 0, max: 1 }));
     offered
-        .chain([mark])
+        .chain(marks)
         .map(|(name, range)| (Text::from_static(name), range))
         .collect_map()
 }

@@ -12,7 +12,7 @@ use super::{
 use crate::{context::NodeContext, partitions::partition::Partition};
 use ::metadata::{Changes, MetadataImage};
 use arc_swap::ArcSwap;
-use base::CollectOrdered;
+use base::TopicId;
 use events::GroupEvents;
 use group::{
     Cluster, Effect, Error, Failure, ForgetTopics, GroupConfig, GroupId, GroupOperation,
@@ -140,12 +140,25 @@ impl GroupCoordinator {
 
     /// Topics were deleted: their offsets go, without anyone waiting for it.
     pub(crate) fn forget_topics(&self, topics: &ForgetTopics) {
-        let ids: BTreeSet<_> = topics.topics.iter().map(|(_, id)| *id).collect_set();
-        self.persister.coordinator.forget_topics(&ids);
         for shard in self.runtime.shards() {
             shard.notify(topics.clone().into_request());
+        }
+    }
+
+    /// The same for the state of share groups.
+    pub(crate) fn forget_share_state(&self, ids: &BTreeSet<TopicId>) {
+        self.persister.coordinator.forget_topics(ids);
+        for shard in self.runtime.shards() {
             shard.notify(group::share::ForgetTopics(ids.clone()).into_request());
         }
+    }
+
+    /// Whether every shard has put the offsets of a returning topic back.
+    pub(crate) fn has_placed_offsets(&self, id: TopicId) -> bool {
+        let mut shards = self.runtime.shards().into_iter();
+        !self.runtime.is_loading()
+            && !shards
+                .any(|shard| shard.inspect(|groups| groups.has_misplaced_offsets(id)) == Some(true))
     }
 
     fn shard_of(

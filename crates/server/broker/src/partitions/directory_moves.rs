@@ -2,8 +2,8 @@
 //!
 //! The first `num.replica.alter.log.dirs.threads` moves take their steps at the same time, and the
 //! others wait. A move that has no room lets the next one have its turn.
-use super::{live_settings, rate_limiter::RateLimiter};
-use crate::context::{NodeContext, tasks};
+use super::rate_limiter::RateLimiter;
+use crate::context::{NodeContext, live_settings, tasks};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use storage::{LogManager, MoveProgress, TopicPartition};
 use tokio::{sync::Notify, time::Instant};

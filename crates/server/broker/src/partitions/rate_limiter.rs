@@ -1,6 +1,5 @@
 //! Keeps background work on the disks to a rate that can change at any time.
-use super::live_settings;
-use crate::context::NodeContext;
+use crate::context::{NodeContext, live_settings};
 use std::time::Duration;
 use tokio::time::Instant;
 

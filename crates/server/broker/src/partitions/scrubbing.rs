@@ -3,8 +3,8 @@
 //! A follower asks its leader for the damaged records. A leader with damage has another in-sync
 //! replica lead, and then does the same. Without another replica, the damage stays in the log, in
 //! the metrics and in `mainstem doctor`.
-use super::{live_settings, rate_limiter::RateLimiter, replicas::Fetchers};
-use crate::context::{NodeContext, tasks};
+use super::{rate_limiter::RateLimiter, replicas::Fetchers};
+use crate::context::{NodeContext, live_settings, tasks};
 use std::{sync::Arc, time::Duration};
 use storage::LogManager;
 use tokio::time::Instant;

@@ -27,10 +27,10 @@ pub(crate) use reader::TierRecords;
 pub(crate) use remote_log::RemoteLog;
 pub(crate) use role::{Follower, Leader, Role};
 
-use super::{Key, live_settings, rate_limiter::RateLimiter};
+use super::{Key, rate_limiter::RateLimiter};
 use crate::{
     cluster::{bucket_guard::BucketGuard, controller_client::ControllerClient},
-    context::{NodeContext, feature_levels::store_of, tasks},
+    context::{NodeContext, feature_levels::store_of, live_settings, tasks},
 };
 use base::NodeId;
 use bucket::Store;

@@ -23,6 +23,7 @@ use crate::{
         silence::SilenceWatch,
         token_expiry,
         topic_creation::TopicCreator,
+        undo_expiry,
     },
     context::{
         NodeContext,
@@ -43,6 +44,7 @@ use crate::{
         directory_moves,
         fetch_sessions::FetchSessions,
         isr_proposals::Proposals,
+        kept_data,
         log_config::log_config,
         maintenance,
         replicas::{Fetchers, LeaderTasks},
@@ -492,6 +494,8 @@ impl Broker {
             moved: Arc::default(),
         };
         self.tasks.extend(maintenance::spawn(node, storage));
+        self.tasks
+            .push(tasks::spawn(kept_data::run(node.clone(), storage.clone())));
         self.tasks.push(tasks::spawn(directory_moves::run(
             node.clone(),
             storage.clone(),
@@ -531,6 +535,8 @@ impl Broker {
             )));
             self.tasks
                 .push(tasks::spawn(token_expiry::run(node.clone(), voter.clone())));
+            self.tasks
+                .push(tasks::spawn(undo_expiry::run(node.clone(), voter.clone())));
             self.tasks.push(tasks::spawn(balancer::run(
                 node.clone(),
                 controller.clone(),

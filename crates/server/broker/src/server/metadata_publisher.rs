@@ -16,6 +16,7 @@
 //!
 //! A log without a topic is deleted only if the metadata has a record of the topic's deletion.
 //! Otherwise it may be the metadata that lacks something, and the log is set aside.
+mod kept_topics;
 mod new_disk;
 mod tiers;
 
@@ -46,7 +47,6 @@ use crate::{
 use ::metadata::{Changes, ConfigResourceType, MetadataImage, PartitionUpdate};
 use base::{BrokerEpoch, CollectOrdered, NodeId, TopicId};
 use config::TopicConfig;
-use group::ForgetTopics;
 use quorum::ImageChanges;
 use replication::{InSyncReplica, Settings};
 use std::{
@@ -185,6 +185,7 @@ impl MetadataPublisher {
         // Closed once more when they are out of the table, for whoever looked them up there after
         // the first time.
         let mut gone = self.remove_topics(&mut table, &changes.topics_deleted);
+        self.forget_topics(changes);
         for topic in &changes.topics_created {
             let topic = self.new_topic(&after, topic);
             self.protect_tiered_logs(&topic);
@@ -407,6 +408,9 @@ impl MetadataPublisher {
         };
 
         if let Some(partition) = topic.partitions.get(&index) {
+            if let Err(error) = self.carry_out_undo(&partition.log, update) {
+                self.note_failure(update, &error);
+            }
             let settings = leadership.settings;
             partition.decided(leadership);
             return partition.configure(settings);
@@ -540,7 +544,8 @@ impl MetadataPublisher {
             directory: None,
         };
 
-        match self
+        self.set_aside_nameless_log(&create.partition, update)?;
+        let log = match self
             .storage
             .get_or_create(create.clone(), self.node.now_ms())
         {
@@ -549,7 +554,9 @@ impl MetadataPublisher {
                 self.storage.get_or_create(create, self.node.now_ms())
             }
             log => log,
-        }
+        }?;
+        self.carry_out_undo(&log, update)?;
+        Ok(log)
     }
 
     /// Finds the partitions whose logs may be in a log directory that is offline.
@@ -663,13 +670,13 @@ impl MetadataPublisher {
         let was_deleted = |partition: &TopicPartition| {
             storage
                 .topic_id(partition)
-                .is_some_and(|id| self.image.was_deleted(id))
+                .is_some_and(|id| self.has_deletion_record(id))
         };
         let (deleted, unknown): (Vec<_>, Vec<_>) = partitions.into_iter().partition(was_deleted);
         if !deleted.is_empty() {
             tracing::info!(logs = deleted.len(), "logs of deleted topics are removed");
         }
-        let mut failed = storage.delete_all(&deleted, self.node.now_ms());
+        let mut failed = self.retire_logs(deleted, false);
         failed.extend(storage.set_aside(&unknown));
         for (partition, error) in failed {
             tracing::error!(%partition, %error, "a log without a topic stays where it is");
@@ -719,16 +726,10 @@ impl MetadataPublisher {
             );
         }
 
-        for (partition, error) in self.storage.delete_all(&logs, self.node.now_ms()) {
+        for (partition, error) in self.retire_logs(logs, self.has_roles) {
             self.node.metrics.metadata.apply_errors.increment();
             tracing::error!(%partition, %error, "a deleted partition's log stays until the next start");
         }
-
-        let topics = topics
-            .iter()
-            .map(|topic| (topic.name.clone(), topic.id))
-            .collect();
-        self.groups.forget_topics(&ForgetTopics { topics });
         gone
     }
 

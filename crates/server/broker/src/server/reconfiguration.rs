@@ -4,6 +4,7 @@ use crate::{
     context::{
         NodeContext,
         limits::{ConnectionLimits, Limits},
+        live_settings,
     },
     coordinators::transactions::TransactionCoordinator,
     partitions::{cleaning::Cleaning, replicas::Fetchers, replication_state::ReplicationState},
@@ -27,6 +28,8 @@ impl Reconfigurer {
     pub(crate) fn apply(&self, image: &MetadataImage) {
         self.storage
             .set_cordoned(cordons::configured(&self.node, image, &self.storage));
+        self.storage
+            .set_keeps_removed(live_settings::undo_retention_ms(&self.node) > 0);
 
         let config = match dynamic_config::current(&self.node, image) {
             Ok(config) => config,

@@ -12,6 +12,11 @@ pub fn breach(before: &MetadataImage, after: &MetadataImage) -> Option<String> {
     let reused = changes
         .topics_created
         .iter()
+        .filter(|topic| {
+            after
+                .config(&crate::ConfigResource::undo(topic.id))
+                .is_none()
+        })
         .find(|topic| before.was_deleted(topic.id));
     if let Some(topic) = reused {
         return Some(format!(

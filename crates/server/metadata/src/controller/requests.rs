@@ -4,7 +4,7 @@
 //! it makes no difference to a decision where the request comes from. What the sender leaves open
 //! comes from the controller: default settings, random numbers and ids.
 use super::{ConfigSchema, Decision, MAX_RECORDS_PER_REQUEST, NewTopic, Sessions, TopicDefaults};
-use crate::{ConfigValues, Error, MetadataImage, VersionRange};
+use crate::{ConfigValues, Error, MetadataImage, Record, Topic, VersionRange};
 use base::NodeId;
 use protocol::{ErrorCode, Request, create_topics::response::CreatableTopicConfigs};
 use std::time::Instant;
@@ -98,6 +98,27 @@ pub trait Settings: ConfigSchema {
     fn delegation_tokens(&self) -> Option<TokenContext<'_>> {
         None
     }
+
+    /// Returns how long deleted topics are kept.
+    fn undo_policy(&self) -> UndoPolicy {
+        UndoPolicy::default()
+    }
+
+    /// Returns the records that keep a topic which is being deleted.
+    fn keep_topic(&self, _image: &MetadataImage, _topic: &Topic) -> Vec<Record> {
+        Vec::new()
+    }
+}
+
+/// How long deleted topics are kept, in milliseconds.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct UndoPolicy {
+    /// The time of the decision, since 1970.
+    pub now_ms: i64,
+    /// `mainstem.undo.retention.ms`
+    pub records_ms: i64,
+    /// `mainstem.backup.retention.ms`, or 0 without backups.
+    pub backups_ms: i64,
 }
 
 /// The controllers of a cluster. Registrations in the metadata can outlast them.

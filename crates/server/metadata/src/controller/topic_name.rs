@@ -26,7 +26,7 @@ pub fn validate_topic_name(name: &str) -> Result<(), Error> {
 
 /// Refuses a name that only `.` and `_` tell from that of another topic: metric names make no
 /// difference.
-pub(super) fn check_collision(image: &MetadataImage, name: &Text) -> Result<(), Error> {
+pub fn check_collision(image: &MetadataImage, name: &Text) -> Result<(), Error> {
     match image.topic_named_like(name) {
         Some(existing) => Err(Error::TopicNameCollision {
             name: name.to_string(),

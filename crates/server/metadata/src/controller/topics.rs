@@ -178,7 +178,7 @@ fn plan(
     seed: u64,
 ) -> Result<Creation, Error> {
     validate_topic_name(&topic.name)?;
-    if image.topic_id(&topic.name).is_some() {
+    if image.topic_id(&topic.name).is_some() || schema.is_reserved(image, &topic.name) {
         return Err(Error::TopicExists(topic.name.to_string()));
     }
     check_collision(image, &topic.name)?;

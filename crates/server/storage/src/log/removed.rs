@@ -131,6 +131,21 @@ impl Log {
             .map_or(self.log_start_offset(), |moved| moved.from)
     }
 
+    /// Returns the size of the segments that are there only for an undo.
+    pub fn removed_bytes(&self) -> u64 {
+        let from = self.kept_from();
+        let start = self.log_start_offset();
+        let view = self.view.read();
+        let passed = view
+            .closed
+            .values()
+            .take_while(|segment| segment.end <= start);
+        passed
+            .filter(|segment| segment.end > from)
+            .map(|segment| u64::from(segment.size))
+            .sum()
+    }
+
     /// Returns where retention would let the log start, if all that is kept came back.
     pub fn retained_from(&self, now_ms: i64) -> Result<Offset, Error> {
         let from = self.kept_from();

@@ -36,6 +36,8 @@ pub struct KeptLog {
     pub start: Offset,
     /// The log end offset.
     pub end: Offset,
+    /// The size of its segments.
+    pub bytes: u64,
     /// The leader epoch of the last batch.
     pub last_epoch: LeaderEpoch,
     /// Whether nothing can have been lost between the topic's deletion and the flush.
@@ -64,6 +66,7 @@ impl KeptLog {
             directory: directory.id(),
             start: Offset(number("start")?),
             end: Offset(number("end")?),
+            bytes: number("bytes")?.unsigned_abs(),
             last_epoch: LeaderEpoch(number("epoch")?.try_into().ok()?),
             is_complete: number("complete")? != 0,
             has_open_transaction: number("transaction")? != 0,
@@ -157,6 +160,15 @@ impl LogManager {
         })
     }
 
+    /// Removes the deleted files, and makes the file system count their space as free.
+    pub fn reclaim_space(&self, directory: DirectoryId, now_ms: i64) {
+        self.remove_deleted_files(now_ms);
+        if let Some(slot) = self.slot_of(directory) {
+            // The directory reports a failure.
+            let _ = slot.directory.sync_names();
+        }
+    }
+
     fn discard_kept(&self, key: (TopicId, i32)) {
         let log = self.kept.lock().remove(&key);
         if let Some(log) = log
@@ -215,6 +227,7 @@ fn seal(log: &Log, is_complete: bool) -> Result<(), Error> {
     let lines = [
         ("start", log.earliest_offset().0),
         ("end", end.0),
+        ("bytes", log.size_in_bytes().cast_signed()),
         ("committed", log.high_watermark().min(end).0),
         ("epoch", last_epoch.0.into()),
         ("complete", is_complete.into()),

@@ -1,5 +1,6 @@
 //! The field `throttle_time_ms`, which most responses have.
 use protocol::*;
+use undo::UndoResponse;
 
 pub(crate) trait ThrottleTime {
     fn throttle_time_ms(&mut self) -> Option<&mut i32>;
@@ -47,6 +48,7 @@ throttle_time! {
         UnregisterBrokerResponse UnregisterControllerResponse UpdateFeaturesResponse
     }
     without {
+        UndoResponse
         DeleteShareGroupStateResponse DescribeQuorumResponse EnvelopeResponse
         InitializeShareGroupStateResponse ReadShareGroupStateResponse ReadShareGroupStateSummaryResponse
         SaslAuthenticateResponse SaslHandshakeResponse WriteShareGroupStateResponse WriteTxnMarkersResponse

@@ -63,6 +63,16 @@ impl TopLevelError for CreateTopicsResponse {
     }
 }
 
+/// All other errors go to the caller with their details.
+impl TopLevelError for undo::UndoResponse {
+    fn error_code(&self) -> ErrorCode {
+        match self.code() {
+            ErrorCode::NOT_CONTROLLER => ErrorCode::NOT_CONTROLLER,
+            _ => ErrorCode::NONE,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct RemoteController {
     feed: MetadataFeed,

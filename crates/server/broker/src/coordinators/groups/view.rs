@@ -8,9 +8,10 @@ use ::metadata::{
     Change, Changes, ConfigResource, ConfigResourceType, ConfigValues, MetadataImage, Partition,
     Topic,
 };
-use base::CollectOrdered;
+use base::{CollectOrdered, LeaderEpoch, Offset, TopicId};
 use group::{Cluster, GroupId};
 use std::sync::Arc;
+use undo::catalog::{Fact, KeptTopic, Layout, Origin, Reservation};
 
 /// The view before any metadata.
 pub(super) fn initial(node: &NodeContext) -> Cluster {
@@ -41,7 +42,10 @@ pub(super) fn updated(
         match resource.resource_type {
             ConfigResourceType::Group => read_group_settings(&mut cluster, node, image, resource),
             ConfigResourceType::Broker => read_all_settings(&mut cluster, node, image),
-            _ => continue,
+            _ => match resource.undo_topic_id() {
+                Some(id) => cluster.set_kept_topic(id, kept_topic(image, id)),
+                None => continue,
+            },
         }
         has_changed = true;
     }
@@ -49,6 +53,28 @@ pub(super) fn updated(
     cluster.set_features(image.features().map(|(name, level)| (name.clone(), level)));
     cluster.set_metadata_offset(image.last_offset().0);
     has_changed.then_some(cluster)
+}
+
+/// Returns a deleted topic whose offsets are kept.
+fn kept_topic(image: &MetadataImage, id: TopicId) -> Option<group::KeptTopic> {
+    let topic = KeptTopic::of(image, id).filter(|topic| topic.positions_until_ms.is_some())?;
+    let reservation =
+        Reservation::of(image, id).filter(|reservation| reservation.origin != Origin::Filling);
+
+    let truncation = match reservation.as_ref().map(|reservation| &reservation.origin) {
+        Some(Origin::Backup(ends)) => {
+            let restores = Layout::of(image, id)?.leader_epoch / undo::TOPIC_RESTORE_STEP;
+            let before_restore = LeaderEpoch(restores * undo::TOPIC_RESTORE_STEP - 1);
+            Some((before_restore, ends.iter().copied().map(Offset).collect()))
+        }
+        _ => None,
+    };
+    Some(group::KeptTopic {
+        name: topic.name.into(),
+        deleted_ms: topic.deleted_ms,
+        returns_as: reservation.map(|reservation| reservation.attempt.name.into()),
+        truncation,
+    })
 }
 
 fn read_all_settings(cluster: &mut Cluster, node: &NodeContext, image: &MetadataImage) {

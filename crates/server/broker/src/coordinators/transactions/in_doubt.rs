@@ -20,6 +20,7 @@ use std::{
 };
 use storage::ActiveProducer;
 use txn::{Inquiry, Marker, Request, Resolution, Version};
+use undo::catalog::{Fact, ReturnEpoch};
 use wire::Text;
 
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);
@@ -93,7 +94,14 @@ impl TransactionCoordinator {
             .log
             .end_after_kill()
             .filter(|_| !partition.has_others_in_sync());
-        if elections.is_empty() && state_lost_ms == i64::MIN && unconfirmed_end.is_none() {
+        // No marker reaches a topic while it is deleted.
+        let returned_in =
+            ReturnEpoch::of(image, partition.topic_id).map(|epoch| LeaderEpoch(epoch.0));
+        if elections.is_empty()
+            && returned_in.is_none()
+            && state_lost_ms == i64::MIN
+            && unconfirmed_end.is_none()
+        {
             return;
         }
 
@@ -103,9 +111,10 @@ impl TransactionCoordinator {
             };
             let began_in = partition.log.epoch_at(start);
             let is_later = |election: &UncleanElection| Some(election.leader_epoch) > began_in;
-            let loss = if partition
-                .last_loss_of_transactions(image)
-                .is_some_and(is_later)
+            let loss = if returned_in > began_in
+                || partition
+                    .last_loss_of_transactions(image)
+                    .is_some_and(is_later)
             {
                 MarkerLoss::Possible
             } else if elections.last().is_some_and(is_later)

@@ -8,6 +8,7 @@ use base::{CollectOrdered, TopicId};
 use host::clock;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tier::Error;
+use undo::catalog::{Fact, ReturnEpoch, keeps_records};
 
 const MAX_INTERVAL: Duration = Duration::from_secs(5);
 /// After this time, no upload for a deleted topic is under way. It is also the pause while one
@@ -28,7 +29,14 @@ pub(crate) async fn run(tiering: Arc<Tiering>, topics: Arc<Topics>) {
     let is_unused = tiering.is_private && tiering.store.is_missing_folder().await;
     let mut due_ms = (!is_unused).then_some(0);
     let mut before = BTreeSet::<TopicId>::new();
+    let mut kept_before = 0;
     loop {
+        // A purge must not wait for the end of the pause.
+        let kept = tiering.node.image().undo_topic_ids().count();
+        if kept < std::mem::replace(&mut kept_before, kept) {
+            due_ms = due_ms.and(Some(0));
+        }
+
         let table = topics.load_full();
         if before.iter().any(|id| table.by_id(*id).is_none()) {
             due_ms = Some(0);
@@ -64,7 +72,7 @@ async fn clean_up(tiering: &Arc<Tiering>, topics: &Topics) -> Result<bool, Error
     for (id, is_marked) in catalog.topics().await? {
         let image = node.image();
         if image.topic(id).is_some() {
-            if is_marked && image.restore().is_some() {
+            if is_marked && (image.restore().is_some() || ReturnEpoch::of(&image, id).is_some()) {
                 catalog.unmark(id).await?;
             }
             if let Some(topic) = topics.load().by_id(id) {
@@ -74,10 +82,11 @@ async fn clean_up(tiering: &Arc<Tiering>, topics: &Topics) -> Result<bool, Error
                     .filter(|led| led.tier.get().is_none());
                 idle.for_each(|led| tiering.serve(topic, led.index, true));
             }
-        } else if is_marked || image.was_deleted(id) {
+        } else if is_marked || image.was_deleted(id) || keeps_records(&image, id) {
             let deleted_ms = catalog.mark_deleted(id, clock::now_ms()).await?;
             let is_first = image.live_brokers().all(|broker| broker.id >= node.node_id);
-            if is_first && deleted_ms < tiering.deletion_horizon_ms() {
+            if is_first && !keeps_records(&image, id) && deleted_ms < tiering.deletion_horizon_ms()
+            {
                 let is_settled = clock::now_ms().saturating_sub(deleted_ms) >= SETTLE_MS;
                 catalog.purge(id).await?;
                 if is_settled {

@@ -1,7 +1,7 @@
 //! The follower's task, and the tier's changes to a local log: it closes expired segments, and lets
 //! a follower begin after the records that only the tier has.
 use super::{Backlog, Follower, RemoteLog, trim::Trim};
-use crate::partitions::live_settings;
+use crate::context::live_settings;
 use base::Offset;
 use host::clock;
 use std::sync::{Arc, atomic::Ordering::Relaxed};

@@ -36,6 +36,24 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
         );
     }
 
+    let of_topics: u64 = services
+        .storage
+        .kept_logs()
+        .iter()
+        .map(|log| log.bytes)
+        .sum();
+    let of_records: u64 = services
+        .storage
+        .logs()
+        .iter()
+        .map(|log| log.removed_bytes())
+        .sum();
+    encoder.gauge(
+        "mainstem_undo_kept_bytes",
+        "Size of the deleted topics and removed segments that are kept for an undo.",
+        of_topics + of_records,
+    );
+
     let moves = services.storage.moves();
     let paused = moves.iter().filter(|described| described.is_paused).count();
     encoder.gauge(

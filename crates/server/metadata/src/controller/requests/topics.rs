@@ -184,7 +184,11 @@ impl Decide for DeleteTopicsRequest {
             .iter()
             .map(|topic| reference(topic).map(|found| references.push(found)))
             .collect();
-        let decision = delete_topics(image, &references);
+        let mut decision = delete_topics(image, &references);
+        let topics = decision.reply.iter().flatten();
+        let keeping = topics.flat_map(|topic| moment.settings.keep_topic(image, topic));
+        decision.records.splice(..0, keeping);
+
         let mut deleted = decision.reply.into_iter();
         let response = |(topic, read): (&DeleteTopicState, Result<(), ErrorCode>)| match read {
             Err(code) => refused_deletion(topic, code, code.message()),
