@@ -22,6 +22,11 @@ const drawn = (point) => page.locator(`figure[aria-label*="${point}"] :is(rect, 
 /** @param {string} query @param {string} chart */
 const follow = (query, chart) => ui.visit(`sql?${new URLSearchParams({ query, chart })}`);
 
+/** @param {string} ksql */
+const sql = (ksql) => new Client(dev.console).send("POST", "sql/ksql", { ksql });
+/** Waits until a chart has just these points, in this order. @param {string[]} points */
+const drawnOnly = (...points) => page.locator(`figure[aria-label="${points.join(", ")}"]`).waitFor();
+
 /** @param {string} name @param {string} text */
 async function drop(name, text) {
   const dataTransfer = await page.evaluateHandle(
@@ -54,7 +59,7 @@ for (const width of [1360, 360]) {
     await drawn("East · total: 1299.99");
     const [east, west] = await page.$$eval("figure rect", (bars) => bars.map((bar) => bar.getAttribute("height")));
     assert.equal((east / west).toFixed(3), (1299.99 / 805).toFixed(3));
-    assert.equal(await downloaded("CSV"), '"region","total"\r\n"East",1299.99\r\n"West",805.00\r\n');
+    assert.equal(await downloaded("CSV"), '"region","total"\r\n"East",1299.99\r\n"West",805\r\n');
     assert.deepEqual(JSON.parse(await downloaded("JSON"))[1], { region: "West", total: 805 });
 
     await ui.press("Keep up to date");
@@ -62,9 +67,11 @@ for (const width of [1360, 360]) {
     await statement.fill((await statement.inputValue()).replace("kept_result", `kept_${width}`));
     await ui.look("load-keep");
     await ui.confirm("Create");
-    await drawn("West · TOTAL: 805.00");
-    await mainstem(["produce", `sales_${width}`, '{"Region":"West","Amount":0.25}', "-b", dev.kafka]);
-    await drawn("West · TOTAL: 805.25");
+    await drawn("West · total: 805");
+    await sql(`INSERT INTO sales_${width} (region, amount) VALUES ('West', 0.25);`);
+    await drawnOnly("East · total: 1299.99", "West · total: 805.25");
+    await sql(`INSERT INTO sales_${width} (region, amount) VALUES ('North', 2000);`);
+    await drawnOnly("North · total: 2000", "East · total: 1299.99", "West · total: 805.25");
     await ui.look("load-bars");
 
     await page.locator("select[name=kind]").selectOption("figure");
@@ -75,9 +82,92 @@ for (const width of [1360, 360]) {
   });
 }
 
+test("a corrected file changes its table, and a large loss is asked about", async () => {
+  await ui.visit("topics");
+  await drop("Sales 1360.csv", "Region;Sold;Amount\nEast;21.02.2026;7,5\n");
+  await ui.seen(/sales_1360 gets 3 columns/);
+  await ui.press("Load", ui.dialog);
+  await ui.press("replace them");
+  await ui.confirm("Load");
+  await drawnOnly("North · total: 2000", "East · total: 7.5", "West · total: 0.25");
+});
+
+test("a row that leaves a view leaves its chart and its table", async () => {
+  await page.setViewportSize({ width: 1360, height: 900 });
+  await sql(`CREATE TABLE takings (shop text PRIMARY KEY, amount numeric);
+    INSERT INTO takings VALUES ('Bern', 10.50), ('Lyon', 9);
+    CREATE MATERIALIZED VIEW best AS SELECT shop, amount FROM takings ORDER BY amount DESC LIMIT 2;`);
+  await follow("SUBSCRIBE best;", "bars");
+  await drawnOnly("Bern · amount: 10.50", "Lyon · amount: 9");
+
+  await sql("INSERT INTO takings VALUES ('Oslo', 20), ('Porto', 119.988);");
+  await drawnOnly("Porto · amount: 119.988", "Oslo · amount: 20");
+  assert.equal(await page.locator("figure rect").count(), 2);
+  await ui.look("live-bars");
+
+  await page.locator("select[name=kind]").selectOption("table");
+  await sql("DELETE FROM takings WHERE shop = 'Porto';");
+  await ui.seen("10.50");
+  assert.deepEqual(await page.locator(".grid td").allTextContents(), ["Oslo", "20", "Bern", "10.50"]);
+  assert.equal(await downloaded("CSV"), '"shop","amount"\r\n"Oslo",20\r\n"Bern",10.50\r\n');
+});
+
+test("several statements make a page, which its link restores", async () => {
+  const many = "SELECT 'Shop number ' || n AS shop, n FROM generate_series(1, 20) AS n;";
+  await follow(`SUBSCRIBE best;\nSUBSCRIBE takings;\n${many}`, "figure");
+  await page.locator("select[name=kind]").nth(2).selectOption("bars");
+  await ui.press("Copy link", page.locator("article").first());
+  await page.reload();
+  await drawn("Shop number 20");
+  const kinds = await page.$$eval("select[name=kind]", (all) => all.map(({ value }) => value));
+  assert.deepEqual(kinds, ["figure", "table", "bars"]);
+  assert.equal(await page.locator("figure text", { hasText: "Shop" }).count(), 20);
+
+  await sql("ALTER TABLE takings ADD note text; INSERT INTO takings VALUES ('Rome', 50, 'just opened');");
+  await drawnOnly("Rome · amount: 50", "Oslo · amount: 20");
+  await ui.seen("just opened");
+  await ui.look("live-page");
+});
+
+test("the catalogue offers subscriptions, and the overview names views", async () => {
+  const catalogue = page.locator("#catalogue");
+  for (const [heading, name] of [[/^Materialized views/, "best"], [/^Tables/, "takings"]]) {
+    const section = catalogue.locator("section", { has: page.getByRole("heading", { name: heading }) });
+    await section.locator("summary", { hasText: name }).click();
+    await ui.seen(`SUBSCRIBE ${name};`, section);
+  }
+  await ui.visit("");
+  await ui.seen("public.best");
+});
+
+test("a live result shows the error of its view until that is mended", async () => {
+  await sql("CREATE MATERIALIZED VIEW shares AS SELECT 100 / min(amount)::int AS share FROM takings;");
+  await follow("SUBSCRIBE shares;", "figure");
+  await drawnOnly("share: 11");
+  await sql("UPDATE takings SET amount = 0 WHERE shop = 'Lyon';");
+  await ui.seen(/division by zero/);
+  await drawnOnly();
+
+  await sql("UPDATE takings SET amount = 4 WHERE shop = 'Lyon';");
+  await drawnOnly("share: 25");
+  await sql("DROP MATERIALIZED VIEW shares;");
+  await ui.seen(/^Failed/);
+  ui.assertQuiet(/query-stream/);
+});
+
 test("a result says what it leaves out, and which dialect answers", async () => {
-  await mainstem(["produce", "sales_360", "oops", "-b", dev.kafka]);
-  await follow("SELECT sold, region, amount FROM sales_360 OFFSET 0;", "line");
+  await drop("events.csv", SALES);
+  await ui.dialog.getByLabel("Load into").selectOption("stream");
+  await ui.press("day first");
+  await ui.confirm("Load");
+  await sql("CREATE MATERIALIZED VIEW all_events AS SELECT sum(amount) AS total FROM events;");
+  await follow("SUBSCRIBE all_events;", "figure");
+  await drawnOnly("total: 2104.99");
+
+  await mainstem(["produce", "events", '{"Region":"West","Amount":0.25}', "-b", dev.kafka]);
+  await mainstem(["produce", "events", "oops", "-b", dev.kafka]);
+  await ui.seen(/^Warning: rows that the materialized view lacks/);
+  await follow("SELECT sold, region, amount FROM events OFFSET 0;", "line");
   await drawn("2026-02-03 · East: 99.49");
   for (const text of [/skipped 1 record/, /PostgreSQL's dialect answers/, /Rows left out: 1/]) await ui.seen(text);
   await ui.look("load-lines");
@@ -94,7 +184,7 @@ test("a link changes nothing", async () => {
 });
 
 test("the websocket passes warnings on", async () => {
-  const request = JSON.stringify({ ksql: "SELECT amount FROM sales_360;" });
+  const request = JSON.stringify({ ksql: "SELECT amount FROM events;" });
   const address = `${dev.sql.replace("http", "ws")}/ws/query?${new URLSearchParams({ request, warnings: true })}`;
   const other = await page.context().newPage();
   await other.goto(`${dev.sql}/info`);

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { described, typeText } from "../../crates/services/sql/page/sql/entities.js";
+import { LiveRows } from "../../crates/services/sql/page/sql/live-rows.js";
 import { indented } from "../../crates/services/sql/page/sql/row.js";
 import { Rows, cells, readable } from "../../crates/services/sql/page/sql/rows.js";
 import { literal, quoted, statementAt, tokens } from "../../crates/services/sql/page/sql/tokens.js";
@@ -79,4 +80,21 @@ test("answers without a form of their own are tables", () => {
   assert.deepEqual(table, { heading: ["name", "is new"], rows: [["ABS", "yes"]] });
   const list = { type: "ARRAY", memberSchema: { type: "DECIMAL", parameters: { precision: 4, scale: 2 } } };
   assert.equal(typeText({ type: "STRUCT", fields: [{ name: "A", schema: list }] }), "STRUCT<A ARRAY<DECIMAL(4, 2)>>");
+});
+
+test("live rows change only at a commit, and sort by all their digits", () => {
+  const rows = new LiveRows([{ name: "n", type: "DECIMAL" }], [{ column: 3, descending: true, nullsFirst: true }]);
+  const take = (...change) => rows.add(JSON.stringify(["moment", ...change]));
+  const shown = () => Array.from({ length: rows.length }, (_, place) => rows.at(place)).join("");
+
+  for (const number of ["9.50", "9007199254740992", null, "9007199254740993"]) take("upsert", `${number}`, number);
+  assert.equal(shown(), "");
+  take("commit");
+  assert.equal(shown(), "[null][9007199254740993][9007199254740992][9.50]");
+
+  rows.expectSnapshot();
+  take("upsert", "other", "1");
+  assert.equal(rows.length, 4);
+  take("commit");
+  assert.equal(shown(), "[1]");
 });

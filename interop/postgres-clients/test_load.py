@@ -327,6 +327,13 @@ class Load(Case):
         too_fine = write("monthly.csv", "code,ratio\nB,9007199254740993\n")
         self.assertIn("has ratio as DOUBLE", load(too_fine, "--existing=append", code=2))
 
+    def test_odd_cells_of_a_short_later_file_can_be_null(self) -> None:
+        load(write("posts.csv", "post,boss\na,1\n"))
+        later = write("more.csv", "post,boss\nb,xx\nc,2\n")
+        output = load(later, "--name=posts", "--existing=append", "--odd-cells=null")
+        self.assertIn("line 2:", output)
+        self.assertEqual(dev().query("SELECT count(*), sum(boss) FROM posts"), [(3, 3)])
+
     def test_a_topic_that_deletes_rows_is_named(self) -> None:
         dev().command("topic", "create", "fleeting")
         path = write("fleeting.csv", "n\n1\n")

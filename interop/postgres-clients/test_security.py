@@ -21,6 +21,7 @@ class Security(Case):
     def setUpClass(cls) -> None:
         cls.home, cls.server, kafka = folder(), Server(free_port()), free_port()
         home = cls.home
+        cls.url = f"https://127.0.0.1:{free_port()}"
         run(
             "openssl",
             "req",
@@ -54,7 +55,7 @@ class Security(Case):
         client = f"bootstrap.servers=127.0.0.1:{kafka}\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={JAAS};"
         (home / "client").write_text(client)
         (home / "sql").write_text(f"""{client}
-            listeners=https://127.0.0.1:{free_port()}
+            listeners={cls.url}
             mainstem.postgres.listeners=127.0.0.1:{cls.server.port}
             mainstem.http.authentication=cluster
             ssl.keystore.location={home}/both.pem
@@ -100,6 +101,41 @@ class Security(Case):
         self.assertRaisesRegex(psycopg.OperationalError, "are wrong", self.connect, "ada", "guess")
         self.audited("User:ada", "wrong credentials")
         self.assertEqual(self.connect("ada").execute("SELECT current_user").fetchall(), [("ada",)])
+
+    def test_a_load_needs_the_rights_on_its_table(self) -> None:
+        def load(user: str, text: str) -> str:
+            (self.home / "ledger.csv").write_text(text)
+            login = ["--sql-url", self.url, "--user", f"{user}:secret", "--ca-file", "ca.pem"]
+            done = subprocess.run(
+                [MAINSTEM, "load", "ledger.csv", "--table", *login],
+                cwd=self.home,
+                capture_output=True,
+                text=True,
+                timeout=TIMEOUT,
+                check=False,
+            )
+            return done.stdout + done.stderr
+
+        rows = "id,n\n1,1\n"
+        self.assertIn("Create", load("eve", rows))
+        self.assertIn("Loaded", load("admin", rows))
+        for operation in ["Write", "Read"]:
+            until(lambda operation=operation: operation in load("eve", rows))
+            run(
+                *self.acls,
+                "--add",
+                "--allow-principal",
+                "User:eve",
+                "--operation",
+                operation,
+                "--topic",
+                "ledger",
+            )
+
+        until(lambda: "1 added" in load("eve", rows + "2,2\n"))
+        self.assertIn("must be owner", load("eve", rows + "2,2.5\n"))
+        with self.connect("admin") as admin:
+            admin.execute("DROP TABLE ledger")
 
     def test_tls_can_begin_with_the_first_byte(self) -> None:
         with self.server.connect(

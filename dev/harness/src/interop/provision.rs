@@ -132,6 +132,8 @@ pub(crate) enum Need {
     /// Plug-ins for Apache Kafka's worker, and Datasette.
     JavaPlugins,
     Dbt,
+    /// CSV files that others have published.
+    PublicFiles,
     Superset,
     /// The queries of TPC-H, and the generator of its data.
     Tpch,
@@ -203,7 +205,7 @@ impl Need {
             | Self::TestPrograms
             | Self::LastRelease => &[],
             Self::Loopback => &[("/usr/sbin/ip", "iproute2")],
-            Self::WasmCompilers => &[("/usr/bin/npm", "npm")],
+            Self::WasmCompilers | Self::PublicFiles => &[("/usr/bin/npm", "npm")],
             Self::LoginServers => super::security::logins::PACKAGES,
             Self::Openssl => &[("/usr/bin/openssl", "openssl")],
             Self::Databases => &[
@@ -294,6 +296,7 @@ impl Need {
             Self::MongodbOriginals => super::mongodb::install_originals(tools).map(drop),
             Self::WasmCompilers => super::functions::install(tools),
             Self::JavaPlugins => super::java_worker::install(tools),
+            Self::PublicFiles => super::views::install_public_files(tools),
             Self::Dbt => super::views::install_dbt(tools),
             Self::Superset => super::postgres_clients::install_superset(tools),
             Self::Tpch => super::views::install_tpch(tools),

@@ -530,6 +530,15 @@ pub(super) const SUITES: &[Suite] = &[
         run: views::run_on_kafka,
     },
     Suite {
+        name: "public-files",
+        about: "public files are loaded in halves and corrected, beside DuckDB",
+        set: Set::All,
+        needs: &[Need::PostgresClients, Need::Pytest, Need::PublicFiles],
+        minutes: 15,
+        placement: Placement::Shared,
+        run: views::run_public_files,
+    },
+    Suite {
         name: "dbt",
         about: "a project of views and materialized views in dbt-postgres",
         set: Set::All,

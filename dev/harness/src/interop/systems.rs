@@ -116,7 +116,12 @@ fn five_minutes(wine: &Wine) -> Result<()> {
     for step in transcript {
         let (command, shown) = step.split_once('\n').unwrap_or((step, ""));
         // `cmd` has only double quotes.
-        let line = variables.clone() + &command.replace('"', "\\\"").replace('\'', "\"") + " 2>&1";
+        let typed = if command.ends_with('"') {
+            command.to_owned()
+        } else {
+            command.replace('"', "\\\"").replace('\'', "\"")
+        };
+        let line = format!("{variables}{typed} 2>&1");
         let check = || same(command, &wine.run(&line)?, shown.trim_end());
         let only_reads = command.contains("SELECT") || command.contains("consume");
         if only_reads {

@@ -9,10 +9,13 @@ use super::{
     pytest,
     session::Session,
 };
+use crate::steps;
 use anyhow::Result;
+use std::process::Command;
 
 /// Later releases of dbt download from GitHub while they are installed.
 const DBT: [&str; 2] = ["dbt-core==1.10.23", "dbt-postgres==1.11.0"];
+const PUBLIC_FILES: &str = "vega-datasets@3.2.1";
 const TPCH_DATA: &str = "tpchgen-cli==4.0.0";
 const TPCH_QUERIES: (&str, &str, &str) = ("io.trino.tpch", "tpch", "1.2");
 
@@ -33,6 +36,7 @@ pub(super) fn run_indexes(session: &mut Session<'_>) -> Result<()> {
 
 pub(super) fn run_tables(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_tables.py");
+    check(session, "test_table_files.py");
     check(session, "test_table_faults.py");
     Ok(())
 }
@@ -85,6 +89,20 @@ pub(super) fn run_on_kafka(session: &mut Session<'_>) -> Result<()> {
 pub(super) fn run_dbt(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_dbt.py");
     Ok(())
+}
+
+pub(super) fn run_public_files(session: &mut Session<'_>) -> Result<()> {
+    check(session, "test_public_files.py");
+    Ok(())
+}
+
+pub(super) fn install_public_files(tools: &Tools) -> Result<()> {
+    let folder = tools.root.join("public-files");
+    provision::piece(&folder, PUBLIC_FILES, || {
+        let mut npm = Command::new("npm");
+        npm.args(["install", "--silent", "--no-audit", "--no-fund"]);
+        steps::quiet(npm.args([PUBLIC_FILES, "--prefix"]).arg(&folder))
+    })
 }
 
 pub(super) fn install_dbt(tools: &Tools) -> Result<()> {
