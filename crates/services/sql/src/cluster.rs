@@ -1,8 +1,10 @@
 //! Access to the Kafka cluster: topics, readers and transactions.
 
+pub(crate) mod brokers;
 pub(crate) mod interface;
 pub(crate) mod kafka;
 pub(crate) mod ordered;
+pub(crate) mod range;
 pub(crate) mod shared_readers;
 pub(crate) mod topic_settings;
 mod transactions;

@@ -27,10 +27,12 @@
 //! | `persistent` | Persistent queries, on this server and on the others. |
 //! | `tables` | The rows of tables, and the columns of undeclared topics. |
 //! | `stored` | The tables that statements write: their journals, topics and transactions. |
+//! | `sources` | The relations of `CREATE SOURCE`: their records, their copies, and webhooks. |
 //! | `materialized` | Runs and reads materialized views. |
 //! | `commands` | The command topic, and all statements other than SELECT and PRINT. |
 //! | `reading` | Push queries, pull queries and PRINT, in ksqlDB's dialect. |
 //! | `adhoc` | Ad-hoc queries in PostgreSQL's dialect, which the crate `query` runs. |
+//! | `subscriptions` | Sends the rows and the changes of a table, a source or a view. |
 //! | `entrance` | Takes requests from the ports, chooses who runs them, and returns a `Reply`. |
 //! | `server` | Builds and starts all of the above, behind the public `Server`. |
 //! | `ports` | The REST API with its websocket and its page, and PostgreSQL's protocol. |
@@ -67,7 +69,9 @@ mod request;
 mod rights;
 mod runtime;
 pub mod server;
+mod sources;
 mod stored;
+mod subscriptions;
 mod tables;
 pub mod tester;
 

@@ -3,7 +3,7 @@
 //! Each generation of a view is an application of Streams, which `sql_topology::view` describes.
 //! All servers run all generations, and learn how far these are only from the brokers. So no server
 //! leads, and any of them can answer for any view.
-mod brokers;
+
 pub(crate) mod context;
 pub(crate) mod copy;
 pub(crate) mod creation;
@@ -19,4 +19,5 @@ pub(crate) mod options;
 mod progress;
 pub(crate) mod status;
 mod table_source;
+mod topic_source;
 pub(crate) mod views;

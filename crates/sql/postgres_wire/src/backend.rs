@@ -3,7 +3,7 @@ use crate::{QueryProgress, SessionState, WriteTarget, error::unsupported};
 use query::{
     Column, Direction, Error, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, Table,
     Type, Value, View,
-    definition::Kind,
+    definition::{Kind, SqlFunction},
     write::{ColumnRules, WriteResult},
 };
 use sql_plan::functions::Functions;
@@ -151,6 +151,14 @@ pub trait Database: Send + Sync {
     fn functions(&self) -> (&Functions, i64) {
         (Functions::built_in(), 0)
     }
+
+    /// Returns the overloads of a function that a user has created in PostgreSQL's dialect.
+    fn sql_functions(&self, _name: &str) -> Vec<&SqlFunction> {
+        Vec::new()
+    }
+
+    /// Hears that a query calls a function of persistent queries, which follows ksqlDB's rules.
+    fn note_streaming_call(&self, _name: &str) {}
 
     /// Returns the unfinished queries that the user may see, each with its session's process id.
     fn progress(&self) -> Result<Vec<(i32, QueryProgress)>> {

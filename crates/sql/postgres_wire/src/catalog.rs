@@ -18,7 +18,8 @@ use crate::{Database, Relation};
 use parking_lot::Mutex;
 use query::{
     Catalog, Cursor, Environment, Index, IndexReader, Options, Result, Scan, ScanRequest,
-    SpillSpace, Statement, Table, Type, Value, View, definition::TEMPORARY,
+    SpillSpace, Statement, Table, Type, Value, View,
+    definition::{SqlFunction, TEMPORARY},
 };
 use relations::system_relations;
 use rows::{CatalogScan, RowBuilder, SharedRows};
@@ -298,6 +299,14 @@ impl Catalog for Context {
 
     fn indexes(&self, table: &Table) -> Vec<Index> {
         self.database.indexes(table)
+    }
+
+    fn sql_functions(&self, name: &str) -> Vec<&SqlFunction> {
+        self.database.sql_functions(name)
+    }
+
+    fn note_streaming_call(&self, name: &str) {
+        self.database.note_streaming_call(name);
     }
 
     fn check_planning(&self) -> Result<()> {

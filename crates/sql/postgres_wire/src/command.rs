@@ -137,7 +137,7 @@ pub(crate) fn parse(mut whole: Tokens<'_>) -> Result<(Command, Option<Body>)> {
     let refuse = |what: &str| Err(unsupported(&what.to_uppercase()).at(whole.offset));
     let command = match first.as_str() {
         "" => Command::Empty,
-        "show" if tokens.is_any("schemas materialized") => Command::Run,
+        "show" if tokens.is_any("schemas materialized sources") => Command::Run,
         "explain"
             if tokens.is_any("analyze analyse verbose (")
                 || is_query(&tokens.text[tokens.offset..]) =>
@@ -199,7 +199,10 @@ pub(crate) fn tag_of(statement: &str, written: u64) -> String {
         "DELETE" => format!("DELETE {written}"),
         "REFRESH" => "REFRESH MATERIALIZED VIEW".to_owned(),
         "CREATE" | "DROP" | "ALTER" => {
-            while tokens.eat_any("or replace source sink temp temporary unique") {}
+            while tokens.eat_any("or replace sink temp temporary unique") {}
+            if tokens.eat("source") && !tokens.is_any("stream table connector") {
+                return format!("{verb} SOURCE");
+            }
             if tokens.eat("materialized") {
                 return format!("{verb} MATERIALIZED VIEW");
             }

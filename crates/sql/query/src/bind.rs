@@ -10,6 +10,7 @@ mod comparison;
 mod expression;
 mod from;
 mod grouping;
+mod inlining;
 mod join;
 mod json_records;
 mod naming;
@@ -24,8 +25,10 @@ mod window;
 mod with;
 pub(crate) mod write;
 
+pub use view::view_order;
+
 use crate::{
-    Catalog, Column, Options, Result, Table, Type, ViewInput,
+    Catalog, Column, Direction, Options, Result, Table, Type, ViewInput,
     data::NO_MODIFIER,
     error::fail,
     plan::{Expr, Plan, Program, Slot, Subplan, Usage},
@@ -116,6 +119,8 @@ struct Binder<'a> {
     view_inputs: Option<&'a [ViewInput]>,
     /// The number of relations in the texts of all views so far.
     view_relations: usize,
+    /// The order of the last query outside an expression, as far as its result has the keys.
+    order: Vec<(usize, Direction)>,
 }
 
 #[derive(Clone, Copy)]
@@ -156,6 +161,7 @@ impl<'a> Binder<'a> {
             depth: 0,
             view_inputs: None,
             view_relations: 0,
+            order: Vec::new(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! What the caller provides: tables, their rows, further functions, and the settings of the
 //! session.
-use crate::{Index, IndexReader, Result, Type, Value, Zone, error::fail};
+use crate::{Index, IndexReader, Result, Type, Value, Zone, definition::SqlFunction, error::fail};
 use serde::{Deserialize, Serialize};
 use sql_plan::functions::Functions;
 use std::sync::Arc;
@@ -26,6 +26,14 @@ pub trait Catalog {
     fn streaming_functions(&self) -> &Functions {
         Functions::built_in()
     }
+
+    /// Returns the overloads of a function that a user has created in PostgreSQL's dialect.
+    fn sql_functions(&self, _name: &str) -> Vec<&SqlFunction> {
+        Vec::new()
+    }
+
+    /// Hears that a query calls a function of persistent queries, which follows ksqlDB's rules.
+    fn note_streaming_call(&self, _name: &str) {}
 
     /// Estimates the rows of a table without a key, to order joins.
     fn estimated_rows(&self, _table: &Table) -> Result<Option<u64>> {

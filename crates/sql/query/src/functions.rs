@@ -58,7 +58,7 @@ pub(crate) use statistics::SortedValues;
 pub use totals::{Moments, Totals};
 pub(crate) use window::WindowFunction;
 
-use crate::{Field, Result, Type, Value};
+use crate::{Field, Result, Type, Value, definition::SqlFunction};
 use session::BYTES_PER_STEP;
 use std::sync::Arc;
 
@@ -107,6 +107,23 @@ impl PartialEq for Function {
 }
 
 impl Function {
+    /// Returns the signature of a user's function, to choose among overloads. It is never run.
+    pub(crate) fn of_user(function: &SqlFunction) -> Self {
+        let count = function.parameters.len();
+        Self {
+            name: function.name.clone(),
+            parameters: function
+                .parameter_types()
+                .into_iter()
+                .map(Pattern::Exact)
+                .collect(),
+            arity: count..=count,
+            results: vec![("", Pattern::Exact(function.returns))],
+            returns_rows: false,
+            body: Body::External,
+        }
+    }
+
     /// Whether it accepts this number of arguments.
     pub(crate) fn takes(&self, count: usize) -> bool {
         self.arity.contains(&count)
@@ -209,6 +226,13 @@ impl Function {
             });
         Value::Record(fields.collect())
     }
+}
+
+/// Whether a call of this name has a meaning without any function of a user.
+pub fn is_built_in_function(name: &str) -> bool {
+    !overloads(name).is_empty()
+        || Type::from_name(name).is_some()
+        || matches!(name, "coalesce" | "nullif" | "grouping")
 }
 
 pub(crate) fn is_operator(name: &str) -> bool {

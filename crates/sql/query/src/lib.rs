@@ -31,13 +31,14 @@ mod statement;
 mod syntax;
 pub mod write;
 
+pub use bind::view_order;
 pub use data::{Field, Interval, Json, Type, Value, Zone};
 pub use environment::{
     Catalog, Column, Condition, Constraint, Environment, Options, Scan, ScanRequest, SpillFile,
     SpillSpace, Table, View, ViewInput,
 };
 pub use error::{Error, Result, SqlState};
-pub use functions::reference;
+pub use functions::{is_built_in_function, reference};
 pub use index::{Index, IndexColumn, IndexKind, IndexReader, KeyRange, ScanDirection};
 pub use statement::{Cursor, STACK_BYTES, Statement, prepare};
 pub use syntax::{

@@ -49,6 +49,8 @@ pub(crate) struct Program {
     pub summaries: BTreeMap<usize, Summary>,
     /// The expressions of [`Op::Once`].
     pub constants: Vec<Expr>,
+    /// The names of the users' functions whose bodies it has, in upper case.
+    pub inlined_functions: BTreeSet<String>,
     /// The constants that are evaluated even if no row needs them, as PostgreSQL does when it
     /// plans.
     pub eager_constants: Vec<usize>,

@@ -45,6 +45,21 @@ pub(crate) fn parse_view(text: &str, at: usize, relations: &mut usize) -> Result
     Ok(query)
 }
 
+/// Parses a `SELECT` of one expression, and returns that expression.
+pub(crate) fn parse_function_body(text: &str) -> Result<tree::Node> {
+    let mut parser = Parser::new(text)?;
+    parser.expect("select")?;
+    let node = parser.expression()?;
+    if parser.eat("as") {
+        parser.label()?;
+    }
+
+    parser.refuse(&["from", "where"])?;
+    while parser.eat(";") {}
+    parser.expect_end()?;
+    Ok(node)
+}
+
 /// Reads the name of a type, such as `numeric(5, 2)[]`. Returns the type and its modifier.
 pub fn parse_type(text: &str) -> Result<(Type, i32)> {
     let mut parser = Parser::new(text)?;

@@ -2,7 +2,7 @@
 //!
 //! The key of an entry sorts as the row's key does. Its value is the record: the version, the
 //! length of the key, the key, and the row.
-use crate::{Error, Loss, Result, RowRecord, TableState};
+use crate::{Error, Loss, Result, RowCodec, RowRecord, TableState, rows::sort_key};
 use bytes::{Buf, BufMut, Bytes};
 use std::{fmt, sync::Arc};
 use streams::backend::{self, Order};
@@ -27,6 +27,11 @@ impl Snapshot {
     pub fn records(&self) -> impl Iterator<Item = Result<RowRecord>> {
         self.range(Bytes::new(), AFTER_ALL_KEYS)
             .map(|entry| Ok(entry?.1))
+    }
+
+    /// Returns the record that a key of the topic has at this moment, unless it is deleted.
+    pub fn record(&self, codec: &RowCodec, key: &[u8]) -> Result<Option<RowRecord>> {
+        self.get(&sort_key(&codec.decode_key(key)?))
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<RowRecord>> {

@@ -224,7 +224,7 @@ impl Control {
     }
 
     /// Blocks until the statement may go on computing.
-    pub(super) fn take_turn(&self, check: &dyn Fn() -> Result<Duration>) -> Result<()> {
+    pub(crate) fn take_turn(&self, check: &dyn Fn() -> Result<Duration>) -> Result<()> {
         if check()? < TIME_SLICE
             || self
                 .turn
@@ -286,17 +286,20 @@ impl Control {
         let Some(skipped) = self.skipped.lock().take() else {
             return;
         };
-        let message = match shown(skipped) {
-            (1, reason) => format!("skipped 1 record that cannot be read: {reason}"),
-            (count, reason) => {
-                format!("skipped {count} records that cannot be read; the first is {reason}")
-            }
-        };
-
-        // `Error` limits the length of the message.
-        let warning = Error::new(codes::WARNING, message);
-        self.warnings.push(warning.message().to_owned());
+        let (count, first) = shown(skipped);
+        self.warnings.push(skipped_warning(count, &first));
     }
+}
+
+/// Says how many records a result lacks, and what is wrong with the first.
+pub(crate) fn skipped_warning(count: u64, first: &str) -> String {
+    let message = match count {
+        1 => format!("skipped 1 record that cannot be read: {first}"),
+        _ => format!("skipped {count} records that cannot be read; the first is {first}"),
+    };
+
+    // `Error` limits the length of the message.
+    Error::new(codes::WARNING, message).message().to_owned()
 }
 
 pub(super) fn denied(denial: &Denial) -> Error {

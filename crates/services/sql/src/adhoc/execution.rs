@@ -3,6 +3,7 @@
 mod indexes;
 pub(crate) mod planning;
 mod scan;
+mod sources;
 mod stored;
 mod view_scan;
 mod views;
@@ -19,7 +20,7 @@ use super::{
 use crate::{
     engine::{Engine, Session, objects::ksql_name},
     functions::Functions,
-    request::failure::Failure,
+    request::{dialect::function_warning, failure::Failure},
     rights::{
         access::Access,
         user_limits::{Activity, QueryPermit},
@@ -36,7 +37,8 @@ use postgres_wire::{
 };
 use query::{
     Error, Index, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, SqlState, Table,
-    Zone, definition::TEMPORARY,
+    Zone,
+    definition::{SqlFunction, TEMPORARY},
 };
 use scan::RecordScan;
 use std::{
@@ -68,6 +70,7 @@ pub(crate) struct Execution {
     resolved_topics: Mutex<SourceTables>,
     views: ViewReads,
     stored_rows: stored::StoredRows,
+    source_snapshots: sources::SourceSnapshots,
     admission: OnceLock<Admission>,
     progress: Arc<Mutex<QueryProgress>>,
     /// The caller's share of the memory for rows.
@@ -111,6 +114,7 @@ impl Execution {
             resolved_topics: Mutex::default(),
             views: ViewReads::default(),
             stored_rows: Mutex::default(),
+            source_snapshots: Mutex::default(),
             admission: OnceLock::default(),
             progress: Arc::default(),
             row_memory,
@@ -551,7 +555,17 @@ impl Database for Execution {
     }
 
     fn functions(&self) -> (&Functions, i64) {
-        (self.engine.functions(), self.engine.next_offset())
+        (self.engine.functions(), self.engine.functions_version())
+    }
+
+    fn sql_functions(&self, name: &str) -> Vec<&SqlFunction> {
+        self.engine.sql_functions(name)
+    }
+
+    fn note_streaming_call(&self, name: &str) {
+        if let Some(warning) = function_warning(&self.engine, name) {
+            self.control.warnings.push(warning);
+        }
     }
 
     fn sessions(&self) -> Result<Vec<Arc<SessionState>>> {
@@ -601,6 +615,11 @@ impl Database for Execution {
     fn scan(self: Arc<Self>, request: &ScanRequest) -> Result<Box<dyn Scan>> {
         if let Some((_, table)) = self.stored_table(&request.table) {
             return Ok(self.scan_stored(table, request));
+        }
+        if let Some(view) = self.view_of(&request.table)
+            && let Some(source) = &view.source
+        {
+            return self.scan_source(view.id, &source.rows);
         }
         if let Some(view) = self.view_of(&request.table)
             && let Some(definition) = &view.definition

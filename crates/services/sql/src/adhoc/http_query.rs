@@ -11,7 +11,7 @@ use crate::{
     engine::{Engine, Session},
     format::json::{Dates, write},
     reading::results::{LARGE_ROW_BYTES, memory_of_row},
-    request::reply::{Item, Reply},
+    request::reply::{Item, Reply, with_hint},
     rights::access::Access,
     text::ColumnRole,
     topology::{ResultRow, random_seed},
@@ -112,11 +112,7 @@ impl HttpQuery {
             Ok(opened) => opened,
             Err(error) => return drop(started.send(Err(error))),
         };
-        let mut schema = Schema::default();
-        columns
-            .iter()
-            .for_each(|it| schema.push(&it.name, it.kind.to_sql(it.modifier), ColumnRole::Value));
-
+        let schema = schema_of(&columns);
         let (Ok(()), Some(cursor)) = (started.send(Ok(schema)), cursor) else {
             return;
         };
@@ -216,7 +212,7 @@ impl HttpQuery {
 }
 
 /// Refuses a time that the response would show as NULL.
-fn cell(value: &Value, column: &Column, zone: &Zone) -> Result<schema::data::Value> {
+pub(crate) fn cell(value: &Value, column: &Column, zone: &Zone) -> Result<schema::data::Value> {
     let cell = value.to_sql(column.kind, zone);
     let kind = column.kind;
     if kind.element().unwrap_or(kind).category() == 'D'
@@ -233,8 +229,15 @@ fn cell(value: &Value, column: &Column, zone: &Zone) -> Result<schema::data::Val
     Ok(cell)
 }
 
-pub(crate) fn with_hint(error: &Error) -> String {
-    error
-        .hint()
-        .map_or_else(|| error.to_string(), |hint| format!("{error}\n{hint}"))
+/// Returns the columns of a result in ksqlDB's types.
+pub(crate) fn schema_of(columns: &[Column]) -> Schema {
+    let mut schema = Schema::default();
+    for column in columns {
+        schema.push(
+            &column.name,
+            column.kind.to_sql(column.modifier),
+            ColumnRole::Value,
+        );
+    }
+    schema
 }

@@ -16,6 +16,7 @@ use crate::{
     },
     rights::{access::Access, user_limits::UserLimits},
     runtime::services::Services,
+    sources::service::Sources,
     stored::journals::StoredTables,
     tables::{reader::TableReader, views::Views},
 };
@@ -35,6 +36,7 @@ pub(crate) struct AdHocQueries {
     pub adhoc_tables: AdHocTables,
     pub materialized: Arc<MaterializedViews>,
     pub stored: Arc<StoredTables>,
+    pub sources: Arc<Sources>,
     pub limits: AdHocLimits,
     pub counters: Counters,
     pub sessions: Sessions,

@@ -91,7 +91,11 @@ impl RecordDecoder {
             let is_constrained = request.constraints.iter().any(|it| it.column == column);
             if !field.is_scanned {
                 part_columns.push(column);
-            } else if is_constrained || field.is_json || has_default(field) {
+            } else if is_constrained
+                || field.is_json
+                || field.may_lack_members()
+                || has_default(field)
+            {
                 eager_columns.push(column);
             } else {
                 lazy_columns.push(column);
@@ -163,7 +167,8 @@ impl RecordDecoder {
         }
 
         self.convert_eager_columns(partition, offset, row)?;
-        if let Some(record) = &copy {
+        if let (Some(record), Some(parts)) = (&copy, &self.parts) {
+            parts.add_unlisted_members((partition, record), row);
             self.read_parts(partition, record, row)?;
         }
         if !self.meets_constraints(row) {

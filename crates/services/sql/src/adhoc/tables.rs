@@ -68,6 +68,16 @@ pub(super) struct SourceField {
     pub warning: Option<String>,
 }
 
+impl SourceField {
+    /// Whether the scanner reads it by a JSON Schema, which need not list all of its members.
+    pub(super) fn may_lack_members(&self) -> bool {
+        self.is_scanned
+            && !self.is_json
+            && matches!(self.part, Some(Part::Member(_)))
+            && Type::of(&self.kind).0 == Type::Jsonb
+    }
+}
+
 pub(super) type SourceTables = BTreeMap<String, Arc<SourceTable>>;
 
 impl SourceTable {

@@ -37,6 +37,8 @@ pub(super) struct PartReader {
     decoder: Option<RecordDecoder>,
     /// The names of all columns, if a query wants them all and so would miss any other field.
     known_names: Option<BTreeSet<String>>,
+    /// The wanted columns that may lack members after the scanner.
+    open_columns: Vec<usize>,
     zone: Zone,
 }
 
@@ -80,6 +82,11 @@ impl PartReader {
             known_names: (wants_all && !is_registered)
                 .then(|| columns.iter().map(|it| it.name.clone()).collect()),
             table: Arc::clone(table),
+            open_columns: wanted
+                .iter()
+                .copied()
+                .filter(|it| table.fields[*it].may_lack_members())
+                .collect(),
             zone: Zone::utc(),
         })
     }
@@ -180,6 +187,23 @@ impl PartReader {
             });
         }
         misfits
+    }
+
+    /// Gives the scanned columns of a row the nested members that their schema does not list.
+    pub(super) fn add_unlisted_members(&self, record: (i32, &InputRecord), row: &mut [Value]) {
+        if self.open_columns.is_empty() {
+            return;
+        }
+
+        let mut written = vec![Value::Null; row.len()];
+        self.read(record, &self.open_columns, &mut written);
+        for &column in &self.open_columns {
+            if let (Value::Jsonb(listed), Value::Jsonb(whole)) =
+                (&mut row[column], &written[column])
+            {
+                *listed = listed.completed_by(whole);
+            }
+        }
     }
 
     /// Whether the topic has plain JSON, and this record an object of it.

@@ -64,9 +64,6 @@ impl SourceTable {
                 (Part::Decoded(..), SqlType::Bigint) if column.kind == Type::Numeric => {
                     Some("shows its largest numbers as negative ones")
                 }
-                (Part::Member(_), SqlType::Struct(fields)) if fields.is_empty() => {
-                    Some("lacks the properties that its schema does not list")
-                }
                 _ => None,
             };
             field.warning = loss

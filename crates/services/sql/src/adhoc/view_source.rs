@@ -194,7 +194,10 @@ pub(crate) fn decoder(request: &DecoderRequest) -> Result<Box<dyn RowDecoder>, B
     let (scanned, unscanned): (Vec<usize>, _) =
         columns.iter().partition(|it| table.fields[**it].is_scanned);
     let (eager_columns, lazy_columns) = scanned.iter().partition(|&&column| {
-        table.fields[column].is_json || filter.as_ref().is_none_or(|it| it.reads(column))
+        let field = &table.fields[column];
+        field.is_json
+            || field.may_lack_members()
+            || filter.as_ref().is_none_or(|it| it.reads(column))
     });
     Ok(Box::new(SourceDecoder {
         row: vec![Value::Null; table.fields.len()],
@@ -336,6 +339,9 @@ impl SourceDecoder {
 
         convert_columns(&self.table, &self.eager_columns, values, &mut self.row)
             .map_err(|_| Fault::Rejected)?;
+        if let Some(parts) = &self.parts {
+            parts.add_unlisted_members((partition, record), &mut self.row);
+        }
         Ok(FilledColumns::Eager)
     }
 

@@ -8,6 +8,7 @@ use crate::{
     materialized::{self, views::MaterializedViews},
     persistent::applications::{self, Queries, QueryChange},
     runtime::services::Services,
+    sources::service::Sources,
     stored::journals::StoredTables,
     tables::views::{self, Views},
 };
@@ -22,6 +23,7 @@ pub(crate) struct CommandFollower {
     pub views: Arc<Views>,
     pub materialized: Arc<MaterializedViews>,
     pub stored: Arc<StoredTables>,
+    pub sources: Arc<Sources>,
     pub commands: Arc<CommandLog>,
 }
 
@@ -150,6 +152,7 @@ impl CommandFollower {
     fn follow_changes(&self, before: &Engine) {
         self.materialized.reconcile();
         self.stored.forget_dropped();
+        self.sources.forget_dropped(self.engine.current().objects());
         view_swaps::attend(before, &self.engine, &self.commands, &self.materialized);
 
         let Some(applications) = self.queries.applications() else {

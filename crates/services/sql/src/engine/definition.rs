@@ -1,5 +1,5 @@
 //! What a command stores about a materialized view, so that it runs without being planned again.
-use super::stored_table::TableTopics;
+use super::{source::TopicSource, stored_table::TableTopics};
 use crate::{
     catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
     text::{ColumnRole, SourceKind},
@@ -81,7 +81,7 @@ impl Definition {
     pub(crate) fn journals(&self) -> impl Iterator<Item = &TopicIdentity> {
         self.sources.iter().filter_map(|source| match source {
             ViewSource::Table(table) => Some(&table.topics.journal),
-            ViewSource::Records(_) | ViewSource::View { .. } => None,
+            ViewSource::Topic(_) | ViewSource::Records(_) | ViewSource::View { .. } => None,
         })
     }
 
@@ -123,6 +123,8 @@ pub(crate) struct Extent {
 pub(crate) enum ViewSource {
     Records(Box<RecordSource>),
     Table(Box<TableInput>),
+    /// A relation of `CREATE SOURCE`.
+    Topic(Box<TopicSource>),
     /// Another materialized view, with these fields of its definition.
     View {
         id: String,
@@ -142,9 +144,23 @@ impl ViewSource {
         }
     }
 
+    /// Whether other producers replace and delete its rows by key, in any partition.
+    pub(crate) fn is_keyed_topic(&self) -> bool {
+        match self {
+            Self::Records(source) => source.kind == RecordKind::Table,
+            Self::Topic(source) => source.is_keyed(),
+            Self::Table(_) | Self::View { .. } => false,
+        }
+    }
+
+    pub(crate) fn is_append_only(&self) -> bool {
+        matches!(self, Self::Records(_) | Self::Topic(_)) && !self.is_keyed_topic()
+    }
+
     pub(crate) fn topic(&self) -> &str {
         match self {
             Self::Records(source) => &source.topic,
+            Self::Topic(source) => &source.topic,
             Self::Table(table) => &table.topics.rows.name,
             Self::View { topic, .. } => topic,
         }

@@ -3,6 +3,7 @@ use super::{
     Engine, ExternalRequest, Outcome, PersistentQuery, PropertyValue, QueryDescription, QueryState,
     QueryStatus, QuerySummary, Response, Session, SourceDescription, StatementError, Topics,
     settings::{SETTINGS, is_public},
+    table_listing::listed_table,
     to_json_map,
 };
 use crate::{
@@ -27,14 +28,7 @@ impl Engine {
             if extended {
                 return self.describe_sources(kind, topics);
             }
-            Response::Sources(
-                kind,
-                self.catalogue
-                    .sources()
-                    .filter(|it| it.kind == kind)
-                    .cloned()
-                    .collect(),
-            )
+            Response::Sources(kind, self.listed_sources(kind))
         };
         Outcome::Response(match listing {
             Listing::Streams { extended } => sources(SourceKind::Stream, extended),
@@ -235,13 +229,28 @@ impl Engine {
         }
     }
 
-    fn describe_sources(&self, kind: SourceKind, topics: &Topics) -> Response {
-        let sources = self
+    /// Returns the streams, or else the tables of both dialects.
+    fn listed_sources(&self, kind: SourceKind) -> Vec<Arc<Source>> {
+        let stored = self
+            .objects
+            .views
+            .values()
+            .filter_map(|it| listed_table(it));
+        let all = self
             .catalogue
             .sources()
-            .filter(|source| source.kind == kind);
+            .cloned()
+            .chain(stored.map(Arc::new));
+        let mut listed = Vec::from_iter(all.filter(|it| it.kind == kind));
+        listed.sort_by(|left, right| left.name.cmp(&right.name));
+        listed
+    }
+
+    fn describe_sources(&self, kind: SourceKind, topics: &Topics) -> Response {
+        let sources = self.listed_sources(kind);
         Response::SourceDescriptions(
             sources
+                .iter()
                 .map(|source| self.describe_source(source, true, topics))
                 .collect(),
         )

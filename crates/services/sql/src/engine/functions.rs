@@ -45,6 +45,10 @@ impl Engine {
     }
 
     pub(super) fn list_functions(&self) -> Response {
+        if !self.objects.functions.is_empty() {
+            return Response::FunctionTable(Arc::new(self.listed_functions()));
+        }
+
         if self
             .functions()
             .iter()
@@ -56,6 +60,14 @@ impl Engine {
     }
 
     pub(super) fn describe_function(&self, name: &str) -> Result<Response> {
+        if self.is_postgres_function(name) {
+            return self
+                .listed_functions()
+                .find(name)
+                .cloned()
+                .map(Response::UserFunction);
+        }
+
         match self.functions().find(name)? {
             own if own.definitions().next().is_some() => Ok(Response::UserFunction(own.clone())),
             _ => Functions::built_in().find(name).map(Response::Function),
@@ -67,6 +79,11 @@ impl Engine {
             .pop()
             .ok_or_else(|| Error::new("there is no statement"))?;
         let name = statement.name().to_owned();
+        if self.is_postgres_function(&name) {
+            let error = Error::new(format!("{name} is a function in PostgreSQL's dialect."));
+            return Err(error.advise(&format!("DROP FUNCTION {name} removes it.")));
+        }
+
         let mut action = "create";
         let mut unchanged = "already exists";
 
@@ -170,11 +187,10 @@ impl Engine {
             }
         }
 
-        Some(
-            Arc::make_mut(&mut self.functions.table)
-                .apply(statement)
-                .map(|_| message),
-        )
+        let name = statement.name().to_owned();
+        let applied = Arc::make_mut(&mut self.functions.table).apply(statement);
+        self.forget_outdated_functions(&name);
+        Some(applied.map(|_| message))
     }
 
     /// Returns the function or the queries that need a version of a module.
@@ -196,8 +212,17 @@ impl Engine {
         }
     }
 
+    /// Lists the queries and materialized views that have a copy of a function, if there are any.
+    pub(crate) fn users_of_function(&self, name: &str) -> Option<String> {
+        let queries = self.queries_with(&|it| it.name == name);
+        queries
+            .into_iter()
+            .chain(self.materialized_views_calling(name))
+            .reduce(|queries, views| format!("{queries}, {views}"))
+    }
+
     /// Lists the materialized views whose plans have a copy of a function, if there are any.
-    fn materialized_views_calling(&self, function: &str) -> Option<String> {
+    pub(crate) fn materialized_views_calling(&self, function: &str) -> Option<String> {
         let views = self.materialized_views().into_iter().filter(|it| {
             it.role != ViewRole::Suspended
                 && !it.definition.is_frozen

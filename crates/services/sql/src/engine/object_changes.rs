@@ -6,6 +6,7 @@ use super::{
     Command, CommandId, Engine, Session, Write,
     definition::{Definition, ViewRole, WantedView},
     objects::{Objects, Privileges, Target, View, ViewId},
+    sql_functions::StoredFunction,
 };
 use crate::{
     plan::DdlCommand,
@@ -23,7 +24,7 @@ use web::Operation;
 /// The entry among the server's settings in a command that has its [`Changes`].
 const CHANGES: &str = "mainstem.objects.v1";
 
-/// The same for changes with a stored table, which an earlier release would take for a view.
+/// The same for changes with a stored table, a source or a function, which release 0.2.0 lacks.
 const CHANGES_WITH_TABLES: &str = "mainstem.objects.v2";
 
 /// The new state of each object that changes. A dropped one has none.
@@ -32,19 +33,27 @@ const CHANGES_WITH_TABLES: &str = "mainstem.objects.v2";
 struct Changes {
     schemas: BTreeMap<String, Option<Privileges>>,
     views: BTreeMap<ViewId, Option<View>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    functions: BTreeMap<String, Option<StoredFunction>>,
     time_ms: i64,
     deleted_topic: Option<String>,
 }
 
 impl Changes {
-    fn has_stored_table(&self) -> bool {
-        self.views.values().flatten().any(|it| it.stored.is_some())
+    fn is_empty(&self) -> bool {
+        self.schemas.is_empty() && self.views.is_empty() && self.functions.is_empty()
+    }
+
+    fn needs_second_format(&self) -> bool {
+        let mut views = self.views.values().flatten();
+        views.any(|it| it.stored.is_some() || it.source.is_some()) || !self.functions.is_empty()
     }
 
     fn between(old: &Objects, new: &Objects) -> Self {
         Self {
             schemas: difference(&old.schemas, &new.schemas),
             views: difference(&old.views, &new.views),
+            functions: difference(&old.functions, &new.functions),
             time_ms: 0,
             deleted_topic: None,
         }
@@ -63,7 +72,7 @@ pub(crate) struct Edit {
 
 impl Edit {
     pub(crate) fn has_changes(&self) -> bool {
-        !self.after.schemas.is_empty() || !self.after.views.is_empty()
+        !self.after.is_empty()
     }
 
     pub(crate) fn changes_view(&self, id: ViewId) -> bool {
@@ -121,6 +130,11 @@ impl Engine {
         for Edit { before, after, .. } in edits {
             if conflicts(&engine.objects.schemas, &before.schemas, &after.schemas)
                 || conflicts(&engine.objects.views, &before.views, &after.views)
+                || conflicts(
+                    &engine.objects.functions,
+                    &before.functions,
+                    &after.functions,
+                )
             {
                 let message = "another session has changed the same schema or view";
                 return Err(Error::new(codes::SERIALIZATION_FAILURE, message)
@@ -143,7 +157,7 @@ impl Engine {
             deleted_topic: edits.iter().find_map(|it| it.deleted_topic.clone()),
             ..Changes::between(&self.objects, &edited.objects)
         };
-        if changes.schemas.is_empty() && changes.views.is_empty() {
+        if changes.is_empty() {
             return Ok(None);
         }
         Self::clone(self).change_objects(&changes)?;
@@ -155,7 +169,7 @@ impl Engine {
         }
 
         let mut command = self.command(&(text + "COMMIT;"), &Session::default(), None);
-        let entry = if changes.has_stored_table() {
+        let entry = if changes.needs_second_format() {
             CHANGES_WITH_TABLES
         } else {
             CHANGES
@@ -214,6 +228,7 @@ impl Engine {
 
         update(&mut self.objects.schemas, &changes.schemas);
         update(&mut self.objects.views, &changes.views);
+        update(&mut self.objects.functions, &changes.functions);
         self.publish_to_ksql(&old_views, changes)
             .map_err(|error| Error::new(codes::DEPENDENT_OBJECTS_STILL_EXIST, error))?;
         self.check_objects()?;

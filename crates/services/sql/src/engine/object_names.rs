@@ -145,11 +145,11 @@ impl Engine {
         }
     }
 
-    /// Returns a stored table that a statement of ksqlDB's dialect reads.
+    /// Returns a stored table or a source that a statement of ksqlDB's dialect reads.
     pub(crate) fn stored_source(&self, statement: &Statement) -> Option<String> {
         let is_stored = |name: &String| {
             self.postgres_view(name)
-                .is_some_and(|it| it.stored.is_some())
+                .is_some_and(|it| it.stored.is_some() || it.source.is_some())
         };
         self.possible_views(statement).into_iter().find(is_stored)
     }
@@ -160,7 +160,9 @@ impl Engine {
             let error = Error::new(format!(
                 "{name} is a table that only PostgreSQL's dialect reads."
             ));
-            return Err(error.advise("To follow its changes, create a materialized view of it."));
+            return Err(
+                error.advise("To follow its changes, use SUBSCRIBE or a materialized view.")
+            );
         }
 
         let is_plain = |name: &String| self.postgres_view(name).is_some_and(|it| it.is_plain());

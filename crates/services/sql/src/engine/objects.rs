@@ -2,7 +2,9 @@
 //!
 //! A view refers to what it reads by a [`Target`], and never by a name that somebody else could
 //! take. Commands store these types as JSON.
-use super::{definition::Definition, indexes::Index};
+use super::{
+    definition::Definition, indexes::Index, source::DeclaredSource, sql_functions::StoredFunction,
+};
 use postgres_wire::{PUBLIC, table_oid};
 use query::{
     Column, Table, Type,
@@ -21,6 +23,8 @@ pub(crate) type ViewId = u64;
 pub(crate) struct Objects {
     pub schemas: BTreeMap<String, Arc<Privileges>>,
     pub views: BTreeMap<ViewId, Arc<View>>,
+    /// By their signatures.
+    pub functions: BTreeMap<String, Arc<StoredFunction>>,
     /// The last view of each topic that has none now, and when it was dropped, in milliseconds.
     pub dropped: BTreeMap<String, (Arc<View>, i64)>,
 }
@@ -40,7 +44,8 @@ impl Privileges {
     }
 }
 
-/// A plain view, a materialized view, the table of `CREATE TABLE ... AS`, or a stored table.
+/// A plain view, a materialized view, the table of `CREATE TABLE ... AS`, a stored table, or a
+/// source.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct View {
@@ -60,6 +65,9 @@ pub(crate) struct View {
     /// Set for a table that statements write. Its query has only the columns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored: Option<super::stored_table::StoredTable>,
+    /// Set for a source. Its query has only the columns.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<DeclaredSource>,
     pub notes: Notes,
 }
 
@@ -70,6 +78,7 @@ enum StoredKind {
     View,
     MaterializedView,
     Table,
+    Source,
     Index,
 }
 
@@ -177,6 +186,16 @@ impl View {
     }
 
     pub(crate) fn table(&self) -> Table {
+        if let Some(DeclaredSource { rows, .. }) = &self.source {
+            return Table {
+                oid: self.oid(),
+                schema: self.schema.clone(),
+                name: self.name.clone(),
+                columns: rows.columns(),
+                key: rows.description.key_positions(),
+            };
+        }
+
         let key = self.definition.as_ref().and_then(|it| it.plan.key());
         Table {
             oid: self.oid(),

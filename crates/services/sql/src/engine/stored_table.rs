@@ -37,7 +37,7 @@ impl View {
 
     /// Whether a reader runs its query, because nothing has its rows.
     pub(crate) fn is_inlined(&self) -> bool {
-        self.definition.is_none() && self.stored.is_none()
+        self.definition.is_none() && self.stored.is_none() && self.source.is_none()
     }
 
     /// Makes it a stored table with the latest of these columns.

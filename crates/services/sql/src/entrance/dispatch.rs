@@ -3,9 +3,10 @@
 //! The statements of a script are parsed one at a time by `commands`, because each can define
 //! variables for the next.
 use super::{
+    changes::as_push_query,
     explanation::explanation,
     views::{
-        routing::{PostgresStatement, Route, Router, ViewRequest},
+        routing::{KsqlText, PostgresStatement, Route, Router, SubscriptionRoute, ViewRequest},
         script,
         subscription::ViewSubscription,
     },
@@ -14,7 +15,7 @@ use crate::{
     adhoc::{
         control::Control,
         execution::Execution,
-        http_query::{AdHocPurpose, start_adhoc, with_hint},
+        http_query::{AdHocPurpose, start_adhoc},
         queries::AdHocQueries,
     },
     commands::{executor::Executor, log::CommandLog, log_stream::LogStream},
@@ -27,10 +28,11 @@ use crate::{
     request::{
         dialect::{DIALECT_SETTING, Dialect},
         failure::{ExecutionError, Failure, FailureKind},
-        reply::{Reply, Rows, StatementResponse, Warnings},
+        reply::{Reply, Rows, StatementResponse, Warnings, with_hint},
         statement::{ClassifiedStatement, classify, split_script},
     },
     rights::access::Access,
+    subscriptions::{feed, guard::guarded},
     text::{self, Statement},
 };
 use query::definition;
@@ -145,23 +147,26 @@ impl Entrance {
     async fn select_in_ksql(
         &self,
         access: &Access,
-        text: &str,
+        ksql: KsqlText<'_>,
         session: &Session,
         options: &SelectOptions,
     ) -> Result<Reply<Rows>, Failure> {
-        self.accept(session).await?;
-        let [piece] = split_script(text)?[..] else {
+        if split_script(ksql.text)?.len() != 1 {
             return Err(Failure::bad_request("Expected exactly one statement"));
-        };
-        self.log_stream.provide_log_stream(piece).await?;
+        }
+        self.log_stream.provide_log_stream(ksql.text).await?;
 
-        let statement = classify(&self.engine.current(), piece, session)?;
+        let statement = ksql.classified(&self.engine.current(), session)?;
         let rows = self
             .transient
             .start(access, &statement, session, options)
             .await?;
         self.warn_of_dialect(&statement, &options.warnings);
-        Ok(Reply::new(rows, options.warnings.clone()))
+        Ok(guarded(
+            &self.adhoc,
+            &statement.parsed,
+            Reply::new(rows, options.warnings.clone()),
+        ))
     }
 
     /// Runs a SELECT or PRINT that its port has classified already. Missing rows are an error.
@@ -180,10 +185,14 @@ impl Entrance {
             .start_without_gaps(access, statement, session, None, warnings.clone())
             .await?;
         self.warn_of_dialect(statement, &warnings);
-        Ok(Reply::new(rows, warnings))
+        Ok(guarded(
+            &self.adhoc,
+            &statement.parsed,
+            Reply::new(rows, warnings),
+        ))
     }
 
-    /// Runs SUBSCRIBE.
+    /// Runs SUBSCRIBE without `progress` for a materialized view.
     pub(crate) async fn subscribe_to_view(
         &self,
         access: &Access,
@@ -218,7 +227,10 @@ impl Entrance {
 
         let rows =
             subscription.while_granted(Arc::clone(&self.adhoc), access, present, changes.content);
-        Ok(Reply::new(rows, warnings))
+        Ok(Reply {
+            content: rows,
+            ..changes
+        })
     }
 
     /// Runs one SELECT or PRINT in the dialect of the session, or else in that of the port.
@@ -229,30 +241,69 @@ impl Entrance {
         session: &Session,
         options: &SelectOptions,
     ) -> Result<Reply<Rows>, Failure> {
+        self.accept(session).await?;
+        let piece = match split_script(text).as_deref() {
+            Ok(&[only]) => only,
+            _ => text,
+        };
+
         let engine = self.engine.current();
         let dialect = options.dialect.unwrap_or(Dialect::Ksql);
         let router = Router::for_http(&engine, session, dialect, access.caller.principal());
 
-        match router.route(text) {
+        match router.route(piece) {
             Ok(Route::Postgres(PostgresStatement::Definition(ViewRequest {
-                statement: definition::Statement::Subscribe { view, has_snapshot },
+                statement: definition::Statement::Subscribe(statement),
                 ..
             }))) => {
-                let subscription = router
-                    .subscription(&view, has_snapshot)
-                    .map_err(|error| script::failure(text, &error))?;
-                let warnings = options.warnings.clone();
-                Box::pin(self.subscribe_to_view(access, subscription, session, warnings)).await
+                Box::pin(self.subscribe_over_http(access, &router, (text, statement), options))
+                    .await
             }
-            Ok(Route::Query(Dialect::Auto)) => {
-                Box::pin(self.select_in_either(access, text, session, options)).await
+            Ok(Route::Query(Dialect::Auto, ksql)) => {
+                Box::pin(self.select_in_either(access, ksql, session, options)).await
             }
-            Ok(Route::Query(Dialect::Postgres)) => {
-                self.accept(session).await?;
+            Ok(Route::Query(Dialect::Postgres, _)) => {
                 let started = self.select_in_postgres(access, text, session).await;
                 started.map_err(|error| Failure::bad_request(with_hint(&error)).in_statement(text))
             }
-            _ => self.select_in_ksql(access, text, session, options).await,
+            Ok(Route::Ksql(ksql) | Route::Query(Dialect::Ksql, ksql)) => {
+                self.select_in_ksql(access, ksql, session, options).await
+            }
+            // ksqlDB's dialect says that this is the wrong endpoint.
+            Ok(Route::Postgres(_)) => {
+                self.select_in_ksql(access, KsqlText::new(piece), session, options)
+                    .await
+            }
+            Err(error) => Err(script::failure(text, &error)),
+        }
+    }
+
+    async fn subscribe_over_http(
+        &self,
+        access: &Access,
+        router: &Router<'_>,
+        (text, mut statement): (&str, definition::Subscribe),
+        options: &SelectOptions,
+    ) -> Result<Reply<Rows>, Failure> {
+        let failed = |error| script::failure(text, &error);
+        let warnings = options.warnings.clone();
+        statement.has_progress |= options.wants_text;
+
+        match router.subscription(&statement).map_err(failed)? {
+            SubscriptionRoute::Topic(subscription) => {
+                self.subscribe_to_view(access, subscription, router.session, warnings)
+                    .await
+            }
+            SubscriptionRoute::Moments(view) => {
+                let started =
+                    feed::subscribe(&self.adhoc, access, view, statement.start, warnings).await;
+                Ok(as_push_query(
+                    &self.selects,
+                    access,
+                    started.map_err(failed)?,
+                    options,
+                ))
+            }
         }
     }
 
@@ -260,15 +311,16 @@ impl Entrance {
     async fn select_in_either(
         &self,
         access: &Access,
-        text: &str,
+        ksql: KsqlText<'_>,
         session: &Session,
         options: &SelectOptions,
     ) -> Result<Reply<Rows>, Failure> {
+        let text = ksql.text;
         let noted = |reply, dialect: Dialect| Reply {
             dialect_note: dialect.note(text),
             ..reply
         };
-        let refusal = match self.select_in_ksql(access, text, session, options).await {
+        let refusal = match self.select_in_ksql(access, ksql, session, options).await {
             Err(refusal) if refusal.kind == FailureKind::BadStatement => refusal,
             other => return Ok(noted(other?, Dialect::Ksql)),
         };

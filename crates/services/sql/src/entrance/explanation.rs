@@ -1,11 +1,10 @@
 //! Chooses the message for a query that both dialects refuse.
 use crate::{
-    adhoc::http_query::with_hint,
     engine::{Engine, Session},
-    request::{dialect::Dialect, statement::offset_of},
+    request::{dialect::Dialect, reply::with_hint, statement::offset_of},
     text,
 };
-use query::{Error, SqlState};
+use query::{Error, SqlState, tokenize};
 
 /// Returns the message for a query that both dialects refuse, or `None` if the engine's says all.
 ///
@@ -48,7 +47,7 @@ pub(super) fn explanation(
             with_hint(error)
         )),
         Err(_) => Some(with_hint(error)),
-        Ok(_) if is_syntax || repeats(error.message(), refusal) => None,
+        Ok(_) if is_syntax || repeats(error, statement, refusal) => None,
         Ok(_) => Some(format!(
             "{refusal}\nAs an ad-hoc query: {}",
             with_hint(error)
@@ -67,13 +66,29 @@ fn reserved_name(statement: &str, error: &text::Error) -> Option<String> {
     text::parse(&mended).is_ok().then_some(name)
 }
 
-/// Whether a message would tell the reader nothing new: the refusal has its text, or the name that
-/// it is about.
-fn repeats(message: &str, refusal: &str) -> bool {
-    let quoted_name = message.split('"').nth(1);
-    let name = quoted_name.or_else(|| message.strip_prefix("function ")?.split('(').next());
+/// Whether an error would tell the reader nothing new: the refusal has its text, or its name.
+fn repeats(error: &Error, statement: &str, refusal: &str) -> bool {
     let mut words = refusal.split(|it: char| it.is_whitespace() || "'`\".,:()".contains(it));
+    refusal.contains(error.message())
+        || unresolved_name(error, statement)
+            .is_some_and(|name| words.any(|word| word.eq_ignore_ascii_case(&name)))
+}
 
-    refusal.contains(message)
-        || name.is_some_and(|name| words.any(|word| word.eq_ignore_ascii_case(name)))
+/// Returns the name at which an error points, without its qualifiers.
+fn unresolved_name(error: &Error, statement: &str) -> Option<String> {
+    const ABOUT_NAMES: [SqlState; 4] = [
+        SqlState::UNDEFINED_COLUMN,
+        SqlState::UNDEFINED_TABLE,
+        SqlState::UNDEFINED_FUNCTION,
+        SqlState::AMBIGUOUS_COLUMN,
+    ];
+
+    let offset = error
+        .offset()
+        .filter(|_| ABOUT_NAMES.contains(&error.code()))?;
+    let tokens = tokenize(statement.get(offset..)?).ok()?;
+    let last = tokens
+        .chunks(2)
+        .find(|pair| pair.get(1).is_none_or(|it| it.text != "."))?;
+    Some(last[0].text.clone())
 }

@@ -8,8 +8,8 @@ mod snapshot;
 
 pub(crate) use snapshot::ViewSnapshot;
 
-use super::brokers::{NOT_READY, system_error};
 use crate::{
+    cluster::brokers::{NOT_READY, system_error},
     context::blocking::blocking,
     engine::definition::Definition,
     runtime::storage::{Lease, Replaceable},
@@ -104,7 +104,9 @@ impl ResultCopy {
             .filter(|it| position.is_at_marker && it.generation >= view.generation);
         match marker {
             None => Ok(None),
-            Some(marker) if marker.layout == view.layout => ViewSnapshot::new(rows).map(Some),
+            Some(marker) if marker.layout == view.layout => {
+                ViewSnapshot::new(rows, position.end()).map(Some)
+            }
             Some(_) => Err(Error::new(
                 NOT_READY,
                 "the materialized view has just got other columns",

@@ -1,6 +1,5 @@
 //! Turns a plan into the definition that a command stores, and creates the topics that it needs.
 use super::{
-    brokers::{NOT_READY, extent, pause, system_error, topic_id},
     context::{MAX_RECORD_BYTES, SUSPENSION_MS},
     copy::TOMBSTONE_RETENTION_MS,
     losses,
@@ -9,26 +8,29 @@ use super::{
     views::MaterializedViews,
 };
 use crate::{
-    cluster::topic_settings::topic_settings,
+    cluster::{
+        brokers::{NOT_READY, extent, system_error, topic_id, until_known},
+        topic_settings::topic_settings,
+    },
     engine::{
         NewTopic,
         definition::{Definition, Extent, ViewSource},
         find_setting,
     },
     rights::read_only::check_topic,
+    text::SqlType,
     topology::random_seed,
 };
 use incremental::ViewPlan;
 use query::{Error, Result, SqlState};
 use sql_topology::view::{PublicCodec, PublicLayout};
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
-use tokio::time::Instant;
+use std::{collections::BTreeSet, sync::Arc};
 
 /// A dropped view resumes only well before any server deletes its state.
 const RESUMPTION_MS: i64 = SUSPENSION_MS - 3_600_000;
-const NEW_TOPIC_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// A reader of the result log that is less far behind sees every record of an epoch.
-const COMPACTION_LAG_MS: i64 = 600_000;
+pub(crate) const COMPACTION_LAG_MS: i64 = 600_000;
 
 pub(crate) const PROTECT_HISTORY: &str = "mainstem.sql.views.protect.history";
 
@@ -193,7 +195,9 @@ impl MaterializedViews {
                 return Err(unusable(&new.topic, "is a source of the view"));
             }
             let topic = match source {
-                ViewSource::Records(_) | ViewSource::Table(_) => source.topic().to_owned(),
+                ViewSource::Records(_) | ViewSource::Table(_) | ViewSource::Topic(_) => {
+                    source.topic().to_owned()
+                }
                 ViewSource::View { id, .. } => self.context.result_log(id),
             };
             extents.push(extent(self.context.cluster(), &topic).await?);
@@ -328,17 +332,7 @@ impl MaterializedViews {
             .await
             .map_err(system_error)?;
 
-        let began = Instant::now();
-        while began.elapsed() < NEW_TOPIC_TIMEOUT {
-            if let Some(id) = topic_id(self.context.cluster(), &topic.name).await? {
-                return Ok(id);
-            }
-            pause(began).await;
-        }
-        Err(system_error(format!(
-            "the brokers do not know the new topic {}",
-            topic.name
-        )))
+        until_known(self.context.cluster(), &topic.name).await
     }
 }
 
@@ -376,10 +370,21 @@ fn lost_history(new: &NewView, extents: &[Extent]) -> Option<String> {
 }
 
 fn rounding_warning(new: &NewView) -> Option<String> {
+    // Sums and products of ordinary decimals fit the topic's scale, and a quotient is rounded anyway.
+    let scales = new.plan.sources().iter().flat_map(|source| {
+        source
+            .columns
+            .iter()
+            .map(|it| &source.table.columns[*it])
+            .map(|it| scale_of(&it.kind.to_sql(it.modifier)))
+    });
+    let largest_scale = scales.max().flatten().unwrap_or(0);
+
     let layout = PublicLayout::of(&new.plan);
     let columns = Vec::from_iter(
         layout
             .rounded_fields()
+            .filter(|it| scale_of(&it.kind).is_none_or(|scale| scale < largest_scale))
             .map(|it| format!("{} {}", it.name, it.kind)),
     );
     (!columns.is_empty()).then(|| {
@@ -389,6 +394,13 @@ fn rounding_warning(new: &NewView) -> Option<String> {
             columns.join(", ")
         )
     })
+}
+
+fn scale_of(kind: &SqlType) -> Option<u32> {
+    match kind {
+        SqlType::Decimal { scale, .. } => Some(*scale),
+        _ => None,
+    }
 }
 
 fn unusable(topic: &str, reason: &str) -> Error {

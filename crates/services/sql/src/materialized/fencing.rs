@@ -2,13 +2,11 @@
 //!
 //! Each transaction of a worker commits offsets, which only a member of its group can do. Brokers
 //! delete a group only when it has no members, so that deletion is the fence.
-use super::{
-    brokers::{NOT_READY, pause, system_error, until_stable},
-    context::ViewContext,
-    copy::Content,
-    progress::Progress,
+use super::{context::ViewContext, copy::Content, progress::Progress};
+use crate::{
+    cluster::brokers::{NOT_READY, pause, system_error, until_stable},
+    engine::definition::Definition,
 };
-use crate::engine::definition::Definition;
 use client::ErrorCode;
 use query::{Error, Result};
 use std::collections::BTreeSet;

@@ -2,13 +2,15 @@
 //!
 //! The views and persistent queries that write those sources are waited for first.
 use super::{
-    brokers::{NOT_READY, ends, lag, pause, until_stable},
     context::input_topics,
     progress::Progress,
     views::{Goal, MaterializedViews},
 };
 use crate::{
-    cluster::interface::BoxFuture,
+    cluster::{
+        brokers::{NOT_READY, ends, lag, pause, until_stable},
+        interface::BoxFuture,
+    },
     engine::{
         QueryState,
         definition::{Definition, ViewRole},

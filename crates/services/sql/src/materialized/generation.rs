@@ -1,6 +1,5 @@
 //! Keeps one generation of a view running on this server, for as long as the catalog wants it.
 use super::{
-    brokers::{NOT_READY, Offsets, pause, system_error},
     context::{SUSPENSION_MS, ViewContext, namespace},
     fencing::{delete_topics, retire, take_over},
     horizon::keep_current,
@@ -9,6 +8,7 @@ use super::{
     progress::Progress,
 };
 use crate::{
+    cluster::brokers::{NOT_READY, Offsets, pause, system_error},
     engine::definition::{Definition, ViewRole, WantedView},
     rights::owner::OwnerRights,
     runtime::outage::RegistryWait,
@@ -54,6 +54,8 @@ pub(super) struct Generation {
     pub error: Mutex<Option<String>>,
     /// What it waits for, while it runs.
     pub obstacle: Mutex<Option<String>>,
+    /// Set if it counts records that somebody has deleted.
+    pub deletion_warning: Mutex<Option<String>>,
     /// Ends of its sources that it had not reached at some moment.
     pub backlog: Mutex<Option<(Offsets, Instant)>>,
 }
@@ -66,6 +68,7 @@ impl Generation {
             application_id: context.application_id(view),
             error: Mutex::default(),
             obstacle: Mutex::default(),
+            deletion_warning: Mutex::default(),
             backlog: Mutex::default(),
         }
     }
@@ -81,6 +84,13 @@ impl Generation {
             "It goes on by itself when the cause is gone. CREATE OR REPLACE MATERIALIZED VIEW \
              builds it anew.",
         ))
+    }
+
+    /// During an outage, the last finding stays.
+    pub(super) async fn look_for_deletions(&self) {
+        if let Ok(warning) = Box::pin(losses::deletion_warning(&self.context, &self.view)).await {
+            *self.deletion_warning.lock() = warning;
+        }
     }
 
     pub(super) fn health(&self) -> Option<Health> {
@@ -232,6 +242,7 @@ impl Generation {
         }
 
         loop {
+            self.look_for_deletions().await;
             sleep(OUTPUT_CHECK_INTERVAL).await;
             if let Err(error) = losses::check_outputs(&self.context, &self.view).await
                 && error.code() == NOT_READY

@@ -1,7 +1,7 @@
 //! Tells the workers of a view where its tables end, so that they can forget deleted keys.
-use super::{brokers::ends, context::ViewContext};
+use super::context::ViewContext;
 use crate::{
-    engine::definition::{Definition, RecordKind, ViewSource},
+    cluster::brokers::ends, engine::definition::Definition,
     persistent::tombstones::tombstone_retention_ms,
 };
 use client::admin::IsolationLevel;
@@ -27,8 +27,7 @@ async fn list(context: &ViewContext, view: &Definition) -> Result<Horizon> {
 
     let mut tables = Vec::new();
     for (source, extent) in view.extents.iter().enumerate() {
-        if !matches!(&view.sources[source], ViewSource::Records(it) if it.kind == RecordKind::Table)
-        {
+        if !view.sources[source].is_keyed_topic() {
             continue;
         }
 

@@ -1,16 +1,18 @@
 //! Starts the application of one generation on this server.
 use super::{
-    brokers::system_error,
     context::{DecoderRequest, MAX_RECORD_BYTES, ViewContext, namespace},
     table_source::table_source,
+    topic_source::TopicDecoder,
 };
 use crate::{
+    cluster::brokers::system_error,
     engine::{
         definition::{Definition, RecordSource, ViewSource},
         streams_settings,
     },
     persistent::applications::DEFAULT_SESSION_TIMEOUT,
     runtime::outage::RegistryWait,
+    sources::decoder::SourceDecoder,
 };
 use query::Result;
 use sql_topology::view::{
@@ -74,6 +76,15 @@ fn job(
             },
             ViewSource::Table(table) => {
                 SourceFormat::Table(Box::new(table_source(context.cluster(), table)))
+            }
+            ViewSource::Topic(source) => {
+                let registry = context.environment.host.registry.as_ref();
+                let decoder = TopicDecoder {
+                    decoder: Arc::new(SourceDecoder::new(source, registry, wait)?),
+                    columns: view.plan.sources()[source_index].columns.clone(),
+                    partitions: extent.ends.len().max(1),
+                };
+                SourceFormat::Records(Box::new(move || Ok(Box::new(decoder.clone()))))
             }
             ViewSource::Records(source) => {
                 let open = context.open_decoder;

@@ -2,14 +2,14 @@
 //!
 //! A loss follows from the stored definition and the committed offsets. So every server finds it
 //! again at each start, until somebody replaces the view.
-use super::{
-    brokers::{NOT_READY, extent, system_error, topic_id},
-    context::ViewContext,
-    progress::Progress,
-};
+use super::{context::ViewContext, progress::Progress};
 use crate::{
-    cluster::topic_settings::visible_settings,
-    engine::definition::{Definition, RecordKind, ViewSource},
+    cluster::{
+        brokers::{NOT_READY, extent, system_error, topic_id},
+        topic_settings::visible_settings,
+    },
+    engine::definition::Definition,
+    sources::service::expires,
 };
 use client::{
     TopicPartition,
@@ -29,8 +29,7 @@ pub(super) async fn check(context: &ViewContext, view: &Definition) -> Result<()
         // The offsets come last, because the workers of other servers move on meanwhile.
         let present = extent(context.cluster(), &known.topic).await?;
         let progress = Progress::of(context, view).await?;
-        let has_tombstones =
-            !matches!(source, ViewSource::Records(it) if it.kind != RecordKind::Table);
+        let has_tombstones = !source.is_append_only();
 
         for index in 0..present.ends.len() {
             let at = TopicPartition::new(known.topic.as_str(), index as i32);
@@ -57,6 +56,41 @@ pub(super) async fn check(context: &ViewContext, view: &Definition) -> Result<()
 pub(super) async fn check_outputs(context: &ViewContext, view: &Definition) -> Result<()> {
     check_identity(context, &view.topic, &view.topic_id).await?;
     check_identity(context, &context.result_log(&view.id), &view.result_log_id).await
+}
+
+/// Warns if somebody has deleted records that the view has read. It outlasts retention on purpose,
+/// so only a topic that keeps its records for ever counts.
+pub(super) async fn deletion_warning(
+    context: &ViewContext,
+    view: &Definition,
+) -> Result<Option<String>> {
+    for (source, known) in view.sources.iter().zip(&view.extents) {
+        if view.is_frozen || !source.is_append_only() {
+            continue;
+        }
+
+        let topic = &known.topic;
+        let present = extent(context.cluster(), topic).await?;
+        if present.starts.iter().sum::<i64>() <= known.starts.iter().sum() {
+            continue;
+        }
+
+        let settings = visible_settings(context.cluster(), topic)
+            .await
+            .map_err(system_error)?;
+        if settings
+            .get("cleanup.policy")
+            .is_some_and(|it| it == "delete")
+            && !expires(&settings)
+        {
+            return Ok(Some(format!(
+                "the view still counts records that were deleted from the topic {topic}; to forget \
+                 them, drop it with DELETE TOPIC and create it again"
+            )));
+        }
+    }
+
+    Ok(None)
 }
 
 async fn check_identity(context: &ViewContext, topic: &str, known: &str) -> Result<()> {

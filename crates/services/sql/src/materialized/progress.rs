@@ -1,9 +1,9 @@
 //! Finds out from the committed offsets how far a generation is, wherever its workers run.
-use super::{
-    brokers::{Offsets, system_error},
-    context::ViewContext,
+use super::context::ViewContext;
+use crate::{
+    cluster::brokers::{Offsets, system_error},
+    engine::definition::Definition,
 };
-use crate::engine::definition::Definition;
 use query::Result;
 use sql_topology::view::Report;
 use streams::Topology;

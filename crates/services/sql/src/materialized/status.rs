@@ -1,12 +1,9 @@
 //! How a view is doing, for `EXPLAIN`, `GET /views`, the health view and metrics.
 use super::{
-    brokers::{Offsets, ends, lag},
-    context::input_topics,
-    generation::Generation,
-    progress::Progress,
-    views::MaterializedViews,
+    context::input_topics, generation::Generation, progress::Progress, views::MaterializedViews,
 };
 use crate::{
+    cluster::brokers::{Offsets, ends, lag},
     engine::definition::{Definition, ViewRole, WantedView},
     request::failure::Failure,
     rights::access::Access,

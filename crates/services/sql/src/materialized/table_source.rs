@@ -1,6 +1,5 @@
 //! Gives the workers of a view what they need to read a stored table.
-use super::brokers::ends;
-use crate::engine::definition::TableInput;
+use crate::{cluster::brokers::ends, engine::definition::TableInput};
 use client::{Cluster, admin::IsolationLevel};
 use sql_topology::view::TableSource;
 use std::{

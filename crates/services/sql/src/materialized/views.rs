@@ -1,11 +1,13 @@
 //! The materialized views of a server: starts and stops their generations as the catalog says.
 use super::{
-    brokers::{NOT_READY, pause},
     context::ViewContext,
     copy::{IndexList, ViewSnapshot},
     generation::{Generation, Target},
 };
-use crate::engine::definition::{Definition, ViewRole, ViewSource, WantedView};
+use crate::{
+    cluster::brokers::{NOT_READY, pause},
+    engine::definition::{Definition, ViewRole, ViewSource, WantedView},
+};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use query::{Error, Result};
@@ -191,6 +193,17 @@ impl MaterializedViews {
         Ok(())
     }
 
+    pub(crate) fn result_log(&self, view: &Definition) -> String {
+        self.context.result_log(&view.id)
+    }
+
+    /// Looks now whether a view counts records that somebody has deleted.
+    pub(crate) async fn deletion_warning(&self, view: &Definition) -> Option<String> {
+        let generation = self.known(view)?;
+        generation.look_for_deletions().await;
+        generation.deletion_warning.lock().clone()
+    }
+
     /// Begins to build the new indexes of a view, and to delete those that are dropped.
     pub(crate) fn update_indexes(&self, view: &Definition) {
         self.context.copy(view).follow();
@@ -215,6 +228,9 @@ impl MaterializedViews {
             if let Some(mut snapshot) = copy.snapshot(view, indexes).await? {
                 let stale = |error: Error| format!("the rows may be out of date, because {error}");
                 snapshot.warnings.extend(running.err().map(stale));
+                snapshot
+                    .warnings
+                    .extend(generation.deletion_warning.lock().clone());
                 return Ok(snapshot);
             }
             running?;

@@ -2,6 +2,7 @@
 //!
 //! Each connection has a thread, so a lookup by key needs no hand-over, and a slow query holds up
 //! no other port. TLS and the login are those of the REST API.
+mod changes;
 mod clients;
 mod connection;
 mod results;

@@ -12,6 +12,7 @@ mod modules;
 mod page;
 mod rows;
 mod socket;
+mod webhooks;
 
 use crate::{
     engine::{Session, check_name, to_text},
@@ -151,6 +152,7 @@ fn routes() -> Routes<Server> {
         .post("/query", Need::Login, query)
         .post("/query-stream", Need::Login, query_stream)
         .post("/inserts-stream", Need::Login, inserts_stream)
+        .post("/sources/{name}", Need::Nothing, webhooks::receive)
         .post("/close-query", Need::Login, close_query)
         .get("/ws/query", Need::Login, socket::query)
         .get("/status", MONITORING, statuses)
@@ -321,6 +323,7 @@ async fn query_stream(
     let is_adhoc = has_flag(&uri, "adhoc") && !accepts_json(&headers);
     let options = SelectOptions {
         dialect: is_adhoc.then_some(Dialect::Auto),
+        wants_text: has_flag(&uri, "text"),
         ..select_options(&headers)
     };
     let reply = server

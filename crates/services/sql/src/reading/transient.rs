@@ -48,6 +48,8 @@ pub(crate) struct SelectOptions {
     pub inline: Option<InlineSlot>,
     /// The dialect if the session sets none. `None` is ksqlDB's.
     pub dialect: Option<Dialect>,
+    /// Whether a subscription has moments, and its values as psql prints them.
+    pub wants_text: bool,
     /// Where the query leaves its warnings.
     pub warnings: Warnings,
 }
@@ -116,6 +118,7 @@ impl TransientQueries {
         self.session_review.review_session(&session)?;
 
         let options = SelectOptions {
+            wants_text: false,
             credentials: PeerCredentials::of(&access.caller),
             needs_final_item: true,
             inline,

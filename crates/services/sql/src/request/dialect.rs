@@ -51,6 +51,18 @@ impl Dialect {
     }
 }
 
+/// Warns a query in PostgreSQL's dialect of a user's function that would mean something else there.
+pub(crate) fn function_warning(engine: &Engine, name: &str) -> Option<String> {
+    // This text also has the definitions of the functions that it calls.
+    let constructs = differing_constructs(&engine.functions().pin(&name.to_ascii_uppercase())?);
+    (!constructs.is_empty()).then(|| {
+        format!(
+            "the function {name} follows ksqlDB's rules, which differ from PostgreSQL's in {}",
+            constructs.join(", ")
+        )
+    })
+}
+
 /// Returns the words and symbols of a statement in lower case, without those in its strings.
 pub(crate) fn words_of(statement: &str) -> Vec<String> {
     let is_letter = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '@');

@@ -2,7 +2,11 @@
 use crate::{catalogue::Schema, engine::Response, topology::ResultRow};
 use config::policy::Notice;
 use parking_lot::Mutex;
-use std::{collections::VecDeque, sync::Arc};
+use query::{Direction, Error};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, OnceLock},
+};
 use tokio::sync::{Notify, mpsc};
 
 /// The result of a request, whichever port it has come through.
@@ -14,6 +18,33 @@ pub(crate) struct Reply<T> {
     pub warnings: Warnings,
     /// Says which dialect answers, if the server has chosen it.
     pub dialect_note: Option<String>,
+    /// Set for a subscription with moments, whose client sorts its own copy.
+    pub order: Option<RowOrder>,
+    pub failure: LateFailure,
+}
+
+/// The positions of the columns by which rows are sorted.
+pub(crate) type RowOrder = Vec<(usize, Direction)>;
+
+/// The error behind an [`Item::Failed`], if it has a SQLSTATE. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LateFailure(Arc<OnceLock<Error>>);
+
+impl LateFailure {
+    /// Keeps an error, and returns the item that ends the rows with it.
+    pub(crate) fn item(&self, error: Error) -> Item {
+        Item::Failed(with_hint(self.0.get_or_init(|| error)))
+    }
+
+    pub(crate) fn error(&self) -> Option<&Error> {
+        self.0.get()
+    }
+}
+
+pub(crate) fn with_hint(error: &Error) -> String {
+    error
+        .hint()
+        .map_or_else(|| error.to_string(), |hint| format!("{error}\n{hint}"))
 }
 
 impl<T> Reply<T> {
@@ -22,6 +53,8 @@ impl<T> Reply<T> {
             content,
             warnings,
             dialect_note: None,
+            order: None,
+            failure: LateFailure::default(),
         }
     }
 }
@@ -54,6 +87,13 @@ impl Warnings {
             queue.push_back(message);
         }
         self.added.notify_one();
+    }
+
+    /// Adds the warnings that hold now, and did not hold before.
+    pub(crate) fn push_new(&self, present: &[String], earlier: &[String]) {
+        for warning in present.iter().filter(|it| !earlier.contains(it)) {
+            self.push(warning.clone());
+        }
     }
 
     /// Removes and returns the oldest warning.

@@ -54,7 +54,15 @@ pub(crate) fn classify<'a>(
     text: &'a str,
     session: &Session,
 ) -> Result<ClassifiedStatement<'a>, ExecutionError> {
-    let parsed = parse_statement(engine, text, session)?;
+    classify_parsed(engine, text, parse_statement(engine, text, session)?)
+}
+
+/// Finds the kind of a statement that is parsed already.
+pub(crate) fn classify_parsed<'a>(
+    engine: &Engine,
+    text: &'a str,
+    parsed: ParsedStatement,
+) -> Result<ClassifiedStatement<'a>, ExecutionError> {
     engine
         .check_readable(&parsed.statement)
         .map_err(|error| ExecutionError::rejected(text, error.into()))?;

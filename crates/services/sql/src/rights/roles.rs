@@ -138,7 +138,7 @@ impl Roles {
                 continue;
             }
 
-            let mut topics = Vec::from_iter(view.topic().map(str::to_owned));
+            let mut topics = Vec::from_iter(view.read_topic().map(str::to_owned));
             for input in view
                 .query
                 .inputs

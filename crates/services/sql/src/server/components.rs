@@ -23,6 +23,7 @@ use crate::{
     reading::{metrics::PullMetrics, selects::Selects, transient::TransientQueries},
     rights::user_limits::UserLimits,
     runtime::services::Services,
+    sources::service::Sources,
     stored::journals::StoredTables,
     tables::{inference::Inference, reader::TableReader, views::Views},
 };
@@ -113,6 +114,7 @@ impl Components {
             user_limits: Arc::clone(&user_limits),
         });
 
+        let sources = Arc::new(Sources::new(&environment, &services.storage));
         let stored = Arc::new(StoredTables::new(
             &environment,
             &engine,
@@ -146,6 +148,7 @@ impl Components {
             views: Arc::clone(&views),
             materialized: Arc::clone(&materialized),
             stored: Arc::clone(&stored),
+            sources: Arc::clone(&sources),
             commands: Arc::clone(&commands),
         });
         let validator = Arc::new(Validator {
@@ -242,6 +245,7 @@ impl Components {
             transient: Arc::clone(&transient),
             adhoc_tables,
             materialized: Arc::clone(&materialized),
+            sources,
             stored,
             limits,
             counters: Counters::default(),

@@ -115,7 +115,7 @@ impl<'a> Planner<'a> {
             sources: Vec::new(),
             common_tables: BTreeMap::new(),
             inexact_slots,
-            user_functions: BTreeSet::new(),
+            user_functions: program.inlined_functions.clone(),
             evaluator: RowEvaluator::new(options),
             is_append_only,
             catalog,

@@ -33,6 +33,12 @@ impl<'a> Binder<'a> {
         }
 
         let mut arguments = self.expressions(nodes)?;
+        if call.is_plain()
+            && let Some(body) = self.inlined_call(name, &arguments)?
+        {
+            return Ok(body);
+        }
+
         let (keys, order) = self.sort_keys(&call.order)?;
         if call.is_within_group {
             if arguments
@@ -123,6 +129,7 @@ impl<'a> Binder<'a> {
             && let Some(function) =
                 functions::streaming::find(self.catalog.streaming_functions(), name, &arguments)
         {
+            self.catalog.note_streaming_call(name);
             overloads = vec![Arc::new(function)];
         }
 

@@ -16,7 +16,7 @@ fn own_name(node: &Node) -> Option<&str> {
     match &node.form {
         Form::Name(path) => path.last().map(String::as_str),
         Form::Field(name) => Some(name),
-        Form::Call(call) => Some(&call.name),
+        Form::Call(call) => Some(call.name.strip_prefix("public.").unwrap_or(&call.name)),
         Form::Cast(..) | Form::Subscript | Form::Slice | Form::Collate => {
             own_name(&node.operands[0])
         }

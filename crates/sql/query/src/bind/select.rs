@@ -243,6 +243,12 @@ impl<'a> Binder<'a> {
                 });
             }
         }
+        if self.depth == 0 {
+            let shown = order
+                .iter()
+                .take_while(|key| key.index < targets.names.len());
+            self.order = shown.map(|key| (key.index, key.direction)).collect();
+        }
         Ok(order)
     }
 

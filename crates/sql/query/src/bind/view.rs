@@ -1,12 +1,27 @@
 //! Puts the query of a plain view in the place of its name.
 use super::{Binder, Relation, scope::Attribute};
 use crate::{
-    Options, Result, Table, Type, Value, View, ViewInput,
+    Catalog, Direction, Options, Result, Table, Type, Value, View, ViewInput,
     error::error,
     plan::{Expr, Step},
     syntax::parse_view,
 };
 use std::mem::take;
+
+/// Returns the columns of a view's `ORDER BY`, up to the first key that it does not select.
+pub fn view_order(
+    view: &View,
+    catalog: &dyn Catalog,
+    options: &Options,
+) -> Result<Vec<(usize, Direction)>> {
+    let query = parse_view(&view.query, 0, &mut 0)?;
+    let mut binder = Binder {
+        view_inputs: Some(&view.inputs),
+        ..Binder::new(&[], catalog, options)
+    };
+    binder.query(&query)?;
+    Ok(binder.order)
+}
 
 impl<'a> Binder<'a> {
     /// Returns what a name means in the view that is being bound.

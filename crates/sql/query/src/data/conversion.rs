@@ -1,5 +1,6 @@
 //! Converts between the types and values of streams and those of PostgreSQL.
-use super::{Json, MODIFIER_OFFSET, NO_MODIFIER, Type, Value, Zone, json, numeric};
+use super::{Json, MODIFIER_OFFSET, NO_MODIFIER, Type, Value, Zone, cast, json, numeric};
+use crate::{Result, error::fail};
 use schema::{data::Value as Datum, infer::UNDECLARED_SCALE};
 use sql_plan::text::SqlType;
 use std::sync::Arc;
@@ -84,6 +85,30 @@ impl Value {
             Datum::Timestamp(millis) => Self::Timestamp(millis.saturating_mul(1000)),
             Datum::Array(_) | Datum::Map(_) | Datum::Struct(_) => from_container(value, kind),
         }
+    }
+
+    /// Fits it to the length or the scale of a column, as an assignment does.
+    pub fn fitted(self, kind: Type, modifier: i32) -> Result<Self> {
+        if modifier < 0 {
+            return Ok(self);
+        }
+        if let (Self::Array(items), Some(element)) = (&self, kind.element()) {
+            let items = items
+                .iter()
+                .map(|item| item.clone().fitted(element, modifier));
+            return Ok(Self::array(items.collect::<Result<_>>()?));
+        }
+
+        if let Self::Text(text) = &self
+            && text.trim_end_matches(' ').chars().count() > (modifier - MODIFIER_OFFSET) as usize
+        {
+            fail!(
+                STRING_DATA_RIGHT_TRUNCATION,
+                "value too long for type {}",
+                kind.format(modifier)
+            );
+        }
+        cast::apply_modifier(self, kind, modifier)
     }
 
     /// Converts it to the type that [`Type::to_sql`] returns. Times lose their microseconds.

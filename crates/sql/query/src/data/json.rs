@@ -107,6 +107,29 @@ impl Json {
         }
     }
 
+    /// Returns it with the members that only `whole` has, which is the document it was read from.
+    pub fn completed_by(&self, whole: &Self) -> Self {
+        match (self, whole) {
+            (Self::Array(own), Self::Array(all)) if own.len() == all.len() => Self::Array(
+                own.iter()
+                    .zip(all.iter())
+                    .map(|(own, whole)| own.completed_by(whole))
+                    .collect(),
+            ),
+            (Self::Object { entries, .. }, Self::Object { .. }) => {
+                let further = whole
+                    .entries()
+                    .iter()
+                    .map(|(key, value)| match self.entry(key) {
+                        Some((known, own)) => (Arc::clone(known), own.completed_by(value)),
+                        None => (Arc::clone(key), value.clone()),
+                    });
+                self.with_entries(entries.iter().cloned().chain(further).collect())
+            }
+            _ => self.clone(),
+        }
+    }
+
     /// Returns the elements of an array, and none for other values.
     pub(crate) fn items(&self) -> &[Self] {
         if let Self::Array(items) = self {

@@ -1,13 +1,18 @@
 //! The statements about schemas, tables and views.
 //!
 //! The query of a view stays text here. So parsing does not recurse, and needs no large stack.
+mod function;
 mod grammar;
+mod source;
 mod table;
 mod tree;
 
+pub use function::{CreateFunction, DropFunction, SqlFunction};
+pub use source::{CreateSource, OptionValue, SourceSystem};
 pub use table::{ColumnDefinition, CreateTable, TableAction, TableConstraint};
 pub use tree::{
-    Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name, Statement,
+    Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name,
+    Statement, Subscribe, SubscriptionStart,
 };
 
 use super::parser::Parser;

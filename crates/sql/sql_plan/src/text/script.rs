@@ -22,8 +22,21 @@ pub fn split(text: &str) -> Script<'_> {
     let mut statements = Vec::new();
     let mut start = 0;
     let mut rest = false;
+    let mut follows_as = false;
+    let mut body_end = 0;
     for token in tokens(text) {
-        if token.is(";") {
+        // In PostgreSQL's dialect, the body of a function can end with a semicolon of its own.
+        if follows_as
+            && token.start >= body_end
+            && let Some(body) = text[token.start..].strip_prefix("$$")
+        {
+            body_end = body
+                .find("$$")
+                .map_or(text.len(), |length| token.start + length + 4);
+        }
+        follows_as = token.is("AS");
+
+        if token.is(";") && token.start >= body_end {
             let end = token.start + 1;
             if rest {
                 statements.push(text[start..end].trim());

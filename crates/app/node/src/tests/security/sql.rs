@@ -107,6 +107,11 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     let mut routes = sql::rest::route_table();
     routes.retain(|route| !["/", "/_sql/v1/pages/{application}"].contains(&route.path));
     assert_eq!(fixture.status(server, "", "GET /").await, 401);
+
+    // A webhook checks the login itself, unless it has a secret.
+    routes.retain(|route| route.path != "/sources/{name}");
+    assert_eq!(fixture.status(server, "", "POST /sources/shop").await, 401);
+
     let open = [
         "GET /healthcheck",
         "GET /v1/metadata",

@@ -13,7 +13,7 @@ use incremental::{PlanOptions, Plans, ViewPlan};
 use postgres_wire::{Context, codes, shifted, system_table, without_offset};
 use query::{
     Catalog, Column, Error, Options, Result, SqlState, Table, Type, Zone,
-    definition::{CreateView, Name},
+    definition::{CreateView, Name, SqlFunction},
 };
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
 use web::{Operation, Right};
@@ -61,6 +61,14 @@ impl Catalog for PlanningCatalog<'_> {
 
     fn streaming_functions(&self) -> &Functions {
         self.context.streaming_functions()
+    }
+
+    fn sql_functions(&self, name: &str) -> Vec<&SqlFunction> {
+        self.context.sql_functions(name)
+    }
+
+    fn note_streaming_call(&self, name: &str) {
+        self.context.note_streaming_call(name);
     }
 
     fn check_planning(&self) -> Result<()> {
@@ -141,6 +149,10 @@ impl Execution {
         partitions: u32,
     ) -> Result<CompiledView> {
         let is_append_only = |table: &Table| {
+            if let Some(source) = self.view_of(table).and_then(|it| it.source.as_ref()) {
+                return !source.rows.is_keyed();
+            }
+
             self.views
                 .source_of(table)
                 .is_some_and(|it| it.source.kind == SourceKind::Stream)
@@ -195,6 +207,15 @@ impl Execution {
                 topics: stored.topics.clone().unwrap_or_default(),
             };
             return Ok((ViewSource::Table(Box::new(input)), Vec::new()));
+        }
+
+        if let Some(source) = self.view_of(table).and_then(|it| it.source.as_ref()) {
+            // The topic of a new webhook is created at COMMIT.
+            if source.webhook().is_none() {
+                self.warn_of_expiry(&source.rows)?;
+            }
+            let rights = vec![Operation::Read.on_topic(&source.rows.topic)];
+            return Ok((ViewSource::Topic(Box::new(source.rows.clone())), rights));
         }
 
         if let Some(upstream) = self.view_of(table).and_then(|it| it.definition.as_ref()) {

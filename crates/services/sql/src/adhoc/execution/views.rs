@@ -104,6 +104,10 @@ impl Execution {
             return Ok(self.source_of(table).rights(Operation::Read));
         };
 
+        self.rights_to_read_view(view)
+    }
+
+    pub(crate) fn rights_to_read_view(&self, view: &View) -> Result<Vec<Right>> {
         let roles = self.roles()?;
         let reads = roles.reads(&self.engine, view);
         roles.check_grantors(&reads).map_err(|reason| {
@@ -119,7 +123,7 @@ impl Execution {
     }
 
     /// Returns the query of a view with the tables that it reads. Rights are checked when it runs.
-    pub(super) fn expand(&self, view: &View) -> Result<query::View> {
+    pub(crate) fn expand(&self, view: &View) -> Result<query::View> {
         let mut inputs = Vec::new();
         for input in &view.query.inputs {
             // The binder reports a topic that was deleted.
@@ -231,7 +235,7 @@ impl Execution {
         for view in self.engine.objects().views.values() {
             if self.may_see(view)? {
                 let mut table = view.table();
-                if view.stored.is_none() {
+                if view.definition.is_some() {
                     // The key of a view can be NULL, so it is no primary key.
                     table.key.clear();
                 }
@@ -240,7 +244,8 @@ impl Execution {
                 relations.push(Relation {
                     table: Arc::new(table),
                     listed_columns: view.query.columns.len(),
-                    view: (view.kind != Kind::Table).then(|| view.query.text.clone()),
+                    view: (!matches!(view.kind, Kind::Table | Kind::Source))
+                        .then(|| view.query.text.clone()),
                     comment: view.notes.comment.clone(),
                     may_select: self.may(Operation::Read, view)?,
                     may_insert: view.stored.is_some() && !self.has(&write)?.contains(&false),

@@ -28,6 +28,8 @@ const QUERY_LIMIT: &str = "ksql.query.persistent.active.limit";
 pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
     let committed = client.adhoc.engine.current();
     let mut scope = client.scope(&edits)?;
+    provide_webhook_topics(&scope, committed.objects(), &edits)?;
+
     let mut defined = Vec::new();
 
     while let Some(view) = next_to_define(scope.objects()) {
@@ -44,16 +46,7 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
                 ));
             }
         })?;
-        if edits
-            .iter()
-            .any(|it| it.deleted_topic.as_deref() == view.topic())
-        {
-            return Err(Error::new(
-                SqlState::FEATURE_NOT_SUPPORTED,
-                format!("this transaction deletes the topic of {}", view.full_name()),
-            )
-            .with_hint("Commit the DROP first."));
-        }
+        check_topic_stays(&view, &edits)?;
 
         let mut changed = scope.objects().clone();
         changed.put(view.clone());
@@ -86,6 +79,36 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
         })?;
     }
     Ok(())
+}
+
+/// A crash after this leaves at most an empty topic, which the repeated statement takes.
+fn provide_webhook_topics(scope: &Scope<'_>, committed: &Objects, edits: &[Edit]) -> Result<()> {
+    let Client { adhoc, control, .. } = scope.client;
+    for (view, source) in scope
+        .objects()
+        .sources()
+        .filter(|(view, _)| !committed.views.contains_key(&view.id))
+    {
+        check_topic_stays(view, edits)?;
+        if source.webhook().is_some() {
+            control.wait(adhoc.sources.provide_topic(&source.rows))??;
+        }
+    }
+    Ok(())
+}
+
+fn check_topic_stays(view: &View, edits: &[Edit]) -> Result<()> {
+    if edits
+        .iter()
+        .all(|it| it.deleted_topic.as_deref() != view.read_topic())
+    {
+        return Ok(());
+    }
+    Err(Error::new(
+        SqlState::FEATURE_NOT_SUPPORTED,
+        format!("this transaction deletes the topic of {}", view.full_name()),
+    )
+    .with_hint("Commit the DROP first."))
 }
 
 /// A server builds an index for its first reader at the latest. This one begins at once.

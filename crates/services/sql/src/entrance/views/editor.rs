@@ -2,7 +2,9 @@
 mod alter;
 mod create;
 mod file;
+mod function;
 mod remove;
+mod source;
 mod table;
 
 use super::scope::{Scope, missing};
@@ -59,6 +61,9 @@ impl<'a> Editor<'a> {
             } => self.create_schema(name, owner.as_deref(), *existing),
             Change::CreateView(create) => self.create_view(create),
             Change::CreateTable(create) => self.create_table(create),
+            Change::CreateSource(create) => self.create_source(create),
+            Change::CreateFunction(create) => self.create_function(create, None),
+            Change::DropFunction(drop) => self.drop_function(drop),
             Change::CreateIndex(create) => {
                 self.refuse_for_stored(&create.relation, "an index besides the primary key")?;
                 self.create_index(create)

@@ -4,16 +4,19 @@ use crate::{
     engine::{
         definition::Definition,
         objects::{Privileges, View},
+        source::{DeclaredSource, ProofMethod},
         stored_table::StoredTable,
     },
     materialized::status::ViewStatus,
     rights::roles::role_of,
+    sources::options::{ENVELOPES, FORMATS, name_in},
 };
 use postgres_wire::PUBLIC;
 use query::{
     Error, Result, SqlState,
     definition::{CreateView, Inspection},
 };
+use sql_topology::view::PublicLayout;
 use web::Operation;
 
 type Rows = Vec<Vec<String>>;
@@ -31,6 +34,7 @@ pub(crate) fn columns(inspection: &Inspection) -> Vec<&'static str> {
             "state_bytes",
             "error",
         ],
+        Inspection::Sources => vec!["name", "from", "topic", "format", "envelope"],
         Inspection::Columns(_) => vec!["name", "type", "role"],
         Inspection::Details(_) => vec!["property", "value"],
         Inspection::Plan(_) | Inspection::NewPlan(_) | Inspection::QueryPlan(_) => {
@@ -43,6 +47,7 @@ pub(super) fn rows(scope: &Scope<'_>, inspection: &Inspection) -> Result<Rows> {
     let lines = match inspection {
         Inspection::Schemas => return Ok(schemas(scope)),
         Inspection::MaterializedViews => return materialized_views(scope),
+        Inspection::Sources => return sources(scope),
         Inspection::Columns(name) => return Ok(columns_of(&scope.visible(name)?)),
         Inspection::Details(name) => return details(scope, &scope.visible(name)?),
         Inspection::Plan(name) => plan(scope, &scope.visible(name)?)?,
@@ -58,6 +63,53 @@ fn schemas(scope: &Scope<'_>) -> Rows {
         rows.push(vec![name.clone(), owner(schema), grantees(schema)]);
     }
     rows
+}
+
+fn sources(scope: &Scope<'_>) -> Result<Rows> {
+    let mut rows = Vec::new();
+    for (view, source) in scope.objects().sources() {
+        if scope.execution.may_see(view)? {
+            let summary = source_summary(source).map(|(_, value)| value.to_owned());
+            rows.push([&[view.full_name().to_string()], &summary[..]].concat());
+        }
+    }
+
+    rows.sort();
+    Ok(rows)
+}
+
+fn source_summary(source: &DeclaredSource) -> [(&'static str, &str); 4] {
+    [
+        ("from", source.webhook().map_or("kafka", |_| "webhook")),
+        ("topic", &source.rows.topic),
+        ("format", name_in(&FORMATS, &source.rows.format)),
+        ("envelope", name_in(&ENVELOPES, &source.rows.envelope)),
+    ]
+}
+
+fn source_details(source: &DeclaredSource) -> Vec<(&'static str, String)> {
+    let mut properties =
+        Vec::from(source_summary(source).map(|(name, value)| (name, value.to_owned())));
+    if source.rows.is_keyed() {
+        properties.push((
+            "key_format",
+            name_in(&FORMATS, &source.rows.key_format).to_owned(),
+        ));
+    }
+
+    let Some(webhook) = source.webhook() else {
+        return properties;
+    };
+    properties.push(("max_body_bytes", webhook.max_body_bytes.to_string()));
+    if let Some(proof) = &webhook.proof {
+        let method = match proof.method {
+            ProofMethod::Token => "token",
+            ProofMethod::Hmac => "hmac",
+        };
+        properties.push((method, format!("SECRET '{}'", proof.secret)));
+        properties.push(("header", proof.header.clone()));
+    }
+    properties
 }
 
 fn materialized_views(scope: &Scope<'_>) -> Result<Rows> {
@@ -108,6 +160,7 @@ fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
     ];
     match &view.stored {
         Some(table) => properties.extend(table_details(table)),
+        None if let Some(source) = &view.source => properties.extend(source_details(source)),
         None => properties.extend([
             ("query", view.query.text.clone()),
             ("time zone", view.query.zone.clone()),
@@ -127,6 +180,12 @@ fn details(scope: &Scope<'_>, view: &View) -> Result<Rows> {
 
     if let Some(definition) = &view.definition {
         properties.push(("topic", definition.topic.clone()));
+        for field in PublicLayout::of(&definition.plan).rounded_fields() {
+            properties.push((
+                "rounded in the topic",
+                format!("{} {}", field.name, field.kind),
+            ));
+        }
         properties.push((
             "history",
             "Records that retention has deleted since it read them still count.".to_owned(),

@@ -1,30 +1,81 @@
-//! Pure: decides the dialect of a statement, and who runs it. All ports ask here.
+//! Pure: parses a statement into a [`Route`], which has its dialect. All ports pass that on.
 //!
 //! What ksqlDB's dialect can parse stays there, unless it names or creates a relation of
 //! PostgreSQL's, or is a query of a session that has chosen that dialect.
 use super::subscription::ViewSubscription;
 use crate::{
-    engine::{Engine, Session, Topics},
+    engine::{Engine, Session, Topics, objects::View},
     request::{
         dialect::Dialect,
-        statement::{StatementKind, classify, is_adhoc_query, parse_statement},
+        failure::ExecutionError,
+        statement::{
+            ClassifiedStatement, StatementKind, classify_parsed, is_adhoc_query, parse_statement,
+        },
     },
-    text::{self, Description, ParsedStatement},
+    text::{self, Description, ParsedStatement, ViewStatement},
 };
 use postgres_wire::{PUBLIC, WriteTarget, WriteVerb, explained_query, parse_definition};
 use query::{
     Error, Result, SqlState,
-    definition::{Alteration, Change, CreateView, Inspection, Kind, Name, Statement},
+    definition::{
+        Alteration, Change, CreateView, Inspection, Kind, Name, Statement, Subscribe,
+        SubscriptionStart,
+    },
 };
+use std::sync::{Arc, OnceLock};
 
 /// What a statement is.
-pub(crate) enum Route {
+pub(crate) enum Route<'t> {
     /// A statement of ksqlDB's dialect, or one that only its parser can say more about.
-    Ksql,
+    Ksql(KsqlText<'t>),
     /// A SELECT without EMIT. With [`Dialect::Auto`], PostgreSQL's runs it if ksqlDB's refuses.
-    Query(Dialect),
+    Query(Dialect, KsqlText<'t>),
     /// Any other statement of PostgreSQL's dialect.
     Postgres(PostgresStatement),
+}
+
+/// A statement, and what ksqlDB's parser makes of it. That runs once, when somebody first asks.
+pub(crate) struct KsqlText<'t> {
+    pub text: &'t str,
+    parsed: OnceLock<Box<Result<ParsedStatement, ExecutionError>>>,
+}
+
+impl<'t> KsqlText<'t> {
+    pub(crate) fn new(text: &'t str) -> Self {
+        Self {
+            text,
+            parsed: OnceLock::new(),
+        }
+    }
+
+    /// Returns it as ksqlDB's dialect runs it.
+    pub(crate) fn classified(
+        mut self,
+        engine: &Engine,
+        session: &Session,
+    ) -> Result<ClassifiedStatement<'t>, ExecutionError> {
+        let parsed = self
+            .parsed
+            .take()
+            .unwrap_or_else(|| self.parse(engine, session));
+        classify_parsed(engine, self.text, (*parsed)?)
+    }
+
+    fn parse(
+        &self,
+        engine: &Engine,
+        session: &Session,
+    ) -> Box<Result<ParsedStatement, ExecutionError>> {
+        Box::new(parse_statement(engine, &with_semicolon(self.text), session))
+    }
+}
+
+/// What a SUBSCRIBE stands for.
+pub(crate) enum SubscriptionRoute {
+    /// It sends what SELECT gives, moment by moment.
+    Moments(Arc<View>),
+    /// It is a push query on the topic of a view.
+    Topic(ViewSubscription),
 }
 
 pub(crate) enum PostgresStatement {
@@ -41,10 +92,21 @@ pub(crate) struct ViewRequest {
     /// The text with the values of the session's variables.
     pub text: String,
     pub statement: Statement,
-    /// Set for a CREATE VIEW that may still turn out to be ksqlDB's.
+    /// Set for a CREATE VIEW or CREATE FUNCTION that may still turn out to be ksqlDB's.
     pub in_ksql: Option<Box<ParsedStatement>>,
     /// `None` on the PostgreSQL port, unless the session has chosen one.
     pub dialect: Option<Dialect>,
+}
+
+impl ViewRequest {
+    /// Returns a statement that has turned out to be ksqlDB's. `text` is what the client has sent.
+    pub(crate) fn into_ksql(self, text: &str) -> KsqlText<'_> {
+        let parsed = self.in_ksql.map(|it| Box::new(Ok(*it)));
+        KsqlText {
+            text,
+            parsed: parsed.map(OnceLock::from).unwrap_or_default(),
+        }
+    }
 }
 
 /// What the meaning of a statement depends on.
@@ -74,15 +136,26 @@ impl<'a> Router<'a> {
     }
 
     /// Fails for a statement that can only be PostgreSQL's, and has a mistake.
-    pub(crate) fn route(&self, piece: &str) -> Result<Route> {
+    pub(crate) fn route<'t>(&self, piece: &'t str) -> Result<Route<'t>> {
+        let ksql = KsqlText::new(piece);
         if is_adhoc_query(piece) {
-            return Ok(Route::Query(self.query_dialect(piece)));
+            return Ok(Route::Query(self.query_dialect(&ksql), ksql));
         }
         let Ok(text) = self.engine.substitute(piece, self.session) else {
-            return Ok(Route::Ksql);
+            return Ok(Route::Ksql(ksql));
         };
 
         let statement = match WriteTarget::of(&text) {
+            Some(target)
+                if self
+                    .engine
+                    .find_view(&target.table, &self.search_path)
+                    .is_some_and(|it| it.source.is_some()) =>
+            {
+                let message = format!("{} is a source, which no statement writes", target.table);
+                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                    .with_hint("Send the rows to its topic or its webhook."));
+            }
             Some(target) => self
                 .takes_write(&target)
                 .then_some(PostgresStatement::Write {
@@ -90,21 +163,23 @@ impl<'a> Router<'a> {
                     text,
                 }),
             None if let Some(query) = explained_query(&text) => self
-                .explanation(&text, query)
+                .explanation(&text, &KsqlText::new(query))
                 .map(PostgresStatement::Definition),
             None => self
-                .definition(piece, text)?
+                .definition(&ksql, text)?
                 .map(PostgresStatement::Definition),
         };
-        Ok(statement.map_or(Route::Ksql, Route::Postgres))
+        Ok(statement.map_or(Route::Ksql(ksql), Route::Postgres))
     }
 
     /// Returns the dialect of a SELECT without EMIT.
-    pub(crate) fn query_dialect(&self, query: &str) -> Dialect {
+    pub(crate) fn query_dialect(&self, query: &KsqlText<'_>) -> Dialect {
         let chosen = Dialect::chosen(self.engine, self.session);
         match chosen.or(self.dialect).unwrap_or(Dialect::Postgres) {
             Dialect::Auto
-                if needs_postgres(self.engine, query, self.session, self.principal.as_deref()) =>
+                if self
+                    .parse_in_ksql(query)
+                    .is_some_and(|it| self.would_misread(it)) =>
             {
                 Dialect::Postgres
             }
@@ -129,7 +204,7 @@ impl<'a> Router<'a> {
     }
 
     /// EXPLAIN has PostgreSQL's dialect if the session has chosen that, or if ksqlDB's has no plan.
-    fn explanation(&self, text: &str, query: &str) -> Option<ViewRequest> {
+    fn explanation(&self, text: &str, query: &KsqlText<'_>) -> Option<ViewRequest> {
         let is_postgres = match self.query_dialect(query) {
             Dialect::Postgres => {
                 Dialect::chosen(self.engine, self.session) == Some(Dialect::Postgres)
@@ -140,21 +215,20 @@ impl<'a> Router<'a> {
         };
         is_postgres.then(|| ViewRequest {
             text: text.to_owned(),
-            statement: Statement::Inspect(Inspection::QueryPlan(query.to_owned())),
+            statement: Statement::Inspect(Inspection::QueryPlan(query.text.to_owned())),
             in_ksql: None,
             dialect: Some(Dialect::Postgres),
         })
     }
 
     /// Returns `None` for a statement of ksqlDB's dialect.
-    fn definition(&self, piece: &str, text: String) -> Result<Option<ViewRequest>> {
+    fn definition(&self, piece: &KsqlText<'_>, text: String) -> Result<Option<ViewRequest>> {
         let Some(parsed) = parse_definition(&text).transpose() else {
             return Ok(None);
         };
         let ksql = self.parse_in_ksql(piece);
-        let is_declaration = ksql
-            .as_ref()
-            .is_some_and(|it| matches!(it.statement, text::Statement::CreateSource(_)));
+        let is_declaration =
+            ksql.is_some_and(|it| matches!(it.statement, text::Statement::CreateSource(_)));
         let statement = match parsed {
             // Only the columns of a table without a topic are read here. ksqlDB's dialect parses
             // any word as a type, and would then blame the first of PostgreSQL's.
@@ -171,9 +245,24 @@ impl<'a> Router<'a> {
             Statement::Change(change) => match &**change {
                 Change::CreateView(create) if self.may_be_ksql(create) => {
                     in_ksql = ksql
-                        .filter(|_| dialect != Some(Dialect::Postgres))
-                        .map(Box::new);
+                        .filter(|it| dialect != Some(Dialect::Postgres) && !self.would_misread(it));
                     dialect != Some(Dialect::Ksql)
+                }
+                Change::CreateFunction(_) => {
+                    in_ksql = ksql;
+                    ksql.is_none_or(|parsed| match dialect {
+                        Some(Dialect::Ksql) => false,
+                        Some(Dialect::Auto) => !self.is_valid_in_ksql(parsed),
+                        Some(Dialect::Postgres) | None => true,
+                    })
+                }
+                Change::DropFunction(drop) => {
+                    self.engine.is_postgres_function(&drop.name)
+                        || ksql.is_none_or(|it| {
+                            drop.if_exists
+                                && self.engine.ksql_definitions(&drop.name).is_empty()
+                                && !self.is_valid_in_ksql(it)
+                        })
                 }
                 Change::Alter {
                     name,
@@ -186,11 +275,10 @@ impl<'a> Router<'a> {
                 _ => true,
             },
             Statement::Inspect(Inspection::Columns(name) | Inspection::Details(name)) => {
-                match ksql.map(|it| it.statement) {
+                match ksql.map(|it| &it.statement) {
                     // To ksqlDB's clients, a materialized view is a table.
                     Some(text::Statement::Describe(Description::Source { name, .. }))
-                        if self.dialect == Some(Dialect::Ksql)
-                            && self.engine.is_declared(&name) =>
+                        if self.dialect == Some(Dialect::Ksql) && self.engine.is_declared(name) =>
                     {
                         false
                     }
@@ -206,7 +294,7 @@ impl<'a> Router<'a> {
         Ok(is_about_views.then_some(ViewRequest {
             text,
             statement,
-            in_ksql,
+            in_ksql: in_ksql.cloned().map(Box::new),
             dialect,
         }))
     }
@@ -222,13 +310,13 @@ impl<'a> Router<'a> {
                 principal: self.principal.clone(),
                 dialect: self.dialect,
             };
-            if !matches!(router.route(piece), Ok(Route::Ksql | Route::Query(_))) {
+            let Ok(Route::Ksql(ksql) | Route::Query(_, ksql)) = router.route(piece) else {
                 return index;
-            }
+            };
 
             // A variable or the dialect can change what a later statement is. Running it reports errors.
             if index + 1 < pieces.len()
-                && let Ok(statement) = classify(self.engine, piece, &session)
+                && let Ok(statement) = ksql.classified(self.engine, &session)
                 && statement.kind == StatementKind::Session
             {
                 let _ = self
@@ -237,16 +325,6 @@ impl<'a> Router<'a> {
             }
         }
         pieces.len()
-    }
-
-    /// Returns the name of the view that a statement creates or drops if it is ksqlDB's.
-    pub(crate) fn changed_ksql_view(&self, piece: &str) -> Option<String> {
-        // Most statements are INSERTs, which need not be parsed for this.
-        if matches!(parse_definition(piece), Ok(None)) {
-            return None;
-        }
-        let parsed = self.parse_in_ksql(piece)?;
-        parsed.statement.as_view()?.name().map(str::to_owned)
     }
 
     fn may_be_ksql(&self, create: &CreateView) -> bool {
@@ -260,11 +338,42 @@ impl<'a> Router<'a> {
             && !self.names_view(&create.name)
     }
 
-    fn parse_in_ksql(&self, piece: &str) -> Option<ParsedStatement> {
-        parse_statement(self.engine, &with_semicolon(piece), self.session).ok()
+    fn parse_in_ksql<'k>(&self, piece: &'k KsqlText<'_>) -> Option<&'k ParsedStatement> {
+        let parsed = piece
+            .parsed
+            .get_or_init(|| piece.parse(self.engine, self.session));
+        (**parsed).as_ref().ok()
     }
 
-    fn reads_stored_table(&self, query: &str) -> bool {
+    fn is_valid_in_ksql(&self, parsed: &ParsedStatement) -> bool {
+        self.engine
+            .prepare(parsed, &mut self.session.clone(), &Topics::new(), 0)
+            .is_ok()
+    }
+
+    /// Whether a query or a view would read something else in ksqlDB's dialect than in PostgreSQL's:
+    /// the topic of a materialized view, or a stranger's declaration in the place of a topic.
+    fn would_misread(&self, parsed: &ParsedStatement) -> bool {
+        let names = match (&parsed.statement, parsed.statement.as_view()) {
+            (_, Some(ViewStatement::Create { query, .. })) => query.sources(),
+            (text::Statement::Query(query), _) => query.sources(),
+            _ => return false,
+        };
+
+        let engine = self.engine;
+        names.iter().any(|name| {
+            let is_dropped = !engine.is_declared(name)
+                && engine
+                    .objects()
+                    .dropped
+                    .contains_key(&name.to_ascii_lowercase());
+            is_dropped
+                || engine.postgres_view(name).is_some()
+                || engine.prefers_topic(name, self.principal.as_deref())
+        })
+    }
+
+    fn reads_stored_table(&self, query: &KsqlText<'_>) -> bool {
         self.engine.objects().stored_tables().next().is_some()
             && self
                 .parse_in_ksql(query)
@@ -283,47 +392,26 @@ impl<'a> Router<'a> {
             .is_some_and(|it| !it.is_in_both_dialects)
     }
 
-    /// Returns what SUBSCRIBE stands for.
-    pub(crate) fn subscription(&self, name: &Name, has_snapshot: bool) -> Result<ViewSubscription> {
-        if self.names_stored_table(name) {
-            let message = format!("SUBSCRIBE is not supported for the table {name}");
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
-                .with_hint("Subscribe to a materialized view of it."));
-        }
-
-        let view = self.engine.find_view(name, &self.search_path);
-        let Some(view) = view.filter(|it| it.definition.is_some()) else {
-            let error = Error::new(
-                SqlState::UNDEFINED_TABLE,
-                format!("materialized view {name} does not exist"),
-            );
-            return Err(error.with_hint("For a stream or table, use SELECT ... EMIT CHANGES."));
+    pub(crate) fn subscription(&self, statement: &Subscribe) -> Result<SubscriptionRoute> {
+        let name = &statement.relation;
+        let found = self.engine.find_view(name, &self.search_path);
+        let Some(view) = found.filter(|it| it.read_topic().is_some()) else {
+            let message = format!("materialized view, table or source {name} does not exist");
+            return Err(Error::new(SqlState::UNDEFINED_TABLE, message).with_hint(
+                "Make a plain view a materialized one. For ksqlDB's streams and tables, use \
+                 SELECT ... EMIT CHANGES.",
+            ));
         };
 
-        Ok(ViewSubscription::new(view, has_snapshot))
+        if statement.has_progress || view.definition.is_none() {
+            return Ok(SubscriptionRoute::Moments(Arc::clone(view)));
+        }
+        let has_snapshot = statement.start == SubscriptionStart::Snapshot;
+        Ok(SubscriptionRoute::Topic(ViewSubscription::new(
+            view,
+            has_snapshot,
+        )))
     }
-}
-
-/// Whether ksqlDB's dialect would accept a query, but read something else than PostgreSQL's: the
-/// topic of a materialized view, or a stranger's declaration in the place of a topic.
-pub(crate) fn needs_postgres(
-    engine: &Engine,
-    query: &str,
-    session: &Session,
-    principal: Option<&str>,
-) -> bool {
-    let parsed = parse_statement(engine, &with_semicolon(query), session).map(|it| it.statement);
-    let Ok(text::Statement::Query(query)) = parsed else {
-        return false;
-    };
-    query.sources().iter().any(|name| {
-        let is_dropped = !engine.is_declared(name)
-            && engine
-                .objects()
-                .dropped
-                .contains_key(&name.to_ascii_lowercase());
-        is_dropped || engine.postgres_view(name).is_some() || engine.prefers_topic(name, principal)
-    })
 }
 
 fn with_semicolon(statement: &str) -> String {
@@ -346,7 +434,7 @@ pub enum Endpoint {
 /// Returns where to send a statement of PostgreSQL's dialect, or one with a name in a schema.
 pub fn endpoint_of(statement: &str) -> Option<Endpoint> {
     match parse_definition(statement) {
-        Ok(Some(Statement::Subscribe { .. })) => Some(Endpoint::Subscription),
+        Ok(Some(Statement::Subscribe(_))) => Some(Endpoint::Subscription),
         Ok(Some(_)) | Err(_) => Some(Endpoint::Statement),
         Ok(None)
             if WriteTarget::of(statement).is_some() || explained_query(statement).is_some() =>

@@ -3,14 +3,14 @@ use super::{routing::PostgresStatement, scope::Client, session::ViewSession};
 use crate::{
     adhoc::{
         control::Control,
-        http_query::{spawn_limited, thread_failed, with_hint},
+        http_query::{spawn_limited, thread_failed},
         queries::AdHocQueries,
     },
     commands::executor::Executor,
     engine::{Response, Session},
     request::{
         failure::{Failure, FailureKind},
-        reply::StatementResponse,
+        reply::{StatementResponse, with_hint},
     },
     rights::access::Access,
 };

@@ -1,5 +1,6 @@
 //! Runs the statements about schemas and views of one session, and keeps its uncommitted edits.
 mod dialects;
+mod functions;
 
 use super::{
     editor::Editor,
@@ -11,7 +12,7 @@ use super::{
 use crate::{
     adhoc::control::error_of,
     commands::executor::Executor,
-    engine::{Response, object_changes::Edit},
+    engine::{Response, object_changes::Edit, objects::View},
 };
 use query::{
     Error, Result, SqlState,
@@ -36,6 +37,9 @@ impl ViewSession<'_> {
                 (Change::CreateView(create), Some(parsed)) => {
                     return self.create_in_either(request, create, parsed);
                 }
+                (Change::CreateFunction(create), Some(parsed)) => {
+                    return self.create_function_in_either(request, create, parsed);
+                }
                 _ => self.change(&request.text, change)?,
             },
             Statement::Inspect(asked) => Response::Rows {
@@ -43,7 +47,7 @@ impl ViewSession<'_> {
                 rows: inspection::rows(&self.client.scope(self.edits)?, asked)?,
             },
             Statement::Flush(name) => self.flush(name.as_ref())?,
-            Statement::Subscribe { .. } => {
+            Statement::Subscribe(_) => {
                 return Err(Error::new(
                     SqlState::FEATURE_NOT_SUPPORTED,
                     "SUBSCRIBE returns rows; send it to /query-stream",
@@ -51,6 +55,20 @@ impl ViewSession<'_> {
             }
         };
         Ok(Some(response))
+    }
+
+    /// Fails unless the caller may read a relation, and other sessions see it as this one does.
+    pub(crate) fn check_subscriber(&self, view: &View) -> Result<()> {
+        let execution = self.client.scope(self.edits)?.execution;
+        execution.require(execution.rights_to_read_view(view)?)?;
+
+        if self.edits.iter().any(|it| it.changes_view(view.id)) {
+            let message = format!("this transaction has changed {}", view.full_name());
+            return Err(
+                Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint("Commit it first.")
+            );
+        }
+        Ok(())
     }
 
     /// Lets all edits and rows take effect together. They are gone also if that fails.
@@ -79,7 +97,10 @@ impl ViewSession<'_> {
         if self.edits.is_empty() {
             self.check_servers()?;
         }
-        if matches!(change, Change::CreateTable(_)) {
+        if matches!(
+            change,
+            Change::CreateTable(_) | Change::CreateSource(_) | Change::CreateFunction(_)
+        ) {
             self.check_servers_have_tables()?;
         }
         if edit.has_changes() && self.client.control.tables.lock().written_schema().is_some() {
@@ -141,6 +162,10 @@ impl ViewSession<'_> {
                     .control
                     .wait(self.client.adhoc.materialized.flush(definition))?;
                 first_error = first_error.or(flushed.err());
+                let look = self.client.adhoc.materialized.deletion_warning(definition);
+                if let Some(warning) = self.client.control.wait(look)? {
+                    self.client.warn(format!("{}: {warning}", view.full_name()));
+                }
                 continue;
             }
             for input in view

@@ -1,9 +1,11 @@
 //! Reads a view's result log into the server's state, and remembers how far it has come.
 use super::TOMBSTONE_RETENTION_MS;
 use crate::{
-    cluster::kafka::{offsets, reader_with},
+    cluster::{
+        brokers::system_error,
+        kafka::{offsets, reader_with},
+    },
     context::blocking::blocking,
-    materialized::brokers::system_error,
     runtime::{
         indexed_rows::{IndexedRows, RowFormat, Upserts},
         storage::Lease,
@@ -55,6 +57,13 @@ pub(super) struct Position {
     pub is_at_marker: bool,
     /// When the replica was begun, or last had all of the log.
     complete_ms: i64,
+}
+
+impl Position {
+    /// Returns the offset after the last record, which is the same on all servers.
+    pub(super) fn end(&self) -> i64 {
+        self.last_record.map_or(0, |(offset, _)| offset + 1)
+    }
 }
 
 impl ResultLog {

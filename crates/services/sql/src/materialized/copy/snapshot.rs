@@ -1,5 +1,5 @@
 //! What a statement reads of a materialized view.
-use crate::{materialized::brokers::system_error, runtime::indexed_rows::RowSnapshot};
+use crate::{cluster::brokers::system_error, runtime::indexed_rows::RowSnapshot};
 use query::{Error, Result, SqlState};
 use sql_topology::view::results::{FAILURE, Failure};
 use std::collections::BTreeMap;
@@ -11,15 +11,21 @@ const MAX_WARNINGS: usize = 5;
 #[derive(Clone)]
 pub(crate) struct ViewSnapshot {
     pub rows: RowSnapshot,
+    /// The offset after its marker in the result log.
+    pub end: i64,
     /// What the rows lack.
     pub warnings: Vec<String>,
 }
 
 impl ViewSnapshot {
     /// Fails if the view's query fails in this epoch.
-    pub(super) fn new(rows: RowSnapshot) -> Result<Self> {
+    pub(super) fn new(rows: RowSnapshot, end: i64) -> Result<Self> {
         let warnings = check_failures(rows.entries())?;
-        Ok(Self { rows, warnings })
+        Ok(Self {
+            rows,
+            end,
+            warnings,
+        })
     }
 }
 

@@ -9,12 +9,12 @@ use crate::{
     catalogue::Schema,
     cluster::interface::BoxFuture,
     engine::{Response, Selection, Session, StatementError},
-    entrance::views::routing::Router,
+    entrance::views::routing::{KsqlText, Router},
     request::{
         dialect::{Dialect, reads_records},
         failure::{ExecutionError, Failure, FailureKind},
-        reply::{Item, Reply, StatementResponse, Warnings},
-        statement::{ClassifiedStatement, StatementKind, classify, offset_of},
+        reply::{Item, LateFailure, Reply, StatementResponse, Warnings},
+        statement::{ClassifiedStatement, StatementKind, offset_of},
     },
     rights::required,
     server::Server,
@@ -39,13 +39,12 @@ pub(super) struct EngineCall<'a> {
 }
 
 impl EngineCall<'_> {
-    pub(super) fn describe(&self, text: &str) -> Result<Description> {
-        let text = with_semicolon(text)?;
-        let statement = self.classify(&text)?;
+    pub(super) fn describe(&self, ksql: KsqlText<'_>) -> Result<Description> {
+        let statement = self.classify(ksql)?;
 
         let columns = match &statement.parsed.statement {
             Statement::Query(query) => {
-                let selection = self.plan(&text, query)?;
+                let selection = self.plan(statement.text, query)?;
                 Some(subscription_columns(
                     &selection.schema,
                     selection.plan.is_table && query.emit.is_some(),
@@ -72,14 +71,16 @@ impl EngineCall<'_> {
             dialect: None,
         };
 
-        match router.query_dialect(query) {
+        let text = with_semicolon(query);
+        let ksql = KsqlText::new(&text);
+        match router.query_dialect(&ksql) {
             Dialect::Postgres => false,
             // Drivers and tools send `SELECT 1` and queries on the catalog, whatever a person chose.
             _ if !reads_records(query, is_declared) => false,
             Dialect::Ksql => true,
             Dialect::Auto => {
                 let dialect = self
-                    .describe(query)
+                    .describe(ksql)
                     .map_or(Dialect::Postgres, |_| Dialect::Ksql);
                 self.notices.extend(
                     dialect
@@ -91,25 +92,33 @@ impl EngineCall<'_> {
         }
     }
 
-    pub(super) fn run(&mut self, text: &str) -> Result<Rows> {
-        let text = with_semicolon(text)?;
-        let statement = self.classify(&text)?;
-
+    pub(super) fn run(&mut self, statement: &ClassifiedStatement<'_>) -> Result<Rows> {
         match statement.kind {
-            StatementKind::Query => self.subscribe(&statement),
+            StatementKind::Query => self.subscribe(statement),
             StatementKind::Inspection | StatementKind::Session | StatementKind::Write => {
                 if statement.kind == StatementKind::Write {
                     *self.control.flushed_views.lock() = Some(BTreeSet::new());
                 }
-                let reply = self.execute(&statement)?;
+                let reply = self.execute(statement)?;
                 self.add_warnings(&reply.warnings);
                 self.rows_of(&statement.parsed.statement, &reply.content)
             }
         }
     }
 
-    fn classify<'t>(&self, text: &'t str) -> Result<ClassifiedStatement<'t>> {
-        classify(&self.server.components.engine.current(), text, self.session)
+    pub(super) fn classify<'t>(&self, ksql: KsqlText<'t>) -> Result<ClassifiedStatement<'t>> {
+        // The dialects have different quotes and comments, so they can disagree about the end of a
+        // statement.
+        let text = ksql.text;
+        let script = text::split(text);
+        if script.statements.len() > 1 {
+            return Err(Error::new(
+                SqlState::SYNTAX_ERROR,
+                "ksqlDB's dialect has no E'...', $$...$$ or nested comments",
+            ));
+        }
+
+        ksql.classified(&self.server.components.engine.current(), self.session)
             .map_err(|error| self.error(&error, text))
     }
 
@@ -304,6 +313,7 @@ impl EngineCall<'_> {
         let query = PushQuery {
             rows,
             is_table,
+            failure: reply.failure,
             control: Arc::clone(self.control),
             rights,
         };
@@ -311,24 +321,14 @@ impl EngineCall<'_> {
     }
 }
 
-/// Adds the semicolon that ksqlDB's dialect needs, and checks that the text is one statement there.
-fn with_semicolon(text: &str) -> Result<String> {
+/// Adds the semicolon that ksqlDB's dialect needs.
+pub(super) fn with_semicolon(text: &str) -> String {
     let ends_in_comment = text
         .lines()
         .next_back()
         .is_some_and(|line| line.contains("--"));
     let end = if ends_in_comment { "\n;" } else { ";" };
-    let text = format!("{}{end}", text.trim_end());
-
-    // The dialects have different quotes and comments, so they can disagree about the end of a
-    // statement.
-    if text::split(&text).statements.len() > 1 {
-        return Err(Error::new(
-            SqlState::SYNTAX_ERROR,
-            "ksqlDB's dialect has no E'...', $$...$$ or nested comments",
-        ));
-    }
-    Ok(text)
+    format!("{}{end}", text.trim_end())
 }
 
 fn subscription_columns(schema: &Schema, is_table: bool) -> Vec<Column> {
@@ -352,6 +352,7 @@ struct PushQuery {
     is_table: bool,
     control: Arc<Control>,
     rights: RightsWatch,
+    failure: LateFailure,
 }
 
 impl fmt::Debug for PushQuery {
@@ -395,6 +396,7 @@ impl Subscription for PushQuery {
             }
             Some(Item::Line(line)) => Ok(Event::Row(vec![results::text(&line)])),
             Some(Item::Final(_)) => Ok(Event::End),
+            Some(Item::Failed(_)) if let Some(error) = self.failure.error() => Err(error.clone()),
             Some(Item::Failed(reason)) => Err(Error::new(codes::SYSTEM_ERROR, reason)),
             // PRINT says nothing at its limit.
             None if self.rows.schema.is_none() => Ok(Event::End),

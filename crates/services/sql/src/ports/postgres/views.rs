@@ -1,20 +1,25 @@
 //! Describes and runs the statements about schemas and views, and hands all others to the engine.
-use super::{results, statements::EngineCall};
+use super::{
+    changes::Changes,
+    results,
+    statements::{EngineCall, with_semicolon},
+};
 use crate::{
     engine::{Engine, Response, object_changes::Edit},
     entrance::views::{
         inspection,
-        routing::{PostgresStatement, Route, Router, ViewRequest},
+        routing::{KsqlText, PostgresStatement, Route, Router, SubscriptionRoute, ViewRequest},
         scope::Client,
         session::{MAX_STATEMENTS, ViewSession},
-        subscription::ViewSubscription,
         undo::Undo,
     },
+    subscriptions::feed,
+    text::ParsedStatement,
 };
 use postgres_wire::{Description, Rows, SessionState, WriteTarget};
 use query::{
     Column, Error, Result, SqlState, Type,
-    definition::{Name, Statement},
+    definition::{Statement, Subscribe},
 };
 use std::sync::Arc;
 
@@ -27,27 +32,15 @@ pub(super) struct StatementCall<'a> {
 }
 
 impl StatementCall<'_> {
-    pub(super) fn describe(&self, text: &str) -> Result<Description> {
-        let Some(request) = self.route(text)? else {
-            return self.ksql.describe(text);
+    pub(super) fn describe(&mut self, text: &str) -> Result<Description> {
+        let text = with_semicolon(text);
+        let request = match self.route(&text)? {
+            Route::Postgres(statement) => definition(statement)?,
+            Route::Ksql(ksql) | Route::Query(_, ksql) => return self.ksql.describe(ksql),
         };
-        let names = match &request.statement {
-            Statement::Subscribe { view, has_snapshot } => {
-                let subscription = self.subscription(view, *has_snapshot)?;
-                let mut server = self.ksql.server.clone();
-                let granted = subscription.granted_access(&server.components.adhoc, &server.access);
-                if let Some(access) = self.ksql.wait(Box::pin(granted))? {
-                    server.access = access;
-                }
 
-                let call = EngineCall {
-                    server,
-                    control: self.ksql.control,
-                    session: &mut Arc::clone(&*self.ksql.session),
-                    notices: &mut Vec::new(),
-                };
-                return call.describe(&subscription.push_query());
-            }
+        let names = match &request.statement {
+            Statement::Subscribe(statement) => return self.describe_subscription(statement),
             Statement::Inspect(asked) => Some(inspection::columns(asked)),
             Statement::Change(_) | Statement::Flush(_) => None,
         };
@@ -64,9 +57,22 @@ impl StatementCall<'_> {
 
     pub(super) fn run(&mut self, text: &str) -> Result<Rows> {
         let before = self.ksql.server.components.engine.current();
-        let changed = self.router(&before).changed_ksql_view(text);
         let edit_count = self.edits.len();
-        let rows = self.run_in_its_dialect(text)?;
+
+        let text = with_semicolon(text);
+        let changed;
+        let rows = match self.route(&text)? {
+            Route::Postgres(statement) => {
+                let request = definition(statement)?;
+                changed = request.in_ksql.as_deref().and_then(changed_view);
+                self.run_definition(request, &text)?
+            }
+            Route::Ksql(ksql) | Route::Query(_, ksql) => {
+                let statement = self.ksql.classify(ksql)?;
+                changed = changed_view(&statement.parsed);
+                self.ksql.run(&statement)?
+            }
+        };
 
         // Beyond the limit, ROLLBACK warns as it does of any other write.
         if let Some(name) = changed
@@ -83,16 +89,16 @@ impl StatementCall<'_> {
         Ok(rows)
     }
 
-    fn run_in_its_dialect(&mut self, text: &str) -> Result<Rows> {
-        let Some(request) = self.route(text)? else {
-            return self.ksql.run(text);
-        };
-        if let Statement::Subscribe { view, has_snapshot } = &request.statement {
-            return self.subscribe(view, *has_snapshot);
+    fn run_definition(&mut self, request: ViewRequest, text: &str) -> Result<Rows> {
+        if let Statement::Subscribe(statement) = request.statement {
+            return self.subscribe(statement);
         }
 
         let rows = match self.views().run(&request)? {
-            None => return self.ksql.run(text),
+            None => {
+                let statement = self.ksql.classify(request.into_ksql(text))?;
+                return self.ksql.run(&statement);
+            }
             Some(Response::Rows { rows, .. }) => rows,
             Some(_) => Vec::new(),
         };
@@ -119,34 +125,72 @@ impl StatementCall<'_> {
         }
     }
 
-    fn subscribe(&mut self, view: &Name, has_snapshot: bool) -> Result<Rows> {
-        let subscription = self.subscription(view, has_snapshot)?;
-        let server = &self.ksql.server;
-        let start = server.components.entrance.subscribe_to_view(
-            &server.access,
-            subscription,
-            self.ksql.session,
-            self.ksql.control.warnings.clone(),
-        );
-        let reply = self.ksql.wait(Box::pin(start))?;
-        Ok(self.ksql.follow(reply, true, Vec::new()))
-    }
+    fn describe_subscription(&mut self, statement: &Subscribe) -> Result<Description> {
+        let subscription = match self.subscription(statement)? {
+            SubscriptionRoute::Topic(subscription) => subscription,
+            SubscriptionRoute::Moments(view) => {
+                self.views().check_subscriber(&view)?;
+                return Ok(Description {
+                    columns: Some(feed::columns(&view)),
+                    is_write: false,
+                });
+            }
+        };
 
-    fn subscription(&self, view: &Name, has_snapshot: bool) -> Result<ViewSubscription> {
-        self.router(&*self.engine()?)
-            .subscription(view, has_snapshot)
-    }
-
-    fn route(&self, text: &str) -> Result<Option<ViewRequest>> {
-        match self.router(&*self.engine()?).route(text)? {
-            Route::Postgres(PostgresStatement::Definition(request)) => Ok(Some(request)),
-            Route::Postgres(PostgresStatement::Write { .. }) => Err(Error::new(
-                SqlState::FEATURE_NOT_SUPPORTED,
-                "this statement was prepared for a table of ksqlDB's dialect",
-            )
-            .with_hint("Prepare it again, with the table's name and not a variable.")),
-            Route::Ksql | Route::Query(_) => Ok(None),
+        let mut server = self.ksql.server.clone();
+        let granted = subscription.granted_access(&server.components.adhoc, &server.access);
+        if let Some(access) = self.ksql.wait(Box::pin(granted))? {
+            server.access = access;
         }
+
+        let call = EngineCall {
+            server,
+            control: self.ksql.control,
+            session: &mut Arc::clone(&*self.ksql.session),
+            notices: &mut Vec::new(),
+        };
+        call.describe(KsqlText::new(&with_semicolon(&subscription.push_query())))
+    }
+
+    fn subscribe(&mut self, statement: Subscribe) -> Result<Rows> {
+        let server = &self.ksql.server;
+        let control = Arc::clone(self.ksql.control);
+        let warnings = control.warnings.clone();
+
+        match self.subscription(&statement)? {
+            SubscriptionRoute::Topic(subscription) => {
+                let start = server.components.entrance.subscribe_to_view(
+                    &server.access,
+                    subscription,
+                    self.ksql.session,
+                    warnings,
+                );
+                let reply = self.ksql.wait(Box::pin(start))?;
+                Ok(self.ksql.follow(reply, true, Vec::new()))
+            }
+            SubscriptionRoute::Moments(view) => {
+                let start = feed::subscribe(
+                    &server.components.adhoc,
+                    &server.access,
+                    view,
+                    statement.start,
+                    warnings,
+                );
+                let feed::Subscription { columns, rows, .. } = control.wait(start)??;
+                Ok(Rows::Subscription(
+                    columns,
+                    Box::new(Changes { rows, control }),
+                ))
+            }
+        }
+    }
+
+    fn subscription(&self, statement: &Subscribe) -> Result<SubscriptionRoute> {
+        self.router(&*self.engine()?).subscription(statement)
+    }
+
+    fn route<'t>(&self, text: &'t str) -> Result<Route<'t>> {
+        self.router(&*self.engine()?).route(text)
     }
 
     pub(super) fn takes_write(&self, target: &WriteTarget) -> Result<bool> {
@@ -171,4 +215,21 @@ impl StatementCall<'_> {
             dialect: None,
         }
     }
+}
+
+/// A write has its own way through the connection, and comes here only if its table has changed.
+fn definition(statement: PostgresStatement) -> Result<ViewRequest> {
+    match statement {
+        PostgresStatement::Definition(request) => Ok(request),
+        PostgresStatement::Write { .. } => Err(Error::new(
+            SqlState::FEATURE_NOT_SUPPORTED,
+            "this statement was prepared for a table of ksqlDB's dialect",
+        )
+        .with_hint("Prepare it again, with the table's name and not a variable.")),
+    }
+}
+
+/// Returns the name of the view that a statement of ksqlDB's dialect creates or drops.
+fn changed_view(parsed: &ParsedStatement) -> Option<String> {
+    parsed.statement.as_view()?.name().map(str::to_owned)
 }

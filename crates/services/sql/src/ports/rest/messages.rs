@@ -42,6 +42,14 @@ impl Messages {
     }
 
     pub(super) fn try_next(&mut self, rows: &mut Rows) -> Result<Message, TryRecvError> {
+        // The rows of a busy subscription must not hold its warnings back.
+        if self.wants_warnings
+            && !rows.are_pulled()
+            && let Some(warning) = self.warnings.pop()
+        {
+            return Ok(Message::Warning(warning));
+        }
+
         match self
             .postponed
             .take()

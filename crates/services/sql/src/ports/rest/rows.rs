@@ -3,7 +3,7 @@ use super::messages::{Message, Messages};
 use crate::{
     catalogue::Schema,
     format::json::{Dates, write, write_text},
-    request::reply::{Item, Reply, Rows},
+    request::reply::{Item, LateFailure, Reply, Rows},
     topology::ResultRow,
 };
 use axum::body::{Body, Bytes};
@@ -36,7 +36,9 @@ const SEPARATOR: &str = ",\n";
 struct Writer {
     rows: Rows,
     messages: Messages,
-    dialect_note: Option<String>,
+    /// The members of the header that ksqlDB lacks, each after a comma.
+    notes: String,
+    failure: LateFailure,
     form: Form,
     has_begun: bool,
     /// Whether the text so far ends with a separator.
@@ -48,9 +50,10 @@ struct Writer {
 /// The body ends with the query, and the query with the body.
 pub(super) fn body(reply: Reply<Rows>, form: Form, wants_warnings: bool) -> Body {
     let writer = Writer {
+        notes: notes(&reply),
         rows: reply.content,
         messages: Messages::new(reply.warnings, wants_warnings),
-        dialect_note: reply.dialect_note,
+        failure: reply.failure,
         form,
         has_begun: false,
         is_separated: false,
@@ -71,12 +74,7 @@ impl Writer {
     async fn piece(&mut self) -> (String, bool) {
         let mut text = String::new();
         if !std::mem::replace(&mut self.has_begun, true) {
-            begin(
-                &mut text,
-                &self.rows,
-                self.form,
-                self.dialect_note.as_deref(),
-            );
+            begin(&mut text, &self.rows, self.form, &self.notes);
         } else if let Some(item) = self.messages.next(&mut self.rows).await {
             self.add(&mut text, &item);
         } else {
@@ -104,7 +102,13 @@ impl Writer {
         if self.form == Form::Objects && !std::mem::take(&mut self.is_separated) {
             text.push_str(SEPARATOR);
         }
-        add_message(text, message, self.rows.schema.as_ref(), self.form);
+        add_message(
+            text,
+            message,
+            self.rows.schema.as_ref(),
+            self.form,
+            &self.failure,
+        );
     }
 
     fn end(&mut self, mut text: String) -> String {
@@ -123,14 +127,14 @@ impl Writer {
     }
 }
 
-fn begin(text: &mut String, rows: &Rows, form: Form, dialect_note: Option<&str>) {
+fn begin(text: &mut String, rows: &Rows, form: Form, notes: &str) {
     let Some(schema) = &rows.schema else { return };
     if form == Form::Objects {
         text.push_str("[{\"header\":{\"queryId\":");
         write_text(text, &rows.id);
         text.push_str(",\"schema\":");
         write_text(text, &schema.to_string());
-        add_note(text, dialect_note);
+        text.push_str(notes);
         text.push_str("}}");
         return;
     }
@@ -152,19 +156,38 @@ fn begin(text: &mut String, rows: &Rows, form: Form, dialect_note: Option<&str>)
         &mut schema.0.iter().map(|column| column.kind.to_string()),
     );
     text.push(']');
-    add_note(text, dialect_note);
+    text.push_str(notes);
     text.push('}');
     text.push_str(if form == Form::Array { "" } else { "\n" });
 }
 
-fn add_note(text: &mut String, dialect_note: Option<&str>) {
-    if let Some(note) = dialect_note {
+fn notes(reply: &Reply<Rows>) -> String {
+    let mut text = String::new();
+    if let Some(note) = &reply.dialect_note {
         text.push_str(",\"dialectNote\":");
-        write_text(text, note);
+        write_text(&mut text, note);
     }
+
+    if let Some(order) = &reply.order {
+        let keys = order.iter().map(|(column, direction)| {
+            json!({
+                "column": column,
+                "descending": direction.is_descending,
+                "nullsFirst": direction.nulls_first,
+            })
+        });
+        text += &format!(",\"orderBy\":{}", serde_json::Value::from_iter(keys));
+    }
+    text
 }
 
-fn add_message(text: &mut String, message: &Message, schema: Option<&Schema>, form: Form) {
+fn add_message(
+    text: &mut String,
+    message: &Message,
+    schema: Option<&Schema>,
+    form: Form,
+    failure: &LateFailure,
+) {
     match message {
         // ksqlDB's clients pass over a member that they do not know.
         Message::Last(Item::Final(last), warnings)
@@ -172,7 +195,7 @@ fn add_message(text: &mut String, message: &Message, schema: Option<&Schema>, fo
         {
             text.push_str(&json!({ "finalMessage": last, "warnings": warnings }).to_string());
         }
-        Message::Item(item) | Message::Last(item, _) => add(text, item, schema, form),
+        Message::Item(item) | Message::Last(item, _) => add(text, item, schema, form, failure),
         Message::Warning(warning) => {
             text.push_str(if form == Form::Array { SEPARATOR } else { "" });
             text.push_str(&json!({ "@type": "warning", "message": warning }).to_string());
@@ -185,7 +208,7 @@ fn add_message(text: &mut String, message: &Message, schema: Option<&Schema>, fo
     }
 }
 
-fn add(text: &mut String, item: &Item, schema: Option<&Schema>, form: Form) {
+fn add(text: &mut String, item: &Item, schema: Option<&Schema>, form: Form, failure: &LateFailure) {
     match (item, form) {
         (Item::Line(line), _) => {
             text.push_str(line);
@@ -211,7 +234,7 @@ fn add(text: &mut String, item: &Item, schema: Option<&Schema>, form: Form) {
         }
         (Item::Failed(reason), Form::Objects) => {
             text.push_str("{\"errorMessage\":");
-            error(text, reason);
+            error(text, reason, failure);
             text.push('}');
         }
         (Item::Row(row), _) => {
@@ -221,7 +244,7 @@ fn add(text: &mut String, item: &Item, schema: Option<&Schema>, form: Form) {
         }
         (Item::Failed(reason), _) => {
             text.push_str(if form == Form::Array { ",\n" } else { "" });
-            error(text, reason);
+            error(text, reason, failure);
             text.push_str(if form == Form::Array { "" } else { "\n" });
         }
         // Here the end of the response says it.
@@ -230,15 +253,19 @@ fn add(text: &mut String, item: &Item, schema: Option<&Schema>, form: Form) {
 }
 
 /// An item as `/query` writes it, alone.
-pub(super) fn object(message: &Message, schema: Option<&Schema>) -> String {
+pub(super) fn object(message: &Message, schema: Option<&Schema>, failure: &LateFailure) -> String {
     let mut text = String::new();
-    add_message(&mut text, message, schema, Form::Objects);
+    add_message(&mut text, message, schema, Form::Objects, failure);
     text
 }
 
-fn error(text: &mut String, reason: &str) {
+fn error(text: &mut String, reason: &str, failure: &LateFailure) {
     text.push_str("{\"@type\":\"generic_error\",\"error_code\":50000,\"message\":");
     write_text(text, reason);
+    if let Some(error) = failure.error() {
+        text.push_str(",\"sqlState\":");
+        write_text(text, error.code().0);
+    }
     text.push('}');
 }
 

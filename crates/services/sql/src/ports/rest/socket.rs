@@ -116,7 +116,7 @@ async fn send(
         let message = match item {
             None => return Ok(()),
             Some(messages::Message::Item(Item::Line(line))) => line,
-            Some(item) => rows::object(&item, schema.as_ref()),
+            Some(item) => rows::object(&item, schema.as_ref(), &reply.failure),
         };
         if socket.send(Message::text(message)).await.is_err() {
             return Ok(());

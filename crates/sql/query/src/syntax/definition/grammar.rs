@@ -2,7 +2,8 @@
 //! only be ksqlDB's.
 use super::TEMPORARY;
 use super::tree::{
-    Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name, Statement,
+    Alteration, Change, CreateIndex, CreateView, Existing, Grant, Inspection, Kind, Name,
+    Statement, Subscribe, SubscriptionStart,
 };
 use crate::{
     Result,
@@ -32,6 +33,7 @@ impl Parser<'_> {
     fn inspection(&mut self, verb: &str) -> Result<Option<Inspection>> {
         Ok(match verb {
             "show" | "list" if self.eat("schemas") => Some(Inspection::Schemas),
+            "show" | "list" if self.eat("sources") => Some(Inspection::Sources),
             "show" | "list" if self.eat("materialized views") => {
                 Some(Inspection::MaterializedViews)
             }
@@ -69,23 +71,45 @@ impl Parser<'_> {
 
     fn subscribe(&mut self) -> Result<Statement> {
         self.eat("to");
-        let view = self.object_name()?;
+        let relation = self.object_name()?;
 
-        let mut has_snapshot = true;
+        let mut snapshot = None;
+        let mut has_progress = false;
+        let mut after = None;
         for (name, value) in self.with_options()? {
-            has_snapshot = match (name.as_str(), value.parse::<bool>()) {
-                ("snapshot", Ok(value)) => value,
+            match (name.as_str(), value.parse::<bool>()) {
+                ("snapshot", Ok(value)) => snapshot = Some(value),
+                ("progress", Ok(value)) => has_progress = value,
+                ("after", _) => after = Some(value),
                 _ => fail!(
                     INVALID_PARAMETER_VALUE,
-                    "SUBSCRIBE takes snapshot = true or false, and not {name} = {value}"
+                    "SUBSCRIBE takes snapshot, progress and after, and not {name} = {value}"
                 ),
-            };
+            }
         }
-        Ok(Statement::Subscribe { view, has_snapshot })
+
+        let start = match (snapshot, after) {
+            (None | Some(true), None) => SubscriptionStart::Snapshot,
+            (Some(false), None) => SubscriptionStart::Now,
+            (None | Some(false), Some(moment)) if has_progress => SubscriptionStart::After(moment),
+            _ => fail!(
+                INVALID_PARAMETER_VALUE,
+                "the option after needs progress, and no snapshot"
+            ),
+        };
+        Ok(Statement::Subscribe(Subscribe {
+            relation,
+            has_progress,
+            start,
+        }))
     }
 
     fn create_object(&mut self) -> Result<Option<Change>> {
         let replaces = self.eat("or replace");
+        if self.eat("function") {
+            return Ok(self.create_function(replaces)?.map(Change::CreateFunction));
+        }
+
         let is_temporary = self.peek(1) == "view" && (self.eat("temp") || self.eat("temporary"));
         let is_unique = self.peek(1) == "index" && self.eat("unique");
         let Some(kind) = self.object_kind() else {
@@ -106,6 +130,8 @@ impl Parser<'_> {
                 owner: self.eat("authorization").then(|| self.name()).transpose()?,
                 existing,
             },
+            Kind::Source if !self.is_at_source() => return Ok(None),
+            Kind::Source => Change::CreateSource(self.create_source(existing)?),
             Kind::Index => Change::CreateIndex(self.create_index(existing, is_unique)?),
             Kind::Table if !replaces && self.has_only_columns() => {
                 Change::CreateTable(self.create_table(existing)?)
@@ -202,6 +228,11 @@ impl Parser<'_> {
     }
 
     fn drop_objects(&mut self) -> Result<Option<Change>> {
+        if self.eat("function") {
+            // Its types may be those of ksqlDB's dialect.
+            return Ok(self.drop_function().ok().map(Change::DropFunction));
+        }
+
         let Some(kind) = self.object_kind() else {
             return Ok(None);
         };
@@ -317,17 +348,26 @@ impl Parser<'_> {
             if !parser.eat("=") {
                 return Ok((name, "true".to_owned()));
             }
-            let sign = if parser.eat("-") { "-" } else { "" };
-            match parser.kind(0) {
-                Some(TokenKind::String | TokenKind::Number | TokenKind::Word) => {
-                    Ok((name, format!("{sign}{}", parser.advance())))
-                }
-                _ => Err(parser.unexpected()),
-            }
+            Ok((name, parser.option_value()?))
         })
     }
 
+    pub(super) fn option_value(&mut self) -> Result<String> {
+        let sign = if self.eat("-") { "-" } else { "" };
+        match self.kind(0) {
+            Some(TokenKind::String | TokenKind::Number | TokenKind::Word) => {
+                Ok(format!("{sign}{}", self.advance()))
+            }
+            _ => Err(self.unexpected()),
+        }
+    }
+
     fn object_kind(&mut self) -> Option<Kind> {
+        // In `GRANT SELECT ON source TO ...`, the word is a name.
+        if self.peek(0) == "source" && matches!(self.peek(1), "to" | "from" | "." | ",") {
+            return None;
+        }
+
         Kind::ALL.into_iter().find(|kind| self.eat(kind.noun()))
     }
 
@@ -341,7 +381,7 @@ impl Parser<'_> {
     }
 
     /// Whether a phrase is anywhere in the rest of the statement.
-    fn has_later(&self, phrase: &str) -> bool {
+    pub(super) fn has_later(&self, phrase: &str) -> bool {
         (0..)
             .take_while(|ahead| !self.ends_after(*ahead))
             .any(|ahead| {

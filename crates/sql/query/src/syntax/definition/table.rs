@@ -132,7 +132,11 @@ impl Parser<'_> {
             constraints: Vec::new(),
         };
 
-        self.expect("(")?;
+        if !self.eat("(") {
+            // Only a source can do without columns.
+            return Ok(table);
+        }
+
         loop {
             self.refuse(&["like", "exclude using", "exclude ("])?;
             let name = self.constraint_name()?;

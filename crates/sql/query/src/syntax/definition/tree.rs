@@ -1,5 +1,9 @@
 //! The syntax tree of the statements about schemas and views.
-use super::table::{CreateTable, TableAction};
+use super::{
+    function::{CreateFunction, DropFunction},
+    source::CreateSource,
+    table::{CreateTable, TableAction},
+};
 use crate::quote_identifier;
 use std::fmt;
 
@@ -13,12 +17,29 @@ pub enum Statement {
     /// `FLUSH` or `REFRESH MATERIALIZED VIEW`. Without a name, it means all views.
     Flush(Option<Name>),
     /// `SUBSCRIBE`.
-    Subscribe {
-        /// The materialized view.
-        view: Name,
-        /// Whether its present rows come first.
-        has_snapshot: bool,
-    },
+    Subscribe(Subscribe),
+}
+
+/// `SUBSCRIBE`.
+#[derive(Clone, Debug)]
+pub struct Subscribe {
+    /// A table, a source or a materialized view.
+    pub relation: Name,
+    /// Whether it has the option `progress`.
+    pub has_progress: bool,
+    /// What it sends first.
+    pub start: SubscriptionStart,
+}
+
+/// What a subscription sends first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SubscriptionStart {
+    /// All present rows.
+    Snapshot,
+    /// No rows.
+    Now,
+    /// The changes since this moment.
+    After(String),
 }
 
 /// A statement that changes the catalog.
@@ -37,6 +58,12 @@ pub enum Change {
     CreateView(CreateView),
     /// `CREATE TABLE` with columns.
     CreateTable(CreateTable),
+    /// `CREATE SOURCE ... FROM`.
+    CreateSource(CreateSource),
+    /// `CREATE FUNCTION`.
+    CreateFunction(CreateFunction),
+    /// `DROP FUNCTION`.
+    DropFunction(DropFunction),
     /// `CREATE INDEX`.
     CreateIndex(CreateIndex),
     /// `DROP`.
@@ -74,6 +101,8 @@ pub enum Inspection {
     Schemas,
     /// `SHOW MATERIALIZED VIEWS`.
     MaterializedViews,
+    /// `SHOW SOURCES`.
+    Sources,
     /// `DESCRIBE name`.
     Columns(Name),
     /// `DESCRIBE name EXTENDED`.
@@ -94,15 +123,17 @@ pub enum Kind {
     View,
     MaterializedView,
     Table,
+    Source,
     Index,
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 5] = [
+    pub(super) const ALL: [Self; 6] = [
         Self::Schema,
         Self::View,
         Self::MaterializedView,
         Self::Table,
+        Self::Source,
         Self::Index,
     ];
 
@@ -113,6 +144,7 @@ impl Kind {
             Self::View => "view",
             Self::MaterializedView => "materialized view",
             Self::Table => "table",
+            Self::Source => "source",
             Self::Index => "index",
         }
     }

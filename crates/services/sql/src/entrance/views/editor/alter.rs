@@ -46,6 +46,10 @@ impl Editor<'_> {
                     "cannot move objects into or out of temporary schemas",
                 ));
             }
+            Alteration::Columns(_) if view.source.is_some() => {
+                return Err(unsupported("the columns of a source cannot change")
+                    .with_hint("Create another source over the same topic."));
+            }
             Alteration::Columns(actions) => self.alter_columns(&mut view, actions)?,
             Alteration::Schema(schema) => {
                 self.refuse_for_stored(&view.full_name(), "SET SCHEMA")?;

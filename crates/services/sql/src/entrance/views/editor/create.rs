@@ -136,6 +136,7 @@ impl Editor<'_> {
             definition: None,
             replacement: None,
             stored: None,
+            source: None,
             notes: Notes::default(),
         })
     }
@@ -237,6 +238,11 @@ impl Editor<'_> {
     pub(super) fn create_index(&mut self, create: &CreateIndex) -> Result<String> {
         let mut view = self.scope.visible(&create.relation)?;
         self.require_manager(&view)?;
+        if view.source.is_some() {
+            return Err(unsupported(
+                "a source has no indexes; create a materialized view of it",
+            ));
+        }
         if view.is_plain() {
             return Err(unsupported(format!(
                 "cannot create an index on the plain view {}",

@@ -1,6 +1,9 @@
 //! Drops schemas, views and indexes.
 use super::{Editor, require_kind, unsupported};
-use crate::{engine::objects::View, rights::roles::Roles};
+use crate::{
+    engine::objects::View,
+    rights::{read_only::check_topic, roles::Roles},
+};
 use postgres_wire::codes;
 use query::{
     Error, Result,
@@ -22,6 +25,7 @@ impl Editor<'_> {
                 Kind::Index => self.remove_index(name)?,
                 Kind::Schema => {
                     self.own_schema(&name.name)?;
+                    self.drop_functions_in(&name.name, cascades)?;
                     self.objects.schemas.remove(&name.name);
                     for view in before.views.values().filter(|it| it.schema == name.name) {
                         dependents.push(view.clone());
@@ -86,31 +90,46 @@ impl Editor<'_> {
     pub(super) fn delete_topic(&mut self, kind: Kind, names: &[&Name]) -> Result<()> {
         let view = match (kind, names) {
             (_, []) => return Ok(()),
-            (Kind::MaterializedView | Kind::Table, [name]) => self.scope.visible(name)?,
+            (Kind::MaterializedView | Kind::Table | Kind::Source, [name]) => {
+                self.scope.visible(name)?
+            }
             _ => {
                 return Err(unsupported(
-                    "DELETE TOPIC needs one materialized view or table",
+                    "DELETE TOPIC needs one materialized view, table or source",
                 ));
             }
         };
         // A stored table loses its topic in any case.
-        let Some(topic) = view.topic().filter(|_| view.stored.is_none()) else {
+        let Some(topic) = view.read_topic().filter(|_| view.stored.is_none()) else {
             return Ok(());
         };
         self.scope
             .execution
             .require(vec![Operation::Delete.on_topic(topic)])?;
 
-        let mut sources = self.scope.engine().catalogue().sources();
-        if let Some(other) = sources.find(|it| it.topic == topic && it.name != view.ksql_name()) {
+        check_topic(topic).map_err(unsupported)?;
+
+        let declared = self
+            .scope
+            .engine()
+            .catalogue()
+            .sources()
+            .filter(|it| it.topic == topic);
+        let relations = self
+            .objects
+            .views
+            .values()
+            .filter(|it| it.read_topic() == Some(topic));
+        let mut users = declared
+            .map(|it| it.name.clone())
+            .chain(relations.map(|it| it.ksql_name()));
+        if let Some(other) = users.find(|name| *name != view.ksql_name()) {
             return Err(Error::new(
                 codes::DEPENDENT_OBJECTS_STILL_EXIST,
-                format!(
-                    "cannot delete the topic {topic}, because {} uses it",
-                    other.name
-                ),
+                format!("cannot delete the topic {topic}, because {other} uses it"),
             ));
         }
+
         self.deleted_topic = Some(topic.to_owned());
         Ok(())
     }

@@ -63,6 +63,7 @@ impl Editor<'_> {
             definition: None,
             replacement: None,
             stored: None,
+            source: None,
             notes: Notes::default(),
         };
         view.set_stored(StoredTable {
@@ -150,7 +151,7 @@ impl Editor<'_> {
         Ok(())
     }
 
-    fn first_description(&self, create: &CreateTable) -> Result<Description> {
+    pub(super) fn first_description(&self, create: &CreateTable) -> Result<Description> {
         check_clause_count(create.constraints.len())?;
 
         let mut description = Description::default();

@@ -7,11 +7,7 @@ use super::ViewSession;
 use crate::{
     adhoc::{control::error_of, tables::columns_of},
     engine::{Engine, Outcome, Response, Session, Topics, objects::View},
-    entrance::views::{
-        commit::commit,
-        editor::Editor,
-        routing::{ViewRequest, needs_postgres},
-    },
+    entrance::views::{commit::commit, editor::Editor, routing::ViewRequest},
     request::dialect::differing_constructs,
     text::{ParsedStatement, ViewStatement},
 };
@@ -32,11 +28,9 @@ impl ViewSession<'_> {
     ) -> Result<Option<Response>> {
         let engine = self.client.adhoc.engine.current();
         let mut session = Session::clone(&self.client.session);
-        let principal = self.client.access.caller.principal();
+
         let in_postgres = Change::CreateView(create.clone());
-        if !self.edits.is_empty()
-            || needs_postgres(&engine, &create.query, &session, principal.as_deref())
-        {
+        if !self.edits.is_empty() {
             return self.change(&request.text, &in_postgres).map(Some);
         }
 

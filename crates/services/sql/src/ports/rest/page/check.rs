@@ -104,9 +104,10 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
     for (piece, statement) in pieces {
         start += text[start..].find(piece).unwrap_or_default();
         let dialect = Dialect::chosen(&dry_run.engine, &dry_run.session);
-        let may_be_adhoc = dialect != Some(Dialect::Ksql) && is_adhoc_query(&statement);
+
         let routed = Router::for_http(&dry_run.engine, &dry_run.session, Dialect::Auto, None)
             .route(&statement);
+        let may_be_adhoc = dialect != Some(Dialect::Ksql) && matches!(routed, Ok(Route::Query(..)));
 
         let verdict = if may_be_adhoc && dialect == Some(Dialect::Postgres) {
             // The ad-hoc check replaces this error, unless the text has too many queries for it.
@@ -120,7 +121,7 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
         match verdict {
             Ok(parsed) => checked.push(described(statement, &parsed.statement)),
             Err(_) if follows_view => checked.push(unjudged(statement)),
-            Err(error) if !matches!(routed, Ok(Route::Ksql | Route::Query(_))) => {
+            Err(error) if !matches!(routed, Ok(Route::Ksql(_) | Route::Query(..))) => {
                 follows_view = true;
                 let at = utf16_length(&text[..start]);
                 let adhoc = match routed {

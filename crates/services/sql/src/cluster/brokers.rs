@@ -1,4 +1,4 @@
-//! The questions that materialized views ask about topics.
+//! The questions that materialized views and sources ask about topics.
 use crate::{
     cluster::{
         interface::explain,
@@ -16,24 +16,24 @@ use query::{Error, Result, SqlState};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep};
 
-pub(super) type Offsets = BTreeMap<TopicPartition, i64>;
+pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
 /// PostgreSQL's `object_not_in_prerequisite_state`.
-pub(super) const NOT_READY: SqlState = SqlState("55000");
+pub(crate) const NOT_READY: SqlState = SqlState("55000");
 
 /// Returns the error for a failure of the cluster or the disk.
-pub(super) fn system_error(error: impl Into<streams::BoxError>) -> Error {
+pub(crate) fn system_error(error: impl Into<streams::BoxError>) -> Error {
     let error: streams::BoxError = error.into();
     Error::new(codes::SYSTEM_ERROR, explain(&*error))
 }
 
 /// Sleeps between two looks at the brokers, and the longer, the longer the wait has been.
-pub(super) async fn pause(began: Instant) {
+pub(crate) async fn pause(began: Instant) {
     sleep((began.elapsed() / 10).clamp(Duration::from_millis(5), Duration::from_millis(500))).await;
 }
 
 /// Returns `None` if the topic does not exist.
-pub(super) async fn topic_id(cluster: &Cluster, topic: &str) -> Result<Option<String>> {
+pub(crate) async fn topic_id(cluster: &Cluster, topic: &str) -> Result<Option<String>> {
     match Admin::new(cluster).describe_topic(topic).await {
         Ok(found) => Ok(Some(found.id.to_string())),
         Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(None),
@@ -41,7 +41,23 @@ pub(super) async fn topic_id(cluster: &Cluster, topic: &str) -> Result<Option<St
     }
 }
 
-pub(super) async fn extent(cluster: &Cluster, topic: &str) -> Result<Extent> {
+/// Waits until the brokers know a new topic, and returns its id.
+pub(crate) async fn until_known(cluster: &Cluster, topic: &str) -> Result<String> {
+    const TIMEOUT: Duration = Duration::from_secs(30);
+
+    let began = Instant::now();
+    while began.elapsed() < TIMEOUT {
+        if let Some(id) = topic_id(cluster, topic).await? {
+            return Ok(id);
+        }
+        pause(began).await;
+    }
+    Err(system_error(format!(
+        "the brokers do not know the new topic {topic}"
+    )))
+}
+
+pub(crate) async fn extent(cluster: &Cluster, topic: &str) -> Result<Extent> {
     let (topic_id, partitions) = partitions_of(cluster, topic).await.map_err(system_error)?;
     let starts = offsets(cluster, &partitions, OffsetSpec::Earliest).await;
     let ends = offsets(cluster, &partitions, OffsetSpec::Latest).await;
@@ -54,7 +70,7 @@ pub(super) async fn extent(cluster: &Cluster, topic: &str) -> Result<Extent> {
 }
 
 /// Returns the last stable offsets of some topics, or else their high watermarks.
-pub(super) async fn ends(
+pub(crate) async fn ends(
     cluster: &Cluster,
     topics: &[&str],
     isolation: IsolationLevel,
@@ -76,7 +92,7 @@ pub(super) async fn ends(
 
 /// Waits until the transactions have ended that are open in some topics. A transaction's offsets
 /// can be visible a moment before its records are.
-pub(super) async fn until_stable(cluster: &Cluster, topics: &[&str]) -> Result<()> {
+pub(crate) async fn until_stable(cluster: &Cluster, topics: &[&str]) -> Result<()> {
     let written = ends(cluster, topics, IsolationLevel::ReadUncommitted).await?;
     let began = Instant::now();
     while lag(
@@ -90,7 +106,7 @@ pub(super) async fn until_stable(cluster: &Cluster, topics: &[&str]) -> Result<(
 }
 
 /// Returns how many offsets lie between some positions and some ends.
-pub(super) fn lag(positions: &Offsets, ends: &Offsets) -> i64 {
+pub(crate) fn lag(positions: &Offsets, ends: &Offsets) -> i64 {
     ends.iter()
         .map(|(at, end)| (end - positions.get(at).unwrap_or(&0)).max(0))
         .sum()

@@ -1,0 +1,101 @@
+//! The functions that users have created in PostgreSQL's dialect.
+use super::Engine;
+use crate::functions::{Function, Functions};
+use query::definition::SqlFunction;
+use serde::{Deserialize, Serialize};
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+/// One overload, as a command stores it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct StoredFunction {
+    pub function: SqlFunction,
+    /// The definition that the same statement has made in ksqlDB's dialect. It ends with that.
+    pub in_ksql: Option<String>,
+}
+
+/// Returns the name of a function with the types of its parameters, which identifies it.
+pub(crate) fn signature(function: &SqlFunction) -> String {
+    let types = Vec::from_iter(function.parameters.iter().map(|(_, kind)| kind.to_string()));
+    format!("{}({})", function.name, types.join(", "))
+}
+
+impl Engine {
+    /// Returns the overloads among which a query in PostgreSQL's dialect chooses.
+    pub(crate) fn sql_functions(&self, name: &str) -> Vec<&SqlFunction> {
+        let all = self.objects.functions.values().map(|it| &it.function);
+        let overloads = Vec::from_iter(all.filter(|it| it.name == name));
+
+        // An overload that only ksqlDB's dialect has must not lose its calls to another one.
+        if !overloads.is_empty() && overloads.len() < self.ksql_definitions(name).len() {
+            return Vec::new();
+        }
+        overloads
+    }
+
+    /// Returns a number that changes with any function, also within a transaction.
+    pub(crate) fn functions_version(&self) -> i64 {
+        let mut hasher = DefaultHasher::new();
+        self.next_offset().hash(&mut hasher);
+        for (signature, stored) in self
+            .objects
+            .functions
+            .iter()
+            .filter(|(_, it)| it.in_ksql.is_none())
+        {
+            (signature, &stored.function.body, stored.function.is_strict).hash(&mut hasher);
+        }
+        hasher.finish().cast_signed()
+    }
+
+    /// Whether only PostgreSQL's dialect has a function of this name.
+    pub(crate) fn is_postgres_function(&self, name: &str) -> bool {
+        self.objects
+            .functions
+            .values()
+            .any(|it| it.in_ksql.is_none() && it.function.name.eq_ignore_ascii_case(name))
+    }
+
+    /// Returns the functions of both dialects for SHOW and DESCRIBE. Nothing can call the added ones.
+    pub(super) fn listed_functions(&self) -> Functions {
+        let mut listed = self.functions().clone();
+        for stored in self
+            .objects
+            .functions
+            .values()
+            .filter(|it| it.in_ksql.is_none())
+        {
+            let name = &stored.function.name;
+            let overloads =
+                Vec::from_iter(self.sql_functions(name).iter().map(ToString::to_string));
+            listed.add(Function::new(
+                name.to_uppercase(),
+                overloads.join("\n"),
+                Vec::new(),
+            ));
+        }
+        listed
+    }
+
+    /// Returns the text of each overload in ksqlDB's dialect.
+    pub(crate) fn ksql_definitions(&self, name: &str) -> Vec<String> {
+        let function = self.functions().get(&name.to_ascii_uppercase());
+        function
+            .iter()
+            .flat_map(|it| it.definitions())
+            .map(ToString::to_string)
+            .collect()
+    }
+
+    /// Follows a statement of ksqlDB's dialect that has replaced or dropped a function.
+    pub(super) fn forget_outdated_functions(&mut self, name: &str) {
+        let present = self.ksql_definitions(name);
+        self.objects.functions.retain(|_, it| {
+            !it.function.name.eq_ignore_ascii_case(name)
+                || it
+                    .in_ksql
+                    .as_ref()
+                    .is_none_or(|text| present.contains(text))
+        });
+    }
+}

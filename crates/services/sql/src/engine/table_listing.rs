@@ -1,0 +1,44 @@
+//! Shows a stored table in the lists of ksqlDB's dialect, which cannot read it.
+use super::objects::View;
+use crate::{
+    catalogue::{Format, FormatInfo, Formats, Schema, Source},
+    text::{ColumnRole, SourceKind},
+};
+
+/// Returns `None` for any other relation.
+pub(super) fn listed_table(view: &View) -> Option<Source> {
+    let topics = view.table_topics()?;
+    let table = view.table();
+
+    let mut schema = Schema::default();
+    for (index, column) in table
+        .columns
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| !it.is_hidden)
+    {
+        let role = if table.key.contains(&index) {
+            ColumnRole::Key
+        } else {
+            ColumnRole::Value
+        };
+        schema.push(&column.name, column.kind.to_sql(column.modifier), role);
+    }
+
+    Some(Source {
+        name: view.ksql_name(),
+        kind: SourceKind::Table,
+        schema,
+        topic: topics.rows.name.clone(),
+        formats: Formats {
+            key_format: FormatInfo::plain(Format::Json),
+            value_format: FormatInfo::plain(Format::Json),
+            key_features: Vec::new(),
+            value_features: Vec::new(),
+        },
+        window: None,
+        timestamp: None,
+        read_only: false,
+        derived: false,
+    })
+}

@@ -1,0 +1,27 @@
+//! Hands the rows of a subscription with moments to the thread of a connection.
+use crate::adhoc::{control::Control, http_query::thread_failed};
+use postgres_wire::{Event, Subscription};
+use query::{Result, Value};
+use std::{fmt, sync::Arc, time::Duration};
+use tokio::{sync::mpsc, time::timeout};
+
+pub(super) struct Changes {
+    pub rows: mpsc::Receiver<Result<Vec<Value>>>,
+    pub control: Arc<Control>,
+}
+
+impl fmt::Debug for Changes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Changes")
+    }
+}
+
+impl Subscription for Changes {
+    fn next(&mut self, limit: Duration) -> Result<Event> {
+        self.control.check()?;
+        match self.control.wait(timeout(limit, self.rows.recv()))? {
+            Ok(row) => row.ok_or_else(thread_failed)?.map(Event::Row),
+            Err(_) => Ok(Event::Timeout),
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Pure: names a state of a relation. Clients store its text, so that must stay readable.
+use crate::cluster::brokers::NOT_READY;
+use query::{Error, Result, SqlState};
+use std::fmt;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Moment {
+    /// A hash of the topic's id and of the columns.
+    pub identity: String,
+    /// Everything that was committed before this time is a part of it.
+    pub time_ms: i64,
+    /// At most so many records were ever committed. Only a table knows the exact number.
+    pub records: i64,
+    /// The end of each partition.
+    pub ends: Vec<i64>,
+}
+
+impl Moment {
+    pub(super) fn parse(text: &str) -> Result<Self> {
+        let mut parts = text.split('-');
+        let identity = parts.next().unwrap_or_default().to_owned();
+        let numbers: Option<Vec<i64>> = parts.map(|it| it.parse().ok()).collect();
+
+        match numbers.as_deref() {
+            Some([time_ms, records, ends @ ..]) if !ends.is_empty() => Ok(Self {
+                identity,
+                time_ms: *time_ms,
+                records: *records,
+                ends: ends.to_vec(),
+            }),
+            _ => Err(Error::new(
+                SqlState::INVALID_PARAMETER_VALUE,
+                format!("'{text}' is no moment"),
+            )
+            .with_hint("Use the _moment of a row whose _op is commit.")),
+        }
+    }
+
+    /// Fails unless further records lead from this moment to a later one.
+    pub(super) fn check_leads_to(&self, later: &Self) -> Result<()> {
+        if self.identity != later.identity {
+            return Err(cannot_continue(
+                "the moment is of another topic, or of other columns",
+            ));
+        }
+        if self.ends.len() > later.ends.len()
+            || self
+                .ends
+                .iter()
+                .zip(&later.ends)
+                .any(|(own, end)| own > end)
+        {
+            return Err(cannot_continue("the topic ends before the moment"));
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}-{}", self.identity, self.time_ms, self.records)?;
+        self.ends.iter().try_for_each(|end| write!(f, "-{end}"))
+    }
+}
+
+pub(super) fn cannot_continue(reason: &str) -> Error {
+    Error::new(
+        NOT_READY,
+        format!("the subscription cannot continue, because {reason}"),
+    )
+    .with_hint("Discard your copy, and subscribe without after.")
+}
