@@ -10,6 +10,7 @@
 mod api;
 mod channel;
 mod column;
+mod login;
 mod names;
 mod refusals;
 mod reset_marker;
@@ -66,6 +67,7 @@ fn plugin(class: &str, defaults: Defaults) -> ConnectorPlugin {
         ),
         required("snowflake.user.name", "The user, who has the public key."),
         Key::new("snowflake.private.key", Type::Password)
+            .optional()
             .importance(High)
             .doc("The user's private RSA key in PEM, with or without the lines `BEGIN` and `END`."),
         secret(
@@ -180,7 +182,8 @@ fn plugin(class: &str, defaults: Defaults) -> ConnectorPlugin {
         .importance(Low),
     ];
 
-    let definition = ConfigDef::of([keys, api::PROXY.keys()].concat()).with_policy(policy());
+    let definition =
+        ConfigDef::of([keys, login::keys(), api::PROXY.keys()].concat()).with_policy(policy());
     ConnectorPlugin::sink(
         format!("com.snowflake.kafka.connector.{class}"),
         definition,
@@ -219,14 +222,9 @@ fn policy() -> Policy {
             ],
             "it belongs to the Java connector's own machinery",
         )
-        .refuse_unless(
-            "snowflake.authenticator",
-            &["snowflake_jwt"],
-            "log in with snowflake.private.key",
-        )
         .refuse(
-            ["snowflake.oauth.*", "snowflake.jdbc.map"],
-            "log in with snowflake.private.key",
+            ["snowflake.jdbc.map"],
+            "the sink uses no JDBC driver; remove it",
         )
         .refuse_unless(
             "snowflake.feature.normalize.time",

@@ -1,8 +1,8 @@
-//! The requests to Snowflake: login with a key pair, the SQL API for tables, and the channels of
-//! Snowpipe Streaming.
+//! The requests to Snowflake: the SQL API for tables, and the channels of Snowpipe Streaming.
 
 use super::{
     channel::{Channel, Rows},
+    login::{Login, TOKEN_TYPE},
     names,
     table::{BinaryFormat, Table},
     token::OffsetToken,
@@ -13,22 +13,12 @@ use connect_api::{
 };
 use connector_support::service::{self, choice, refusal};
 use serde_json::{Value, json};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
-use transport::{
-    jwt::SigningKey,
-    oauth::{AccessToken, TokenCache, now_ms},
-};
+use std::collections::{BTreeMap, BTreeSet};
+use transport::oauth::{AccessToken, TokenCache, now_ms};
 use web::{Client, Method, Request, Response, StatusCode, Url, percent_encode};
 
 const URL: &str = "snowflake.url.name";
-const KEY: &str = "snowflake.private.key";
 const TABLE_TYPE: &str = "snowflake.autocreate.table.type";
-const TOKEN_TYPE: &str = "X-Snowflake-Authorization-Token-Type";
-/// How long a signed token is valid. Snowflake allows one hour, by its own clock.
-const JWT_LIFETIME: Duration = Duration::from_secs(55 * 60);
 /// How long a token for rows is used. Snowflake does not say when it expires.
 const SCOPED_TOKEN_LIFETIME_MS: i64 = 35 * 60_000;
 pub(super) const PROXY: ProxyKeys = ProxyKeys {
@@ -41,9 +31,7 @@ pub(super) const PROXY: ProxyKeys = ProxyKeys {
 pub(super) struct Api {
     client: Client,
     account: Url,
-    /// `ACCOUNT.USER`.
-    user: String,
-    key: SigningKey,
+    login: Login,
     /// As an identifier of SQL.
     role: Option<String>,
     database: String,
@@ -98,27 +86,15 @@ impl Api {
             Url::parse(&address).map_err(|error| refusal(URL, format!("is no URL: {error}")))?;
         resources::require_server(&account)?;
 
-        let name = account
-            .authority()
-            .split(['.', ':'])
-            .next()
-            .unwrap_or_default()
-            .to_owned();
-        let secret = |key: &str| config.non_empty_secret(key);
         let direct = config
             .non_empty_string("jvm.nonProxy.hosts")
             .unwrap_or_default();
-        let key = SigningKey::parse(
-            secret(KEY).unwrap_or_default(),
-            secret("snowflake.private.key.passphrase"),
-        );
         Ok(Self {
             client: Client::new()
                 .with_pool()
                 .through(PROXY.read(config)?.map(|proxy| proxy.except(direct))),
+            login: Login::new(config, &account)?,
             account,
-            user: format!("{name}.{}", config.string("snowflake.user.name")).to_uppercase(),
-            key: key.map_err(|error| refusal(KEY, error.to_string()))?,
             role: config
                 .optional_string("snowflake.role.name")
                 .filter(|role| !role.is_empty())
@@ -432,7 +408,8 @@ impl Api {
             body["role"] = names::identifier(role).into();
         }
         let request = self
-            .signed(Method::POST, "/api/v2/statements")?
+            .signed(Method::POST, "/api/v2/statements")
+            .await?
             .header("Accept", "application/json");
         let response =
             self.logged_in(service::send("Snowflake", request.json(body.to_string())).await?)?;
@@ -467,6 +444,7 @@ impl Api {
         let is_refused = matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::GONE);
         if !std::mem::replace(&mut self.was_refused, is_refused) && is_refused {
             self.session.clear();
+            self.login.forget_token();
             return Err(Error::retriable(format!(
                 "Snowflake asks for a new login: {}",
                 service::describe(&response)
@@ -497,7 +475,7 @@ impl Api {
     async fn new_session(&self) -> Result<AccessToken<(Url, String)>> {
         let host = self
             .ask(
-                self.signed(Method::GET, "/v2/streaming/hostname")?,
+                self.signed(Method::GET, "/v2/streaming/hostname").await?,
                 "hostname",
             )
             .await?;
@@ -515,10 +493,12 @@ impl Api {
             || host.clone(),
             |role| format!("session:role:{role} {host}"),
         );
-        let request = self.signed(Method::POST, "/oauth/token")?.form(&[
-            ("grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer"),
-            ("scope", &scope),
-        ]);
+        let mut grant = self.login.exchange_grant().to_vec();
+        grant.push(("scope", &scope));
+        let request = self
+            .signed(Method::POST, "/oauth/token")
+            .await?
+            .form(&grant);
         let token = self.ask(request, "token").await?;
         Ok(AccessToken::until(
             (url, token),
@@ -543,20 +523,13 @@ impl Api {
         Ok(body[member].as_str().unwrap_or(text.trim()).to_owned())
     }
 
-    /// Begins a request to the account, with a token that the user's key has signed.
-    fn signed(&self, method: Method, path: &str) -> Result<Request> {
-        let claims = json!({"iss": format!("{}.SHA256:{}", self.user, self.key.fingerprint()), "sub": self.user});
-        let token = self
-            .key
-            .sign(claims, JWT_LIFETIME)
-            .map_err(|error| refusal(KEY, error.to_string()))?;
+    /// Begins a request to the account, with the user's token.
+    async fn signed(&self, method: Method, path: &str) -> Result<Request> {
         let request = self
             .client
             .request(method, &self.account, path)
             .header("User-Agent", USER_AGENT);
-        Ok(request
-            .header("Authorization", &format!("Bearer {token}"))
-            .header(TOKEN_TYPE, "KEYPAIR_JWT"))
+        Box::pin(self.login.authorize(&self.client, request)).await
     }
 
     fn logged_in(&self, response: Response) -> Result<Response> {
@@ -570,16 +543,7 @@ impl Api {
             ));
         }
 
-        let user = &self.user;
-        let fingerprint = self.key.fingerprint();
-        let reason = service::describe(&response);
-        Err(refusal(
-            KEY,
-            format!(
-                "is refused for {user}: {reason}; `DESCRIBE USER` must show the fingerprint \
-                 SHA256:{fingerprint}"
-            ),
-        ))
+        Err(self.login.refusal(&service::describe(&response)))
     }
 }
 
