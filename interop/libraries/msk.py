@@ -3,7 +3,6 @@
 import base64
 import os
 import socket
-import struct
 import subprocess
 from datetime import datetime
 from pathlib import Path
@@ -13,9 +12,8 @@ from urllib.parse import parse_qs
 from aws_msk_iam_sasl_signer import MSKAuthTokenProvider
 
 from suitekit import processes
+from suitekit.msk import receive_token
 
-SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 17, 18, 36
-UNSUPPORTED_VERSION = 35
 PACKAGE = "software.amazon.msk.auth.iam"
 LOGINS = {
     "AWS_MSK_IAM": f"sasl.jaas.config={PACKAGE}.IAMLoginModule required;\n"
@@ -29,23 +27,6 @@ ENVIRONMENT = {
     "AWS_REGION": "eu-west-1",
     "AWS_EC2_METADATA_DISABLED": "true",
 }
-
-
-def receive_token(connection: socket.socket) -> str:
-    stream = connection.makefile("rb")
-    while True:
-        request = stream.read(struct.unpack(">i", stream.read(4))[0])
-        key, version, correlation_id = struct.unpack_from(">hhi", request)
-        if key == SASL_AUTHENTICATE:
-            return request.split(b"auth=Bearer ")[1].split(b"\x01")[0].decode()
-
-        if key == API_VERSIONS:
-            offered = (SASL_HANDSHAKE, 0, 1, API_VERSIONS, 0, 0, SASL_AUTHENTICATE, 0, 1)
-            body = struct.pack(">hi9h", UNSUPPORTED_VERSION if version else 0, 3, *offered)
-        else:
-            assert request.endswith(b"OAUTHBEARER"), request
-            body = struct.pack(">hi", 0, 0)
-        connection.sendall(struct.pack(">ii", 4 + len(body), correlation_id) + body)
 
 
 def parts_of(token: str) -> tuple[str, dict[str, list[str]]]:

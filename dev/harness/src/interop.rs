@@ -42,6 +42,7 @@ pub(crate) mod nodes;
 mod options;
 mod page;
 mod pipeline;
+mod plugins;
 mod ports;
 pub(crate) mod postgres_clients;
 pub(crate) mod process;

@@ -92,6 +92,12 @@ def a_catalog_signs_the_requests_to_its_bucket_if_asked(stage: Stage) -> None:
         stage.worker.delete("iceberg-remote")
         assert server.signatures > 0
 
+        # A worker without a login takes the offer.
+        server = SigningCatalog("s3://data/accepted", properties)
+        check_appends(stage, "accepted", server, ["--catalog", server.url], login)
+        stage.worker.delete("iceberg-accepted")
+        assert server.signatures > 0
+
         # The offer alone does not replace the worker's login.
         keys = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
         with mock.patch.dict(os.environ, keys):

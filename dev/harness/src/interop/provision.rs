@@ -131,6 +131,8 @@ pub(crate) enum Need {
     WasmCompilers,
     /// Plug-ins for Apache Kafka's worker, and Datasette.
     JavaPlugins,
+    /// Connectors of third parties, as their makers publish them.
+    PublishedPlugins,
     Dbt,
     /// CSV files that others have published.
     PublicFiles,
@@ -156,6 +158,7 @@ impl Need {
             | Self::Avro
             | Self::Hadoop
             | Self::Debezium
+            | Self::PublishedPlugins
             | Self::MongodbOriginals
             | Self::KafkaTests
             | Self::KafkaStreamsTests
@@ -295,6 +298,7 @@ impl Need {
             Self::Mongodb => super::mongodb::install(tools),
             Self::MongodbOriginals => super::mongodb::install_originals(tools).map(drop),
             Self::WasmCompilers => super::functions::install(tools),
+            Self::PublishedPlugins => super::plugins::install(tools),
             Self::JavaPlugins => super::java_worker::install(tools),
             Self::PublicFiles => super::views::install_public_files(tools),
             Self::Dbt => super::views::install_dbt(tools),
@@ -718,7 +722,7 @@ pub(super) fn lock_maven() -> MutexGuard<'static, ()> {
     ONE_AT_A_TIME.lock().expect("nobody panics with it")
 }
 
-fn maven(folder: &Path, arguments: &[&str]) -> Result<()> {
+pub(super) fn maven(folder: &Path, arguments: &[&str]) -> Result<()> {
     let _turn = lock_maven();
     steps::quiet(
         Command::new("mvn")

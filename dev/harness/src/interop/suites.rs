@@ -4,9 +4,9 @@ use super::{
     acls, backup, batches, broker::Kind, capture, chaos, client, cloud, cluster, compaction,
     configs, connect, converters, coordinators, databases, deployment, disks, dist, files, folder,
     functions, iceberg, java, java_worker, kcat, libraries, librdkafka, million, mirror, mixed,
-    mongodb, page, pipeline, postgres_clients, programs, provision::Need, registry, released,
-    schemas, search, security, session::Session, shells, sql, streams, systems, tools, tutorials,
-    views,
+    mongodb, page, pipeline, plugins, postgres_clients, programs, provision::Need, registry,
+    released, schemas, search, security, session::Session, shells, sql, streams, systems, tools,
+    tutorials, views,
 };
 use anyhow::{Context, Result};
 use std::time::Duration;
@@ -626,6 +626,31 @@ pub(super) const SUITES: &[Suite] = &[
         minutes: 6,
         placement: Placement::Shared,
         run: java_worker::run,
+    },
+    Suite {
+        name: "plugins",
+        about: "installing plug-ins without Java, and the logins to clouds beside botocore",
+        set: Set::Gate,
+        needs: &[Need::Pytest, Need::PostgresClients, Need::FileJudges],
+        minutes: 5,
+        placement: Placement::Shared,
+        run: plugins::run,
+    },
+    Suite {
+        name: "plugins-java",
+        about: "connectors of third parties after one command, and workers whose Java is killed",
+        set: Set::All,
+        needs: &[
+            Need::Pytest,
+            Need::PostgresClients,
+            Need::PublishedPlugins,
+            Need::KafkaConnect,
+            Need::Mongodb,
+            Need::MongodbOriginals,
+        ],
+        minutes: 25,
+        placement: Placement::Shared,
+        run: plugins::run_with_java,
     },
     Suite {
         name: "mirror",
