@@ -10,6 +10,7 @@ pub(crate) mod monitor;
 pub(crate) mod opening;
 pub(crate) mod outputs;
 pub(crate) mod positions;
+pub(crate) mod restored_topics;
 pub(crate) mod restoring;
 pub(crate) mod standbys;
 pub(crate) mod watermark_lookup;

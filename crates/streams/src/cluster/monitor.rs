@@ -1,6 +1,7 @@
 //! Looks at the topics of the application every few seconds. So even an idle instance notices that
 //! they have changed, or that the cluster is away.
 
+use super::restored_topics::watch_outputs;
 use crate::{
     instance::{
         internal_topics::{self, SOURCE_TOPIC_TIMEOUT},
@@ -70,6 +71,13 @@ pub(crate) async fn watch(shared: Arc<Shared>) -> Result<(), Error> {
             sleep(MIN_INTERVAL.saturating_sub(began.elapsed())).await;
         }
         monitor.check().await?;
+        if monitor.unavailable_since.is_none()
+            && let Ok(Err(error)) =
+                timeout(RESPONSE_TIMEOUT, Box::pin(watch_outputs(&shared))).await
+        {
+            shared.lifecycle.abort();
+            return Err(error);
+        }
     }
 }
 
@@ -246,14 +254,9 @@ async fn look(shared: &Shared, layout: &Layout) -> Result<Observation, client::E
             found.leaderless = Some(TopicPartition::new(topic.name.as_str(), partition.index));
         }
 
-        let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        found.topics.insert(
-            topic.name.into(),
-            TopicMetadata {
-                id: topic.id,
-                partitions,
-            },
-        );
+        found
+            .topics
+            .insert(topic.name.as_str().into(), TopicMetadata::from(&topic));
     }
     Ok(found)
 }

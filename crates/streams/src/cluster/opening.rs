@@ -4,6 +4,7 @@ use super::{
     logs::offsets,
     outputs::max_ahead_ms,
     positions::{check_state_without_offsets, check_topic},
+    restored_topics::{check_inputs, check_outputs},
     restoring,
 };
 use crate::{
@@ -63,6 +64,7 @@ pub(crate) async fn open(
     let inputs = Vec::from_iter(inputs);
     let mut has_lost_position =
         committed.is_empty() && Box::pin(check_state_without_offsets(&shared, id, &inputs)).await?;
+    has_lost_position |= Box::pin(check_inputs(&shared, &mut committed)).await?;
 
     let mut first_offsets = BTreeMap::new();
     for at in inputs {
@@ -116,6 +118,7 @@ pub(crate) async fn open(
         starts.push((at, start.map_or(Start::Earliest, Start::Offset)));
     }
 
+    has_lost_position |= Box::pin(check_outputs(&shared, &mut task, &committed)).await?;
     set_up_time(&shared, id, &mut task);
     if has_lost_position {
         task.note_lost_position(now_ms());

@@ -142,14 +142,7 @@ async fn existing(
             Err(error) if error.code().is_some_and(|code| absent.contains(&code)) => continue,
             described => described?,
         };
-        let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        topics.insert(
-            topic.name.into(),
-            TopicMetadata {
-                id: topic.id,
-                partitions,
-            },
-        );
+        topics.insert(topic.name.as_str().into(), TopicMetadata::from(&topic));
     }
     Ok(topics)
 }

@@ -63,6 +63,8 @@ pub(crate) struct Shared {
     pub(crate) watermarks: BTreeMap<i32, WatermarkSlot>,
     /// Lets the monitor look at the topics at once.
     pub(crate) check_topics: Notify,
+    /// The fewest restores of the outputs that a task has begun with.
+    pub(crate) output_restores: std::sync::atomic::AtomicI64,
     /// Each tells a stream thread that something has changed.
     pub(crate) wakers: Vec<Arc<Notify>>,
     layout: watch::Sender<Arc<Layout>>,
@@ -136,6 +138,7 @@ impl Shared {
                 })
                 .collect_map(),
             check_topics: Notify::new(),
+            output_restores: i64::MAX.into(),
             wakers: (0..threads).map(|_| Arc::default()).collect(),
             first_inputs: layout.tasks.values().flatten().cloned().collect_set(),
             layout: watch::Sender::new(Arc::new(layout)),

@@ -13,7 +13,10 @@ use crate::{
     processing::topology::{Subtopology, Topology},
 };
 use base::CollectOrdered;
-use client::{TopicId, TopicPartition};
+use client::{
+    TopicId, TopicPartition,
+    restores::{highest_epoch, topic_restores},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -24,6 +27,8 @@ use std::{
 pub(crate) struct TopicMetadata {
     pub(crate) id: TopicId,
     pub(crate) partitions: i32,
+    /// How often it was restored from a backup. `None` if the broker has named no leader epoch.
+    pub(crate) restores: Option<i32>,
 }
 
 impl From<&client::Topic> for TopicMetadata {
@@ -31,11 +36,35 @@ impl From<&client::Topic> for TopicMetadata {
         Self {
             id: topic.id,
             partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+            restores: Self::restores_in(highest_epoch(topic)),
+        }
+    }
+}
+
+impl From<&client::admin::TopicDescription> for TopicMetadata {
+    fn from(topic: &client::admin::TopicDescription) -> Self {
+        let epochs = topic
+            .partitions
+            .iter()
+            .map(|partition| partition.leader_epoch);
+        Self {
+            id: topic.id,
+            partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+            restores: epochs.max().and_then(Self::restores_in),
         }
     }
 }
 
 impl TopicMetadata {
+    fn restores_in(leader_epoch: i32) -> Option<i32> {
+        (leader_epoch >= 0).then(|| topic_restores(leader_epoch))
+    }
+
+    /// Whether the topic was restored from a backup between this look at it and a later one.
+    pub(crate) fn is_restored_in(self, later: Self) -> bool {
+        self.restores.is_some() && self.restores < later.restores
+    }
+
     /// Old brokers have no ids.
     pub(crate) fn is_other_topic(self, id: TopicId) -> bool {
         self.id != id && !self.id.is_none() && !id.is_none()
@@ -154,7 +183,9 @@ impl Layout {
             match existing.get(name) {
                 None if self.matched.contains(name) => change = Change::Tasks,
                 None => return Ok(Change::Deleted(Arc::clone(name))),
-                Some(metadata) if known.is_other_topic(metadata.id) => {
+                Some(metadata)
+                    if known.is_other_topic(metadata.id) || known.is_restored_in(*metadata) =>
+                {
                     return Ok(Change::Recreated(Arc::clone(name)));
                 }
                 // Fewer partitions are old news from a broker that lags.
@@ -315,6 +346,7 @@ mod tests {
     /// Each topic is its name, its id, and its number of partitions.
     fn existing(topics: &[(&str, u128, i32)]) -> TopicsByName {
         let metadata = |id, partitions| TopicMetadata {
+            restores: None,
             id: TopicId(uuid::Uuid::from_u128(id)),
             partitions,
         };

@@ -113,6 +113,8 @@ pub struct Task {
     last_loss: Option<i64>,
     /// What is committed with the offsets of each input topic.
     logs: BTreeMap<Arc<str>, LogFingerprint>,
+    /// How often the outputs were restored from a backup.
+    output_restores: i64,
     worker: Option<worker::WorkerSlot>,
 }
 
@@ -181,6 +183,7 @@ impl Task {
             cut: cut::CutState::None,
             last_loss: None,
             logs: BTreeMap::new(),
+            output_restores: 0,
             worker: plan
                 .workers
                 .as_ref()
@@ -294,6 +297,7 @@ impl Task {
             self.is_before_cut().then_some((TimeEntry::BeforeCut, 0)),
             self.last_loss.map(|time| (TimeEntry::LastLoss, time)),
             self.logs.get(&at.topic).map(|log| (TimeEntry::Log, log.0)),
+            (self.output_restores > 0).then_some((TimeEntry::OutputRestores, self.output_restores)),
         ];
         let marks = marks.into_iter().flatten();
         let mut clocks: Vec<_> = marks.map(|(entry, time)| (entry.name(), time)).collect();

@@ -115,7 +115,7 @@ fn lost_position(query: &Value, id: &str) -> Option<Diagnosis> {
     is_positive(&query["recordErrors"][LOST_POSITIONS]).then(|| {
         Diagnosis::new(
             Broken,
-            "has lost its position in its input: its results can count records twice or lack some",
+            "has lost its position in its input, or one of its topics was restored: its results can count records twice or lack some",
             format!(
                 "`ALTER QUERY {id} REBUILD;` computes a table again; `ALTER QUERY {id} ACCEPT \
                  LOSS;` ends this report"

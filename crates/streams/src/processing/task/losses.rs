@@ -27,6 +27,17 @@ impl Task {
         earlier.is_some_and(|earlier| log.replaces(LogFingerprint(earlier)))
     }
 
+    /// Sets how often the outputs were restored from a backup, which is committed with the offsets.
+    pub(crate) fn set_output_restores(&mut self, count: i64) {
+        self.output_restores = count;
+    }
+
+    /// Reads that count from the metadata of a commit. `None` if a person has set the offset.
+    pub(crate) fn output_restores_in(metadata: &str) -> Option<i64> {
+        let count = OffsetMetadata::decode(metadata).get(TimeEntry::OutputRestores);
+        (!metadata.is_empty()).then_some(count.unwrap_or(0))
+    }
+
     /// Notes that the task goes on from a position that its results do not belong to.
     pub(crate) fn note_lost_position(&mut self, wall_time: i64) {
         self.engine.errors.count(LOST_POSITIONS, 1);

@@ -456,7 +456,9 @@ fn check_topics(
     let metadata = shared.main.cluster.metadata();
     let is_replaced = |topic: &&Arc<str>| {
         let both = layout.topics.get(*topic).zip(metadata.topics.get(*topic));
-        both.is_some_and(|(known, present)| known.is_other_topic(present.id))
+        both.is_some_and(|(known, present)| {
+            known.is_other_topic(present.id) || known.is_restored_in((&**present).into())
+        })
     };
     match offsets.keys().map(|at| &at.topic).find(is_replaced) {
         Some(topic) => Err(monitor::gone(topic, monitor::RECREATED)),
