@@ -22,6 +22,8 @@ const RESET: &str = "reset";
 const DEFAULTS: &str = "defaults";
 /// The member of a key that names a topic for which a sink has committed an offset.
 const COMMITTED: &str = "committed_topic";
+/// The member of a key that names a topic to which a source has written.
+const OUTPUT: &str = "output_topic";
 const MAX_ATTEMPTS: u32 = 10;
 const BACKOFF: Duration = Duration::from_secs(1);
 
@@ -233,6 +235,24 @@ impl<'a> Losses<'a> {
         let key = document([("written_topic", topic.into())]);
         let value = document([("leader_epoch", epoch.into())]);
         self.change(vec![(key.into(), Some(value))]).await
+    }
+
+    /// Returns all topics that a source has written to, each with the number of its restores.
+    pub(crate) async fn topic_restores(&self) -> Result<HashMap<String, i64>> {
+        let mut counts = HashMap::new();
+        for (key, value) in self.entries().await? {
+            counts.extend(text(&key, OUTPUT).zip(integer(&value, "restores")));
+        }
+        Ok(counts)
+    }
+
+    pub(crate) async fn store_topic_restores(&self, counts: &[(String, i64)]) -> Result<()> {
+        let mut changes = Changes::new();
+        for (topic, count) in counts {
+            let key = document([(OUTPUT, topic.as_str().into())]);
+            changes.push((key.into(), Some(document([("restores", (*count).into())]))));
+        }
+        self.change(changes).await
     }
 
     fn failure(&self, message: &str) -> Error {

@@ -5,6 +5,7 @@
 //! letters. After a crash the source goes on from the last committed position, so records can be
 //! repeated but not lost. The module `distributed::transactional` has the loop that repeats none.
 pub(crate) mod preparation;
+pub(crate) mod restored_topics;
 pub(crate) mod restores;
 
 use super::{

@@ -11,6 +11,7 @@ use client::{
     admin::{CreateOptions, NewTopic},
 };
 use std::{collections::BTreeSet, sync::Arc};
+use tokio::sync::mpsc::UnboundedSender;
 
 /// Which settings new topics get. The first group that includes a topic counts, and `default` is
 /// the last one.
@@ -97,6 +98,8 @@ pub(crate) struct Topics {
     admin: Option<Admin>,
     known: BTreeSet<Arc<str>>,
     last: Option<Arc<str>>,
+    /// Gets each topic before its first record.
+    new_topics: UnboundedSender<Arc<str>>,
 }
 
 impl Topics {
@@ -105,6 +108,7 @@ impl Topics {
         shared: &WorkerContext,
         connector: &Settings,
         guard: &Guard,
+        new_topics: UnboundedSender<Arc<str>>,
     ) -> Result<Self> {
         let rules = if shared.defaults.is_topic_creation_disabled {
             TopicRules::default()
@@ -126,6 +130,7 @@ impl Topics {
             admin,
             known: BTreeSet::new(),
             last: None,
+            new_topics,
         })
     }
 
@@ -158,6 +163,8 @@ impl Topics {
         }
 
         self.known.insert(topic.clone());
+        // The receiver ends only with the task.
+        let _ = self.new_topics.send(topic.clone());
         Ok(true)
     }
 }

@@ -9,7 +9,10 @@
 use super::{Next, Sink, logs::TRUNCATED};
 use crate::{Error, Result, loss::TopicChange, runtime::losses::Losses};
 use base::CollectOrdered;
-use client::{Consumer, TopicPartition, consumer::Start};
+use client::{
+    Consumer, TopicPartition,
+    consumer::{Position, Start},
+};
 use std::time::{Duration, SystemTime};
 use tokio::time::{Instant, timeout_at};
 
@@ -236,6 +239,18 @@ impl Sink {
         };
         let partitions: Vec<_> = partitions.into_iter().filter(exists).collect();
         consumer.seek_to(&partitions, Start::Earliest).await?;
+
+        // A deleted topic that has come back has the group's offsets again.
+        for (at, commit) in consumer.committed(partitions.clone()).await? {
+            let leader_epoch = Some(commit.leader_epoch).filter(|epoch| *epoch >= 0);
+            consumer.seek(
+                &at,
+                Position {
+                    offset: commit.offset,
+                    leader_epoch,
+                },
+            )?;
+        }
         self.assigned(consumer, &partitions).await
     }
 }

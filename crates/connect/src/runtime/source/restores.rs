@@ -7,7 +7,7 @@
 use crate::{Error, Result, loss::AcceptedLosses, runtime::losses::Losses};
 use client::{
     Cluster, OnUnknownTopic,
-    restores::{RestoreWatch, highest_epoch, restores_between},
+    restores::{RestoreWatch, cluster_restores_between, highest_epoch},
 };
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
@@ -93,7 +93,7 @@ impl RestoreCheck {
                 Err(_) => break,
             };
 
-            if restores_between(stored, present) > 0 {
+            if cluster_restores_between(stored, present) > 0 {
                 let message = format!(
                     "Kafka was restored, and this worker's file of offsets was not, so `{topic}` \
                      lacks what the connector wrote after the restore point"

@@ -18,7 +18,7 @@ use crate::{
         losses::{Losses, worse},
         metrics::Startup,
         sink::{Logs, Sink},
-        source::{Source, restores::RestoreCheck},
+        source::{Source, restored_topics::TopicWatch, restores::RestoreCheck},
         task::{Command, Context, Event, Reports, stop_requested},
         topics::Topics,
     },
@@ -159,24 +159,23 @@ impl TaskRun {
             Task::Source(mut task) => {
                 task.accept_losses(accepted);
                 let support = self.exactly_once_support(&config)?;
-                let topics = Topics::open(shared, &settings, &guard).await?;
+                let (new_topics, written) = tokio::sync::mpsc::unbounded_channel();
+                let topics = Topics::open(shared, &settings, &guard, new_topics).await?;
                 let dead_letters = DeadLetters::open(&shared.clients, &config).await?;
                 let cluster = shared.clients.producer_cluster(&settings).await?;
-                (
-                    self.sources.run(
-                        shared,
-                        Source {
-                            context,
-                            task,
-                            topics,
-                            dead_letters,
-                            support,
-                            restores: RestoreCheck::new(cluster.clone(), accepted.clone()),
-                        },
-                        &config,
-                    ),
-                    cluster,
-                )
+
+                let losses = Losses::new(&*shared.offsets, &self.id.connector);
+                let watch = Box::pin(TopicWatch::start(&cluster, losses, accepted.clone())).await?;
+                let source = Source {
+                    context,
+                    task,
+                    topics,
+                    dead_letters,
+                    support,
+                    restores: RestoreCheck::new(cluster.clone(), accepted.clone()),
+                };
+                let run = self.sources.run(shared, source, &config);
+                (Box::pin(watch.beside(run, written)), cluster)
             }
             Task::Sink(mut task) => {
                 let losses = Losses::new(&*shared.offsets, &self.id.connector);
