@@ -4,7 +4,7 @@ use crate::{
         acl, audit, backup, cluster, completion, config, connect, console, consume, container, dev,
         doctor, dump, group, link, load, log_dirs, mirror, module, perf, produce, profile, quota,
         registry, restore, schema, security, server, sql, storage, streams, tier, token, top,
-        topic, txn, user,
+        topic, txn, undo, user,
     },
     output,
 };
@@ -39,6 +39,8 @@ pub(crate) enum Command {
     Console(console::Arguments),
     #[command(subcommand)]
     Topic(topic::Command),
+    #[command(subcommand)]
+    Undo(undo::Command),
     Load(Box<load::Arguments>),
     Produce(produce::Arguments),
     Consume(consume::Arguments),

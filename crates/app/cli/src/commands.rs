@@ -40,4 +40,5 @@ pub(crate) mod token;
 pub(crate) mod top;
 pub(crate) mod topic;
 pub(crate) mod txn;
+pub(crate) mod undo;
 pub(crate) mod user;

@@ -26,6 +26,7 @@ pub mod top;
 mod topic_role;
 pub mod topics;
 pub mod transactions;
+pub mod undo;
 pub mod units;
 pub mod zookeeper;
 

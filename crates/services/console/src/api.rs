@@ -13,6 +13,7 @@ mod overview;
 mod reset;
 mod security;
 mod topics;
+mod undo;
 
 use crate::{
     Shared,
@@ -61,6 +62,14 @@ pub(crate) fn routes() -> Routes<Shared> {
             topics::add_partitions,
         )
         .post("/api/topics/{topic}/empty", Need::Login, topics::empty)
+        .get("/api/undo", Need::Login, undo::list)
+        .post(
+            "/api/undo/{topic}/records",
+            Need::Login,
+            undo::return_records,
+        )
+        .post("/api/undo/{topic}/topic", Need::Login, undo::return_topic)
+        .post("/api/undo/{topic}/purge", Need::Login, undo::purge)
         .post("/api/topics/{topic}/replay", Need::Login, records::replay)
         .post("/api/topics/{topic}/import", Need::Login, records::import)
         .get("/api/topics/{topic}/formats", Need::Login, records::formats)

@@ -28,7 +28,7 @@ const FILES: &[(&str, &str)] = files! {
         "router.js" "schemas/diff.js" "schemas/register.js" "schemas/subject.js" "schemas/view.js"
         "security/acls.js" "security/audit.js" "security/quotas.js" "security/users.js" "security/view.js" "sql.js"
         "styles/frame.css" "styles/parts.css" "styles/views.css" "topics/actions.js" "topics/configs.js"
-        "topics/iceberg.js" "topics/load.js" "connectors/database.js"
+        "topics/deleted.js" "topics/iceberg.js" "topics/load.js" "connectors/database.js"
         "topics/topic.js" "topics/view.js" "ui/chart.js" "ui/dialog.js" "ui/dom.js" "ui/form.js"
         "ui/format.js" "ui/icons.js" "ui/json.js" "ui/layout.js" "ui/live.js" "ui/table.js" "ui/tree.js"
     ]
@@ -37,7 +37,7 @@ const FILES: &[(&str, &str)] = files! {
         "sql/catalogue.js" "sql/completion.js" "sql/editor.js" "sql/entities.js" "sql/grid.js"
         "sql/history-dialog.js" "sql/history.js" "sql/page.js" "sql/row.js" "sql/rows.js" "sql/runner.js"
         "sql/session.js" "sql/sql.css" "sql/tokens.js" "watched.js"
-        "sql/chart-axes.js" "sql/chart-plot.js"
+        "sql/chart-axes.js" "sql/chart-plot.js" "sql/live-rows.js" "sql/query.js"
         "sql/chart-data.js" "sql/chart.js" "sql/files.js" "sql/keep-dialog.js" "sql/link.js" "sql/result-tools.js"
     ]
 };

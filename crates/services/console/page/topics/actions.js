@@ -87,7 +87,7 @@ function losses({ partitions, groups, isInternal }, what) {
       {},
       `${what} `,
       h("strong", {}, amount),
-      ` in ${counted(partitions.length, "partition")}. This cannot be undone.`,
+      ` in ${counted(partitions.length, "partition")}. This cannot be undone, unless the brokers keep it.`,
     ),
     groups.length > 0 && callout("warning", `It is read by ${counted(groups.length, "group")}: ${names}`),
     isInternal && callout("warning", "This topic is internal. The program that keeps its state here will lose it."),

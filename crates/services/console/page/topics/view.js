@@ -1,14 +1,15 @@
 /** The list of topics. */
 /** @import { TopicRow, Topics, Visit } from "../types.js" */
 /** @import { Column } from "../ui/table.js" */
-import { remember } from "../router.js";
+import { address, go, remember } from "../router.js";
 import { h } from "../ui/dom.js";
 import { checkbox } from "../ui/form.js";
 import { bytes, count, rate, recordCount } from "../ui/format.js";
-import { action, badge, emptyState, figures, link, page } from "../ui/layout.js";
+import { action, badge, button, emptyState, figures, link, page } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table, numberColumn } from "../ui/table.js";
 import { createTopic } from "./actions.js";
+import { deletedView } from "./deleted.js";
 import { chooseFile } from "./load.js";
 import { topicView } from "./topic.js";
 
@@ -35,6 +36,7 @@ const COLUMNS = [
 /** @param {Visit} visit */
 export function view(visit) {
   if (visit.names.length > 0) return topicView(visit);
+  if (visit.query.has("deleted")) return deletedView(visit);
   const empty = emptyState("topic", "No topics yet", "Create one, drop a file here, or let a producer or a connector do it.");
   const table = new Table({ label: "Topics", columns: COLUMNS, key: (topic) => topic.name, empty });
   const numbers = figures();
@@ -73,7 +75,11 @@ export function view(visit) {
   };
   return page(
     ["Topics"],
-    [action("Load a file", chooseFile), action("Create topic", createTopic, { class: "main", icon: "plus" })],
+    [
+      button("Recently deleted", () => go(address(["topics"], { deleted: "true" }))),
+      action("Load a file", chooseFile),
+      action("Create topic", createTopic, { class: "main", icon: "plus" }),
+    ],
     live(visit.signal, "api/topics", receive, [numbers.element, h("div", { class: "card" }, bar, table.element)]),
   );
 }
