@@ -1,9 +1,13 @@
 //! Reads one topic from a restore point: its settings, its committed records and its groups.
 mod batches;
 mod groups;
+mod history;
+mod plain;
 
 pub use batches::CommittedBatches;
 pub use groups::GroupOffset;
+pub use history::TopicState;
+pub use plain::PlainLog;
 
 use crate::{Error, Point, Repository, copy::Index, retention, tiered::remote_store};
 use base::TopicId;
@@ -89,6 +93,21 @@ impl SavedTopic {
             logs: repository.logs(point).await?,
             image,
         })
+    }
+
+    /// Returns the id of the topic.
+    pub fn id(&self) -> TopicId {
+        self.id
+    }
+
+    /// Returns the highest leader epoch among its partitions.
+    pub fn leader_epoch(&self) -> i32 {
+        let partitions =
+            (0..self.partitions).filter_map(|index| self.image.partition(self.id, index));
+        partitions
+            .map(|partition| partition.leader_epoch.0)
+            .max()
+            .unwrap_or(0)
     }
 
     /// Returns a reader of what a `read_committed` consumer would get from a partition.

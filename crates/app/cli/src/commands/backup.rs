@@ -1,4 +1,5 @@
 //! `mainstem backup`: makes, lists and checks restore points, and restores a topic from one.
+mod history;
 mod now;
 mod restore_topic;
 
@@ -28,8 +29,12 @@ pub(crate) enum Command {
     /// List restore points, the oldest first.
     #[command(before_help = "Examples:
   mainstem backup list --from s3://backups/kafka
-  mainstem backup list -c server.properties -o json")]
+  mainstem backup list -c server.properties -o json
+  mainstem backup list -c server.properties --topic orders")]
     List {
+        /// Show what each point has of this topic, and when it was deleted or created again.
+        #[arg(long)]
+        topic: Option<String>,
         #[command(flatten)]
         bucket: BucketArguments,
         #[command(flatten)]
@@ -194,7 +199,15 @@ impl PointArguments {
 
 pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     match command {
-        Command::List { bucket, output } => output::list(output.format, &list(&bucket).await?),
+        Command::List {
+            topic: Some(topic),
+            bucket,
+            output,
+        } => output::list(
+            output.format,
+            &Box::pin(history::list(&bucket, &topic)).await?,
+        ),
+        Command::List { bucket, output, .. } => output::list(output.format, &list(&bucket).await?),
         Command::Verify(arguments) => verify(&arguments).await,
         Command::Now(arguments) => now::run(&arguments).await,
         Command::RestoreTopic(arguments) => Box::pin(restore_topic::run(&arguments)).await,
@@ -280,7 +293,7 @@ pub(super) fn describe(point: &Point) -> String {
     format!("point {} of {}", point.number, time(point.time_ms))
 }
 
-fn time(ms: i64) -> String {
+pub(super) fn time(ms: i64) -> String {
     jiff::Timestamp::from_millisecond(ms)
         .map_or_else(|_| ms.to_string(), |time| format!("{time:.3}"))
 }

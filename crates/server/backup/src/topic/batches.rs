@@ -46,12 +46,21 @@ impl<'a> CommittedBatches<'a> {
 
     /// Returns the next batch, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
-        while let Some(batch) = self.batches.next().await? {
-            if !batch.is_control() && !self.is_aborted(&batch).await? {
+        while let Some((batch, is_committed)) = self.next_of_all().await? {
+            if is_committed {
                 return Ok(Some(batch));
             }
         }
         Ok(None)
+    }
+
+    /// Returns the next batch of any kind, and whether it has committed records.
+    pub(super) async fn next_of_all(&mut self) -> Result<Option<(RecordBatch, bool)>, Error> {
+        let Some(batch) = self.batches.next().await? else {
+            return Ok(None);
+        };
+        let is_committed = !batch.is_control() && !self.is_aborted(&batch).await?;
+        Ok(Some((batch, is_committed)))
     }
 
     async fn is_aborted(&mut self, batch: &RecordBatch) -> Result<bool, Error> {

@@ -1,8 +1,10 @@
 //! `mainstem backup restore-topic`: writes one topic of a restore point into a running cluster.
 //!
-//! The command is an ordinary producer, so the new topic has a new id and its offsets begin at 0.
-//! Each group's offset is moved to the same record.
+//! Under its own name, the topic keeps its id and its offsets (`in_place`). Under another name, or
+//! where that is not possible, it is a copy (`as_copy`).
+mod as_copy;
 pub(super) mod copy;
+mod in_place;
 
 use super::{PointArguments, describe};
 use crate::{
@@ -11,14 +13,16 @@ use crate::{
     output,
     text::key_value,
 };
-use backup::topic::{GroupOffset, SavedTopic};
+use backup::{
+    Point, Repository,
+    topic::{GroupOffset, SavedTopic},
+};
 use clap::Args;
 use client::{
-    Admin, ErrorCode, TopicPartition,
-    admin::{CommittedOffset, ConfigChange, CreateOptions, NewTopic, Resource},
+    Admin, OnUnknownTopic, TopicPartition,
+    admin::{CommittedOffset, DescribeClusterOptions},
 };
 use config::Properties;
-use copy::Copier;
 use host::Host;
 use std::collections::BTreeMap;
 use terminal::counted;
@@ -30,20 +34,9 @@ const BROKERS_TOPICS: [&str; 3] = [
     "__transaction_state",
 ];
 
-/// The topic has these settings while it is filled, so that it takes and keeps all old records.
-const WHILE_FILLED: [(&str, &str); 7] = [
-    ("cleanup.policy", "delete"),
-    ("max.message.bytes", "2147483647"),
-    ("retention.bytes", "-1"),
-    ("retention.ms", "-1"),
-    ("message.timestamp.type", "CreateTime"),
-    ("message.timestamp.before.max.ms", "9223372036854775807"),
-    ("message.timestamp.after.max.ms", "9223372036854775807"),
-];
-
 /// Restore one topic into the running cluster, with the offsets of its groups.
 ///
-/// The topic must not exist. Stop its producers and consumers first.
+/// Under its own name, the topic keeps its id and its offsets. It must not exist.
 #[derive(Debug, Args)]
 #[command(before_help = "Examples:
   mainstem backup restore-topic orders --from s3://backups/kafka --at 2h
@@ -54,6 +47,9 @@ pub(crate) struct Arguments {
     /// Name of the new topic. Default: the same.
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
+    /// Delete a newer topic that has the name. `mainstem undo` can bring that one back.
+    #[arg(long, conflicts_with = "new_name")]
+    replace: bool,
     /// Setting of the new topic that wins over the saved one, such as retention.ms=-1. Repeatable.
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     topic_config: Vec<(String, String)>,
@@ -64,6 +60,20 @@ pub(crate) struct Arguments {
     point: PointArguments,
     #[command(flatten)]
     cluster: ClusterArguments,
+}
+
+/// What both ways to restore a topic work with.
+struct Restore<'a> {
+    arguments: &'a Arguments,
+    /// The name that the topic gets.
+    name: &'a str,
+    repository: Repository,
+    point: Point,
+    saved: SavedTopic,
+    /// The saved ones, with those of the command line.
+    settings: Properties,
+    replication_factor: i16,
+    admin: Admin,
 }
 
 pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
@@ -82,168 +92,206 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
         &arguments.topic,
     )
     .await?;
-    let mut offsets = if arguments.skip_groups {
-        Vec::new()
-    } else {
-        saved.group_offsets().await?
-    };
 
     let admin = Admin::new(&arguments.cluster.connect().await?);
-    let mut settings = saved.settings.clone();
-    settings.extend(arguments.topic_config.iter().cloned());
-    create(&admin, name, &saved, &settings).await?;
-    note!("restoring `{name}` from {}", describe(&point));
-    if let Some(lacks) = Box::pin(repository.describe_lacks(&point)).await {
-        note!("warning: {lacks}");
-    }
-
-    let mut copier = Copier::new(admin.cluster(), name);
-    for partition in 0..saved.partitions {
-        Box::pin(copier.copy(&saved, partition, &mut offsets))
-            .await
-            .map_err(|failure| {
-                failure.next_step(format!(
-                    "`{name}` is incomplete; delete it, remove the cause, and run the command again"
-                ))
-            })?;
-    }
-
-    let is_chosen = arguments
-        .topic_config
-        .iter()
-        .any(|(key, _)| key == "retention.ms");
-    if let Some(retention_ms) = saved
-        .retention_ms
-        .filter(|ms| !is_chosen && copier.max_age_ms() > *ms)
-    {
-        settings.insert("retention.ms".to_owned(), "-1".to_owned());
-        note!(
-            "warning: `{name}` has retention.ms=-1, because its earlier {retention_ms} would delete restored records at once"
-        );
-    }
-    apply_settings(&admin, name, &settings).await?;
-
-    output::say(&format!(
-        "restored `{name}`: {}",
-        counted(copier.records, "record")
-    ))?;
-    commit_offsets(&admin, name, offsets).await
-}
-
-async fn create(
-    admin: &Admin,
-    name: &str,
-    saved: &SavedTopic,
-    settings: &Properties,
-) -> Result<(), Failure> {
-    let brokers = admin.cluster().metadata().brokers.len();
+    let brokers = count_brokers(&admin).await;
     if brokers < saved.replication_factor {
         note!(
             "warning: the topic had {} replicas, and gets {brokers}",
             saved.replication_factor
         );
     }
+    let replication_factor = saved
+        .replication_factor
+        .min(brokers)
+        .try_into()
+        .unwrap_or(-1);
+    let mut settings = saved.settings.clone();
+    settings.extend(arguments.topic_config.iter().cloned());
 
-    let mut topic = NewTopic {
-        name: name.to_owned(),
-        partitions: Some(saved.partitions),
-        replication_factor: saved.replication_factor.min(brokers).try_into().ok(),
-        configs: settings.clone().into_iter().collect(),
-        ..NewTopic::default()
+    let restore = Restore {
+        arguments,
+        name,
+        repository,
+        point,
+        saved,
+        settings,
+        replication_factor,
+        admin,
     };
-
-    // A wrong setting must not show only after all records are written.
-    let mut outcome = admin
-        .create_topic(
-            &topic,
-            CreateOptions {
-                validate_only: true,
-            },
-        )
-        .await;
-    if outcome.is_ok() {
-        let mut settings = settings.clone();
-        settings.extend(WHILE_FILLED.map(|(key, value)| (key.to_owned(), value.to_owned())));
-        topic.configs = settings.into_iter().collect();
-        outcome = admin.create_topic(&topic, CreateOptions::default()).await;
-    }
-
-    match outcome {
-        Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
-            let failure = Failure::new(
-                Exit::Usage,
-                format!("the topic `{name}` exists; nothing was changed"),
-            );
-            Err(failure.next_step("choose another name with --as, or delete the topic first"))
-        }
-        created => Ok(created.map(drop)?),
-    }
-}
-
-/// Replaces the settings in [`WHILE_FILLED`] by the topic's own.
-async fn apply_settings(admin: &Admin, name: &str, settings: &Properties) -> Result<(), Failure> {
-    let changes = WHILE_FILLED.map(|(key, _)| match settings.get(key) {
-        Some(value) => ConfigChange::Set(key.to_owned(), value.clone()),
-        None => ConfigChange::Delete(key.to_owned()),
-    });
-    admin
-        .alter_configs(&[(Resource::Topic(name.to_owned()), changes.into())], false)
-        .await
-        .only()?;
-    Ok(())
-}
-
-/// Commits the offsets of all groups. Those that are refused are printed, to be set later.
-async fn commit_offsets(
-    admin: &Admin,
-    topic: &str,
-    offsets: Vec<GroupOffset>,
-) -> Result<(), Failure> {
-    let mut groups = BTreeMap::<String, BTreeMap<_, _>>::new();
-    for GroupOffset {
-        group,
-        partition,
-        offset,
-        metadata,
-        ..
-    } in offsets
-    {
-        let committed = CommittedOffset {
-            offset,
-            leader_epoch: -1,
-            metadata,
+    Box::pin(restore.warn_of_earlier_topic()).await;
+    if *name == arguments.topic {
+        let Some(obstacle) = Box::pin(restore.in_place()).await? else {
+            return Ok(());
         };
-        groups
-            .entry(group)
-            .or_default()
-            .insert(TopicPartition::new(topic, partition), committed);
+        note!(
+            "warning: `{name}` cannot keep its id and its offsets, because {obstacle}; queries, views and sinks take it for a new topic"
+        );
     }
+    Box::pin(restore.as_copy()).await
+}
 
-    let mut refused = 0_u64;
-    for (group, offsets) in &groups {
-        let refused_before = refused;
-        for (at, outcome) in admin.alter_group_offsets(group, offsets).await {
-            if let Err(error) = outcome {
-                note!(
-                    "warning: group `{group}` belongs at offset {} of {at}: {error}",
-                    offsets[&at].offset
-                );
-                refused += 1;
+/// A broker that is down at the moment counts too, if the cluster tells of it.
+async fn count_brokers(admin: &Admin) -> usize {
+    let options = DescribeClusterOptions {
+        fenced_brokers: true,
+        ..DescribeClusterOptions::default()
+    };
+    match admin.describe_cluster(options).await {
+        Ok(cluster) => cluster.brokers.len(),
+        Err(_) => admin.cluster().metadata().brokers.len(),
+    }
+}
+
+impl Restore<'_> {
+    /// A producer creates a deleted topic again, and then the newest point has the wrong one.
+    async fn warn_of_earlier_topic(&self) {
+        let Arguments { topic, point, .. } = self.arguments;
+        if point.at.is_some() || point.point.is_some() {
+            return;
+        }
+
+        // The distances double, so that a long history costs few downloads.
+        let mut earlier = Vec::new();
+        let numbers = self.repository.numbers().await.unwrap_or_default();
+        for (distance, number) in numbers.into_iter().rev().enumerate() {
+            if distance.is_power_of_two() {
+                earlier.extend(self.repository.point(number).await);
             }
         }
-        if refused == refused_before {
-            output::say(&format!("restored the offsets of group `{group}`"))?;
+
+        let states = self.repository.topic_history(&earlier, topic).await;
+        if states
+            .iter()
+            .flatten()
+            .flatten()
+            .any(|state| state.id != self.saved.id())
+        {
+            note!(
+                "warning: earlier points have another topic of this name; `mainstem backup list --topic {topic}` shows them"
+            );
         }
     }
 
-    if refused == 0 {
-        return Ok(());
+    async fn announce(&self) {
+        note!("restoring `{}` from {}", self.name, describe(&self.point));
+        if let Some(lacks) = Box::pin(self.repository.describe_lacks(&self.point)).await {
+            note!("warning: {lacks}");
+        }
     }
-    let what = format!(
-        "the records are restored, but the brokers have refused {}",
-        counted(refused, "offset")
-    );
-    Err(Failure::new(Exit::Other, what).next_step(
-        "stop the members of these groups, and set the offsets with `mainstem group reset`",
-    ))
+
+    fn report(&self, records: u64) -> Result<(), Failure> {
+        output::say(&format!(
+            "restored `{}`: {}",
+            self.name,
+            counted(records, "record")
+        ))
+    }
+
+    async fn exists(&self, name: &str) -> Failure {
+        let found = self
+            .admin
+            .cluster()
+            .fresh_topic(name, OnUnknownTopic::Fail)
+            .await;
+        let is_newer =
+            name == self.arguments.topic && found.is_ok_and(|topic| topic.id != self.saved.id());
+
+        let failure = Failure::new(
+            Exit::Usage,
+            format!("the topic `{name}` exists; nothing was changed"),
+        );
+        failure.next_step(if is_newer && !self.arguments.replace {
+            "it was created again; take its place with --replace, or choose another name with --as"
+        } else {
+            "choose another name with --as, or delete the topic first"
+        })
+    }
+
+    /// Returns settings under which the oldest record stays.
+    fn final_settings(&self, oldest_ms: i64) -> Properties {
+        let age_ms = u128::try_from(host::clock::now_ms().saturating_sub(oldest_ms)).unwrap_or(0);
+        let is_chosen = self
+            .arguments
+            .topic_config
+            .iter()
+            .any(|(key, _)| key == "retention.ms");
+
+        let mut settings = self.settings.clone();
+        if let Some(retention_ms) = self
+            .saved
+            .retention_ms
+            .filter(|ms| !is_chosen && age_ms > *ms)
+        {
+            settings.insert("retention.ms".to_owned(), "-1".to_owned());
+            note!(
+                "warning: `{}` has retention.ms=-1, because its earlier {retention_ms} would delete restored records at once",
+                self.name
+            );
+        }
+        settings
+    }
+
+    async fn group_offsets(&self) -> Result<Vec<GroupOffset>, Failure> {
+        if self.arguments.skip_groups {
+            return Ok(Vec::new());
+        }
+        Ok(self.saved.group_offsets().await?)
+    }
+
+    /// Commits the offsets of all groups. Those that are refused are printed, to be set later.
+    async fn commit_offsets(
+        &self,
+        offsets: Vec<GroupOffset>,
+        leader_epoch: i32,
+    ) -> Result<(), Failure> {
+        let mut groups = BTreeMap::<String, BTreeMap<_, _>>::new();
+        for GroupOffset {
+            group,
+            partition,
+            offset,
+            metadata,
+            ..
+        } in offsets
+        {
+            let committed = CommittedOffset {
+                offset,
+                leader_epoch,
+                metadata,
+            };
+            groups
+                .entry(group)
+                .or_default()
+                .insert(TopicPartition::new(self.name, partition), committed);
+        }
+
+        let mut refused = 0_u64;
+        for (group, offsets) in &groups {
+            let refused_before = refused;
+            for (at, outcome) in self.admin.alter_group_offsets(group, offsets).await {
+                if let Err(error) = outcome {
+                    note!(
+                        "warning: group `{group}` belongs at offset {} of {at}: {error}",
+                        offsets[&at].offset
+                    );
+                    refused += 1;
+                }
+            }
+            if refused == refused_before {
+                output::say(&format!("restored the offsets of group `{group}`"))?;
+            }
+        }
+
+        // The members of a group need not stop for a copy beside their topic.
+        if refused == 0 || self.name != self.arguments.topic {
+            return Ok(());
+        }
+        let what = format!(
+            "the records are restored, but the brokers have refused {}",
+            counted(refused, "offset")
+        );
+        Err(Failure::new(Exit::Other, what).next_step(
+            "stop the members of these groups, and set the offsets with `mainstem group reset`",
+        ))
+    }
 }

@@ -17,7 +17,8 @@ pub(crate) struct Copier<'a> {
     topic: &'a str,
     /// How many records were sent to all partitions.
     pub records: u64,
-    oldest_ms: i64,
+    /// The least of their timestamps.
+    pub(super) oldest_ms: i64,
     last_progress: Instant,
 }
 
@@ -37,14 +38,6 @@ impl<'a> Copier<'a> {
             oldest_ms: i64::MAX,
             last_progress: Instant::now(),
         }
-    }
-
-    /// Returns the age of the oldest record that was sent.
-    pub(super) fn max_age_ms(&self) -> u128 {
-        host::clock::now_ms()
-            .saturating_sub(self.oldest_ms)
-            .try_into()
-            .unwrap_or(0)
     }
 
     /// Copies a partition, and changes its `offsets` to those of the same records in the new topic.

@@ -1,0 +1,92 @@
+//! Restores a topic as an ordinary producer. The new topic has a new id, and its offsets begin at 0.
+//! Each group's offset is moved to the same record.
+use super::{Restore, copy::Copier};
+use crate::failure::Failure;
+use client::{
+    Admin, ErrorCode,
+    admin::{ConfigChange, CreateOptions, NewTopic, Resource},
+};
+use config::Properties;
+
+/// The topic has these settings while it is filled, so that it takes and keeps all old records.
+const WHILE_FILLED: [(&str, &str); 7] = [
+    ("cleanup.policy", "delete"),
+    ("max.message.bytes", "2147483647"),
+    ("retention.bytes", "-1"),
+    ("retention.ms", "-1"),
+    ("message.timestamp.type", "CreateTime"),
+    ("message.timestamp.before.max.ms", "9223372036854775807"),
+    ("message.timestamp.after.max.ms", "9223372036854775807"),
+];
+
+impl Restore<'_> {
+    pub(super) async fn as_copy(&self) -> Result<(), Failure> {
+        let name = self.name;
+        let mut offsets = self.group_offsets().await?;
+        self.create().await?;
+        self.announce().await;
+
+        let mut copier = Copier::new(self.admin.cluster(), name);
+        for partition in 0..self.saved.partitions {
+            let copied = Box::pin(copier.copy(&self.saved, partition, &mut offsets)).await;
+            copied.map_err(|failure| {
+                failure.next_step(format!(
+                    "`{name}` is incomplete; delete it, remove the cause, and run the command again"
+                ))
+            })?;
+        }
+
+        apply_settings(&self.admin, name, &self.final_settings(copier.oldest_ms)).await?;
+        self.report(copier.records)?;
+        self.commit_offsets(offsets, -1).await
+    }
+
+    async fn create(&self) -> Result<(), Failure> {
+        let Self {
+            admin, settings, ..
+        } = self;
+        let mut topic = NewTopic {
+            name: self.name.to_owned(),
+            partitions: Some(self.saved.partitions),
+            replication_factor: Some(self.replication_factor),
+            configs: settings.clone().into_iter().collect(),
+            ..NewTopic::default()
+        };
+
+        // A wrong setting must not show only after all records are written.
+        let mut outcome = admin
+            .create_topic(
+                &topic,
+                CreateOptions {
+                    validate_only: true,
+                },
+            )
+            .await;
+        if outcome.is_ok() {
+            let mut settings = settings.clone();
+            settings.extend(WHILE_FILLED.map(|(key, value)| (key.to_owned(), value.to_owned())));
+            topic.configs = settings.into_iter().collect();
+            outcome = admin.create_topic(&topic, CreateOptions::default()).await;
+        }
+
+        match outcome {
+            Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
+                Err(self.exists(self.name).await)
+            }
+            created => Ok(created.map(drop)?),
+        }
+    }
+}
+
+/// Replaces the settings in [`WHILE_FILLED`] by the topic's own.
+async fn apply_settings(admin: &Admin, name: &str, settings: &Properties) -> Result<(), Failure> {
+    let changes = WHILE_FILLED.map(|(key, _)| match settings.get(key) {
+        Some(value) => ConfigChange::Set(key.to_owned(), value.clone()),
+        None => ConfigChange::Delete(key.to_owned()),
+    });
+    admin
+        .alter_configs(&[(Resource::Topic(name.to_owned()), changes.into())], false)
+        .await
+        .only()?;
+    Ok(())
+}
