@@ -104,6 +104,9 @@ pub(crate) struct Arguments {
 const KAFKA_PORT: u16 = 9092;
 const ADMIN_PORT: u16 = 9644;
 const LOG_FILE: &str = "mainstem.log";
+/// A data directory with this file keeps deleted data.
+const UNDO_FILE: &str = ".mainstem-undo";
+const UNDO_RETENTION_MS: u64 = 24 * 3_600_000;
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let overrides = Overrides::split(&arguments.overrides)?;
@@ -154,6 +157,12 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
     let kafka_port = network.port(requested(arguments.kafka_port), KAFKA_PORT, "--kafka-port")?;
     let admin_port = network.port(requested(arguments.admin_port), ADMIN_PORT, "--admin-port")?;
     let mut properties = network.broker_settings(kafka_port, admin_port)?;
+    if has_undo(data_dir.path()) {
+        properties.insert(
+            "mainstem.undo.retention.ms".to_owned(),
+            UNDO_RETENTION_MS.to_string(),
+        );
+    }
     properties.extend(overrides.broker);
 
     let config = server_config(data_dir.path(), arguments.ephemeral, properties)?;
@@ -419,6 +428,17 @@ pub(super) fn setting_of(directory: &Path) -> Result<&str, Failure> {
         .next_step("choose another directory with --data-dir"));
     }
     Ok(directory)
+}
+
+/// Whether deleted data is kept by default. Only a directory that has begun so does that, because
+/// people rely on deletion.
+fn has_undo(directory: &Path) -> bool {
+    let mark = directory.join(UNDO_FILE);
+    if !directory.join("meta.properties").exists() {
+        // The broker says what is wrong with a directory that cannot be written.
+        let _ = fs::create_dir_all(directory).and_then(|()| fs::write(&mark, ""));
+    }
+    mark.exists()
 }
 
 fn server_config(
