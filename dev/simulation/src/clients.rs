@@ -6,6 +6,7 @@ mod failover;
 mod groups;
 mod leaders;
 mod metadata;
+mod mistakes;
 mod operator;
 mod producer;
 mod reader;
@@ -58,6 +59,8 @@ pub(crate) struct Observations {
     is_restored: bool,
     /// How often producers have begun to abort.
     pub(crate) aborts: u32,
+    /// How often a topic or its records have come back.
+    pub(crate) undone: u32,
     /// What must never happen.
     pub(crate) violations: Vec<String>,
     /// Who led a partition in an epoch.
@@ -185,6 +188,11 @@ pub(crate) fn spawn(runtime: &Runtime, member: &Member, shared: &Shared, mut ran
             work.push(Box::pin(topics::change(client())));
         }
         Scenario::Files => work.push(Box::pin(leaders::prefer_victim(client()))),
+        Scenario::Undo => {
+            for name in ["first", "second", "third"] {
+                work.push(Box::pin(mistakes::make_and_undo(client(), name)));
+            }
+        }
         Scenario::Tail | Scenario::Silence => {}
     }
 

@@ -31,7 +31,7 @@ const USAGE: &str = "\
 mainstem-simulation [--seeds FIRST..END] [--jobs N]   run many simulations (default: 0..200, on all cores)
 mainstem-simulation --seed N [--log LEVEL]            run one, and print what happened
 
-  --scenario NAME   what fails: machines (default), files, the tail of a log, all disks, or nodes in silence
+  --scenario NAME   what fails: machines (default), files, the tail of a log, all disks, nodes in silence, or machines during an undo
   --brokers N       instead of a scenario, time failovers and restarts among 6 to 250 brokers
   --tiered          topics keep only their newest records on the disks, and the bucket fails too
   --no-power-cuts   no machine loses what was not synced

@@ -79,7 +79,7 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
     }
     match scenario {
         _ if !violations.is_empty() => {}
-        Scenario::Machines => {
+        Scenario::Machines | Scenario::Undo => {
             let end = world.now + FAULTS;
             while world.now < end {
                 faults.act(&mut world);
@@ -178,6 +178,10 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
         faults.log.len() - 1,
         recovery.as_secs_f64()
     );
+    let summary = match scenario {
+        Scenario::Undo => format!("{summary}, {} mistakes undone", seen.undone),
+        _ => summary,
+    };
     let ends = world
         .ends
         .iter()

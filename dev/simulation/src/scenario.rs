@@ -20,19 +20,22 @@ pub(crate) enum Scenario {
     /// With the default timeouts, each node stalls, which must move no leader. Then each falls
     /// silent, which may cost three seconds.
     Silence,
+    /// As `Machines`, while a topic is deleted or emptied again and again, and brought back.
+    Undo,
 }
 
 /// The broker whose files or whose tail are lost.
 pub(crate) const VICTIM: i32 = 3;
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 6] = [
+    pub(crate) const ALL: [Self; 7] = [
         Self::Machines,
         Self::Files,
         Self::Tail,
         Self::Disks,
         Self::Survivors,
         Self::Silence,
+        Self::Undo,
     ];
 
     pub(crate) fn name(self) -> String {
@@ -41,7 +44,7 @@ impl Scenario {
 
     /// Whether logs are compacted, and a share group reads.
     pub(crate) fn runs_everything(self) -> bool {
-        !matches!(self, Self::Machines | Self::Silence)
+        !matches!(self, Self::Machines | Self::Silence | Self::Undo)
     }
 
     pub(crate) fn bucket_settings(self) -> &'static [(&'static str, &'static str)] {
@@ -59,6 +62,15 @@ impl Scenario {
 
     /// Settings of the nodes, beyond those that all simulations have.
     pub(crate) fn settings(self) -> &'static [(&'static str, &'static str)] {
+        if self == Self::Undo {
+            return &[
+                ("log.cleaner.enable", "false"),
+                ("log.initial.task.delay.ms", "0"),
+                ("log.retention.check.interval.ms", "300"),
+                // Longer than any jump of a clock.
+                ("mainstem.undo.retention.ms", "31536000000"),
+            ];
+        }
         if !self.runs_everything() {
             // So all logs can be compared byte for byte.
             return &[("log.cleaner.enable", "false")];

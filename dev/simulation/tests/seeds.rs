@@ -28,6 +28,12 @@ fn clusters_lose_nothing_whatever_fails() {
 }
 
 #[test]
+fn deleted_topics_and_records_come_back_whatever_fails() {
+    let (is_kept, output) = run(&["--scenario", "undo", "--seeds", "11..14"]);
+    assert!(is_kept, "{output}");
+}
+
+#[test]
 fn a_silent_node_is_replaced_within_three_seconds_and_one_that_stalls_is_not() {
     // One cluster with combined roles, and one with separate controllers.
     let (is_kept, output) = run(&["--scenario", "silence", "--seeds", "5..7"]);

@@ -74,7 +74,7 @@ pub(super) async fn look_for_coordinator(mut client: Client) {
     }
 }
 
-async fn coordinator(client: &mut Client, group: Group) -> Option<i32> {
+pub(super) async fn coordinator(client: &mut Client, group: Group) -> Option<i32> {
     let request = FindCoordinatorRequest {
         coordinator_keys: vec![Text::from(group.name)],
         ..Default::default()
@@ -89,7 +89,7 @@ async fn coordinator(client: &mut Client, group: Group) -> Option<i32> {
     (found.error_code == 0).then_some(found.node_id)
 }
 
-async fn send(
+pub(super) async fn send(
     client: &mut Client,
     group: Group,
     coordinator: i32,
@@ -124,7 +124,12 @@ async fn send(
 }
 
 /// Returns the committed offset, or -1 if the coordinator knows none.
-async fn fetch(client: &mut Client, group: Group, coordinator: i32, topic_id: Uuid) -> Option<i64> {
+pub(super) async fn fetch(
+    client: &mut Client,
+    group: Group,
+    coordinator: i32,
+    topic_id: Uuid,
+) -> Option<i64> {
     let topic = OffsetFetchRequestTopics {
         name: Text::from(TOPIC),
         topic_id,

@@ -2,7 +2,7 @@
 //!
 //! It repeats a batch until it is acknowledged or its time is over. Then nobody knows whether the
 //! cluster has the batch, and the producer begins anew with another id, as Kafka's does.
-use super::{Client, MS, PARTITIONS, Shared, TOPIC, to_value};
+use super::{Client, MS, PARTITIONS, Shared, TOPIC, metadata::PartitionLocation, to_value};
 use base::{ProducerEpoch, ProducerId};
 use bytes::Bytes;
 use history::{Event, Outcome, Record};
@@ -179,6 +179,19 @@ impl Client {
         version: i16,
     ) -> Option<PartitionProduceResponse> {
         let place = self.place_in(topic, partition).await?;
+        self.produce_at(place, (topic, partition), batch, transactional_id, version)
+            .await
+    }
+
+    /// The same for a leader and a topic id that are known.
+    pub(super) async fn produce_at(
+        &mut self,
+        place: PartitionLocation,
+        (topic, partition): (&str, i32),
+        batch: &Bytes,
+        transactional_id: Option<&Text>,
+        version: i16,
+    ) -> Option<PartitionProduceResponse> {
         let data = PartitionProduceData {
             index: partition,
             records: Some(RecordBytes::from(batch.clone())),
