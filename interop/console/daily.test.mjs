@@ -354,3 +354,27 @@ scenario("a group with a slash has none in its path, and its commits are readabl
   await visit(`topics/__consumer_offsets?where=key.topic='read${width}'`);
   await seen("commitTimestamp");
 });
+
+test("a deleted topic and removed records come back, or are purged", async () => {
+  await create("mistake", [{ value: text("still here") }]);
+  const row = page.getByRole("row").filter({ hasText: "mistake" });
+  const openList = async (verb) => {
+    await run(["topic", verb, "mistake"]);
+    await visit("topics");
+    await press("Recently deleted");
+  };
+
+  for (const verb of ["delete", "empty"]) {
+    await openList(verb);
+    await look("recently-deleted");
+    await press("Bring back", row);
+    await confirm("Bring back");
+    assert.equal(kcat(["-C", "-e", "-t", "mistake"]), "still here\n");
+  }
+
+  await openList("delete");
+  await press("Purge", row);
+  await ui.type("mistake");
+  await confirm("Purge");
+  await row.waitFor({ state: "detached" });
+});

@@ -65,6 +65,7 @@ mod suites;
 mod systems;
 mod tools;
 mod tutorials;
+mod undo;
 pub(crate) mod views;
 
 pub use released::run_old_suites;

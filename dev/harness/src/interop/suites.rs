@@ -6,7 +6,7 @@ use super::{
     functions, iceberg, java, java_worker, kcat, libraries, librdkafka, million, mirror, mixed,
     mongodb, page, pipeline, plugins, postgres_clients, programs, provision::Need, registry,
     released, schemas, search, security, session::Session, shells, sql, streams, systems, tools,
-    tutorials, views,
+    tutorials, undo, views,
 };
 use anyhow::{Context, Result};
 use std::time::Duration;
@@ -478,6 +478,29 @@ pub(super) const SUITES: &[Suite] = &[
         minutes: 4,
         placement: Placement::Shared,
         run: views::run_tables,
+    },
+    Suite {
+        name: "undo",
+        about: "deleted topics and records come back on three nodes, with every reader's total",
+        set: Set::Gate,
+        needs: &[Need::PostgresClients, Need::Pytest, Need::PythonClient],
+        minutes: 2,
+        placement: Placement::Shared,
+        run: undo::run,
+    },
+    Suite {
+        name: "undo-faults",
+        about: "undo with rights, full disks and Kafka; positions after restores, expiry and power cuts",
+        set: Set::All,
+        needs: &[
+            Need::PostgresClients,
+            Need::Pytest,
+            Need::PythonClient,
+            Need::Kafka,
+        ],
+        minutes: 12,
+        placement: Placement::Shared,
+        run: undo::run_faults,
     },
     Suite {
         name: "indexes",

@@ -1,0 +1,204 @@
+"""A cluster of the binary on loopback, whose nodes can be killed and can have disks of their own."""
+
+import contextlib
+import fcntl
+import json
+import os
+import signal
+import struct
+import subprocess
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+from confluent_kafka import Consumer, KafkaError, TopicPartition
+
+from suitekit.ports import free_port
+from suitekit.processes import kill, run, start
+from suitekit.servers import MAINSTEM
+from suitekit.waiting import TIMEOUT_S, until
+from suitekit.web import http
+
+Settings = dict[str, object]
+UNDO: Settings = {"mainstem.undo.retention.ms": 3_600_000}
+# The request to ext4 that drops all that is not on the disk yet.
+SHUTDOWN_WITHOUT_FLUSH = (0x8004587D, struct.pack("I", 2))
+
+
+def write_settings(path: Path, settings: Settings) -> Path:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+    return path
+
+
+class Node:
+    def __init__(self, home: Path, number: int) -> None:
+        self.number = number
+        self.home = home / f"node-{number}"
+        self.disk = self.home / "disk"
+        self.data = self.disk / "data"
+        self.file = self.home / "server.properties"
+        self.address = f"127.0.0.1:{free_port()}"
+        self.controller = f"127.0.0.1:{free_port()}"
+        self.admin = f"127.0.0.1:{free_port()}"
+        self.disk.mkdir(parents=True)
+
+    def start(self) -> None:
+        self.process = start(MAINSTEM, "server", self.file, log=self.home / "log")
+
+    def is_ready(self) -> bool:
+        assert self.process.poll() is None, (self.home / "log").read_text()[-2000:]
+        return http("GET", f"http://{self.admin}/readyz")[0] == 200
+
+    def kill(self) -> None:
+        kill(self.process)
+
+    def mount(self) -> None:
+        run("mount", "-o", "loop", self.home / "image", self.disk)
+
+    def drop_unwritten(self) -> None:
+        assert self.disk.is_mount(), "only the test's own file system may be shut down"
+        descriptor = os.open(self.disk, os.O_RDONLY)
+        fcntl.ioctl(descriptor, *SHUTDOWN_WITHOUT_FLUSH)
+        os.close(descriptor)
+
+    def has_bytes(self, text: str) -> bool:
+        """Whether any file of the node has this text."""
+        return subprocess.run(["grep", "-rqs", text, self.data], check=False).returncode == 0
+
+
+class Cluster(contextlib.ExitStack):
+    """Nodes that are brokers and controllers. Closing it kills them."""
+
+    def __init__(self, home: Path, count: int, settings: Settings, disk_mib: int = 0) -> None:
+        super().__init__()
+        self.home = home
+        self.nodes = [Node(home, number) for number in range(count)]
+        self.address = ",".join(node.address for node in self.nodes)
+
+        cluster_id = run(MAINSTEM, "kafka-storage", "random-uuid").strip()
+        for node in self.nodes:
+            if disk_mib:
+                run("/sbin/mkfs.ext4", "-q", "-m", 0, node.home / "image", f"{disk_mib}M")
+                node.mount()
+                self.callback(run, "umount", node.disk)
+            write_settings(node.file, self.settings_of(node) | settings)
+            run(MAINSTEM, "storage", "format", "-c", node.file, "-t", cluster_id)
+            self.callback(node.kill)
+        self.start(self.nodes)
+
+    def settings_of(self, node: Node) -> Settings:
+        voters = ",".join(f"{it.number}@{it.controller}" for it in self.nodes)
+        return {
+            "node.id": node.number,
+            "process.roles": "broker,controller",
+            "listeners": f"CLIENTS://{node.address},CONTROLLER://{node.controller}",
+            "listener.security.protocol.map": "CLIENTS:PLAINTEXT,CONTROLLER:PLAINTEXT",
+            "inter.broker.listener.name": "CLIENTS",
+            "controller.listener.names": "CONTROLLER",
+            "controller.quorum.voters": voters,
+            "mainstem.admin.listener": node.admin,
+            "log.dirs": node.data,
+            "default.replication.factor": len(self.nodes),
+            "min.insync.replicas": min(len(self.nodes), 2),
+            "group.initial.rebalance.delay.ms": 0,
+            "offsets.topic.num.partitions": 2,
+            "transaction.state.log.num.partitions": 2,
+            "share.coordinator.state.topic.num.partitions": 1,
+        }
+
+    def start(self, nodes: list[Node]) -> None:
+        for node in nodes:
+            node.start()
+        until("ready nodes", lambda: all(node.is_ready() for node in nodes))
+
+    def restart(self) -> None:
+        for node in self.nodes:
+            node.kill()
+        self.start(self.nodes)
+
+    def cut_power(self, written_back: Iterable[str]) -> None:
+        """The kernel has written the logs whose folders match these patterns, and no others."""
+        for node in self.nodes:
+            node.process.send_signal(signal.SIGSTOP)
+        for node in self.nodes:
+            logs = [log for it in written_back for log in node.data.glob(f"{it}/*.log")]
+            assert logs
+            run("sync", *logs)
+            node.drop_unwritten()
+            node.kill()
+            run("umount", node.disk)
+            node.mount()
+
+    def run(self, *words: object, stdin: str = "") -> str:
+        return run(MAINSTEM, *words, "-b", self.address, stdin=stdin)
+
+    def output(self, *words: object) -> str:
+        """Returns all that a command prints, whether it succeeds or not."""
+        command = [MAINSTEM, *map(str, words), "-b", self.address]
+        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=300)
+        return done.stdout + done.stderr
+
+    def json(self, *words: object) -> Any:
+        return json.loads(self.run(*words, "-o", "json"))
+
+    def produce(self, topic: str, values: Iterable[object]) -> None:
+        self.run("produce", topic, stdin="".join(f"{value}\n" for value in values))
+
+    def consumer(self, group: str) -> contextlib.closing[Consumer]:
+        settings = {
+            "bootstrap.servers": self.address,
+            "group.id": group,
+            "enable.auto.commit": False,
+            "enable.partition.eof": True,
+            "auto.offset.reset": "earliest",
+            "fetch.wait.max.ms": 20,
+            "check.crcs": True,
+            "log_level": 0,
+        }
+        return contextlib.closing(Consumer(settings))
+
+    def read(
+        self, topic: str, group: str = "nobody", commits: bool = False
+    ) -> list[tuple[int, str]]:
+        """Returns offsets and values from a group's position on, as librdkafka reads them."""
+        records = []
+        with self.consumer(group) as consumer:
+            unread = set(consumer.list_topics(topic, TIMEOUT_S).topics[topic].partitions)
+            consumer.assign([TopicPartition(topic, index) for index in unread])
+            while unread:
+                message = consumer.poll(TIMEOUT_S)
+                if not message.error():
+                    records.append((message.offset(), message.value().decode()))
+                elif message.error().code() == KafkaError._PARTITION_EOF:
+                    unread.discard(message.partition())
+            if commits and records:
+                consumer.commit(asynchronous=False)
+        return sorted(records)
+
+    def take_shared(self, topic: str, count: int) -> list[int]:
+        """Returns the next numbers that a share group gets."""
+        self.run("config", "set", "group", "queue", "share.auto.offset.reset=earliest")
+        options = ["--topic", topic, "--group", "queue", "--max-messages", count]
+        tool = [MAINSTEM, "kafka-console-share-consumer", "--bootstrap-server", self.address]
+        return sorted(map(int, run(*tool, *options).split()))
+
+    def wait_until_in_sync(self, topic: str) -> None:
+        with self.consumer("nobody") as consumer:
+
+            def is_whole() -> bool:
+                partitions = consumer.list_topics(topic, TIMEOUT_S).topics[topic].partitions
+                return {len(it.isrs) for it in partitions.values()} == {len(self.nodes)}
+
+            until("all replicas in sync", is_whole)
+
+    def make_point(self) -> str:
+        return self.run("backup", "now").split()[2]
+
+    def restore(self, topic: str, point: str, *options: str) -> str:
+        bucket = ["-c", self.nodes[0].file, "--point", point]
+        return self.run("backup", "restore-topic", topic, *bucket, *options)
+
+
+def with_backups(home: Path) -> Settings:
+    return {"mainstem.backup.url": f"file://{home}/bucket"}
