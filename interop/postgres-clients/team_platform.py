@@ -35,6 +35,7 @@ class Platform:
         self.home = folder()
         self.ports = {name: free_port() for name in [*DEFAULT_PORTS, "postgres"]}
         self.environment = {"PATH": os.environ["PATH"], "HOME": str(self.home)}
+        self.environment["SQL_SECRET_HOOK"] = "sesame"
         for name in ["registry", "connect", "sql"]:
             self.environment[f"MAINSTEM_{name.upper()}_URL"] = self.url(name)
 
@@ -125,12 +126,15 @@ class Platform:
             self.run("first", f"acl {command}")
 
     def http(self, user: str, server: str, call: str, body: object = None) -> tuple[int, str]:
+        login = base64.b64encode(f"{user}:{PASSWORD}".encode()).decode()
+        return self.request(f"Basic {login}", server, call, body)
+
+    def request(self, authorization: str, server: str, call: str, body: object) -> tuple[int, str]:
         context = ssl.create_default_context(cafile=self.home / "secure/ca.pem")
         connection = HTTPSConnection(
             "localhost", self.ports[server], timeout=TIMEOUT, context=context
         )
-        login = base64.b64encode(f"{user}:{PASSWORD}".encode()).decode()
-        headers = {"Authorization": f"Basic {login}", "Content-Type": "application/json"}
+        headers = {"Authorization": authorization, "Content-Type": "application/json"}
         try:
             connection.request(*call.split(), None if body is None else json.dumps(body), headers)
             response = connection.getresponse()

@@ -1,4 +1,4 @@
-"""Tables and their views stay equal to PostgreSQL on two servers, through kills and compaction.
+"""Tables, views and subscribers equal PostgreSQL on two servers, through kills and compaction.
 
 KAFKA names other brokers than Mainstem's. They need a short log.cleaner.backoff.ms.
 """
@@ -11,20 +11,30 @@ from functools import cache
 
 import psycopg
 from servers import Case
+from subscriber import Subscriber, ordered
 from test_tables import outcome
 from view_fixtures import difference, postgres
 
 from suitekit.processes import kill, run
 from suitekit.seeds import SEED
-from suitekit.servers import MAINSTEM, Dev, SqlServer, until
+from suitekit.servers import MAINSTEM, Dev, SqlServer, folder, until
 
 TRANSACTIONS = int(os.environ.get("TRANSACTIONS", "120"))
 KILL_INTERVAL = 40
+RELOAD_INTERVAL = 9
 EAGER_COMPACTION = ["min.compaction.lag.ms=0", "segment.ms=50", "min.cleanable.dirty.ratio=0"]
 
-# One row that depends on all three tables, and has the number of the last transaction.
+# One row that depends on all tables, and has the number of the last transaction.
 SUMMARY = """SELECT (SELECT max(n) FROM clock) AS n, (SELECT sum(id * n) FROM stock) AS stock,
-    (SELECT count(*) FROM moves) AS moves, (SELECT sum(n) FROM moves) AS moved"""
+    (SELECT count(*) FROM moves) AS moves, (SELECT sum(n) FROM moves) AS moved,
+    (SELECT sum(id * n) FROM filed) AS filed"""
+# What PostgreSQL has for each relation with a subscriber.
+FOLLOWED = {
+    "stock": "TABLE stock",
+    "moves": "TABLE moves",
+    "filed": "SELECT id, n FROM filed",
+    "summary": SUMMARY,
+}
 JOINED = "SELECT id, s.n, m.n AS moved FROM stock s FULL JOIN moves m USING (id)"
 
 
@@ -70,9 +80,57 @@ def random_write(rng: random.Random) -> str:
             f"UPDATE {table} SET id = {n % 20} WHERE id = {key}",
             "UPDATE stock s SET n = s.n + 1 FROM moves m WHERE m.id = s.id",
             f"DELETE FROM {table} WHERE id % 4 = {n % 4} RETURNING *",
+            f"UPDATE filed SET n = n + 1 WHERE id < {key}",
             f"TRUNCATE {table}" if n < 8 else f"TABLE {table}",
         ]
     )
+
+
+def reload_file(rng: random.Random) -> None:
+    """Loads one of two files again. Many of its rows are as before, and some are there twice."""
+    file = folder() / rng.choice(["a.csv", "b.csv"])
+    rows = [(rng.randrange(8), rng.randrange(2, 4)) for _ in range(rng.randrange(2, 12))]
+    file.write_text("id,n\n" + "".join(f"{key},{n}\n" for key, n in rows))
+    options = ["--table", "--name", "filed", "--deletions", "allow"]
+    run(
+        MAINSTEM,
+        "load",
+        file.name,
+        *options,
+        "--sql-url",
+        rng.choice(servers()).http,
+        cwd=file.parent,
+    )
+
+    values = ", ".join(str((*row, file.name)) for row in rows)
+    postgres().query(
+        f"DELETE FROM filed WHERE _file = '{file.name}'; INSERT INTO filed VALUES {values}"
+    )
+
+
+class Witness:
+    """A subscriber whose copy must pass only through PostgreSQL's states, and in their order."""
+
+    def __init__(self, relation: str) -> None:
+        self.subscriber = Subscriber(servers()[0], relation)
+        self.states = []
+        self.note_state()
+        assert self.states == [self.subscriber.state]
+
+    def note_state(self) -> None:
+        self.states.append(ordered(postgres().query(FOLLOWED[self.subscriber.relation])))
+
+    def catch_up(self, server: SqlServer) -> None:
+        """Resumes on a server if the connection was closed, or its server was killed."""
+        while self.subscriber.state != self.states[-1]:
+            try:
+                state = self.subscriber.next_state()
+            except psycopg.OperationalError:
+                if not self.subscriber.connection.closed:
+                    raise
+                self.subscriber.resume(server)
+                state = self.subscriber.next_state()
+            del self.states[: self.states.index(state)]
 
 
 class Histories(Case):
@@ -80,19 +138,48 @@ class Histories(Case):
         rng = random.Random(SEED)
         self.change_catalog(
             "CREATE TABLE stock (id int PRIMARY KEY, n int CHECK (n >= 0));"
+            "CREATE TABLE filed (id int, n int);"
             "CREATE TABLE moves (id int, n int); CREATE TABLE clock (n int); INSERT INTO clock VALUES (0)"
         )
+        postgres().query("ALTER TABLE filed ADD _file text")
+        reload_file(rng)
         run_on_all(f"CREATE MATERIALIZED VIEW summary WITH (partitions = 2) AS {SUMMARY}")
-        for topic in ["stock", "moves", "clock", "_confluent-ksql-tablesquery_journal.public"]:
+        for topic in [
+            "stock",
+            "moves",
+            "clock",
+            "filed",
+            "_confluent-ksql-tablesquery_journal.public",
+        ]:
             command("config", "set", "topic", topic, *EAGER_COMPACTION)
 
         states = set(postgres().query(SUMMARY))
+        witnesses = {name: Witness(name) for name in FOLLOWED}
         for number in range(1, TRANSACTIONS + 1):
-            self.transact(rng, number)
+            if number % RELOAD_INTERVAL == 0:
+                reload_file(rng)
+            else:
+                self.transact(rng, number)
             states.update(postgres().query(SUMMARY))
             self.assertEqual(rng.choice(servers()).query(SUMMARY), postgres().query(SUMMARY))
+
+            for name, witness in witnesses.items():
+                witness.note_state()
+                if rng.random() < 0.1:
+                    witness.subscriber.close()
+                # After a kill, a view pauses until its group has noticed.
+                elif rng.random() < (0.02 if name == "summary" else 0.3):
+                    witness.catch_up(rng.choice(servers()))
+
             if number % 25 == 0:
+                witnesses["stock"].catch_up(rng.choice(servers()))
                 self.change_catalog(f"ALTER TABLE stock ADD c{number} int DEFAULT {number}")
+                witnesses["stock"].subscriber.close()
+                witnesses["stock"] = Witness("stock")
+
+        for witness in witnesses.values():
+            witness.catch_up(rng.choice(servers()))
+            witness.subscriber.close()
 
         # This view starts on compacted topics.
         until(lambda: record_count("clock") < TRANSACTIONS / 2)
@@ -103,7 +190,7 @@ class Histories(Case):
 
         # The view has never published half a transaction.
         published = servers()[0].query(
-            "SELECT n, stock, moves, moved FROM topics.summary WHERE n IS NOT NULL"
+            "SELECT n, stock, moves, moved, filed FROM topics.summary WHERE n IS NOT NULL"
         )
         self.assertGreater(len(published), 1)
         self.assertEqual(set(published) - states, set())
@@ -169,6 +256,8 @@ class Histories(Case):
         run_on_all("CREATE TABLE few (id int PRIMARY KEY); INSERT INTO few VALUES (1), (2)")
         command("config", "set", "topic", "few", "delete.retention.ms=0", *EAGER_COMPACTION)
         self.assertEqual(second.query("TABLE few"), [(1,), (2,)])
+        subscriber = Subscriber(first, "few")
+        subscriber.close()
         first.query("DELETE FROM few WHERE id = 1")
 
         def has_expired() -> bool:
@@ -177,3 +266,5 @@ class Histories(Case):
 
         until(has_expired)
         self.assertEqual(second.query("TABLE few"), [(2,)])
+        resume = f"SUBSCRIBE few WITH (progress, after = '{subscriber.moment}')"
+        self.fails("55000", "compaction", second.query, resume)

@@ -135,6 +135,9 @@ class OwnRules(TableCase):
     def prompt(self, text: str, *options: str) -> str:
         return run(MAINSTEM, "sql", "--url", ours().addresses["sql"], *options, "-e", text)
 
+    def test_show_tables_lists_it(self) -> None:
+        self.assertIn(("A", "a", "JSON", "JSON", "false"), ours().query("SHOW TABLES"))
+
     def test_what_is_not_built_is_refused(self) -> None:
         ours().query("CREATE SCHEMA other; CREATE TABLE other.t (n int)")
         for part, statement in [
@@ -145,7 +148,6 @@ class OwnRules(TableCase):
             ("regclass", "CREATE TABLE b (n regclass)"),
             ("temporary", "CREATE TABLE pg_temp.b (n int)"),
             ("index", "CREATE UNIQUE INDEX ON a (n)"),
-            ("materialized view", "SUBSCRIBE a"),
             ("OR REPLACE", "CREATE OR REPLACE TABLE public.a AS SELECT 1"),
             ("type", "ALTER TABLE a ALTER n TYPE text"),
             ("constraint", "ALTER TABLE a ADD CHECK (n > 5)"),

@@ -42,6 +42,7 @@ STATEMENTS = [
     (set(), "CREATE TABLE goals (id int)"),
     (TEAM, "INSERT INTO shop.goals VALUES (1, 'private')"),
     (READERS, "SELECT * FROM shop.goals"),
+    (READERS, "BEGIN; DECLARE c CURSOR FOR SUBSCRIBE shop.goals; FETCH c"),
     (TEAM, "UPDATE shop.goals SET id = 2 RETURNING *"),
     (TEAM, "ALTER TABLE shop.goals ADD n int"),
     (TEAM, "GRANT SELECT ON shop.goals TO eve"),
@@ -49,6 +50,15 @@ STATEMENTS = [
     (TEAM, "DELETE FROM shop.goals"),
     (TEAM, "TRUNCATE shop.goals"),
     (TEAM, "DROP TABLE shop.goals"),
+    (TEAM, "CREATE SOURCE shop.typed (note text) FROM KAFKA (topic = 'shop-orders')"),
+    (READERS, "SELECT * FROM shop.typed"),
+    (READERS, "BEGIN; DECLARE c CURSOR FOR SUBSCRIBE shop.typed; FETCH c"),
+    (TEAM, "DROP SOURCE shop.typed"),
+    (TEAM, "CREATE SOURCE posted FROM WEBHOOK (topic = 'shop-posted')"),
+    (TEAM, "DROP SOURCE posted DELETE TOPIC"),
+    (set(), "CREATE FUNCTION loud(s text) RETURNS text RETURN upper(s)"),
+    (TEAM, "CREATE FUNCTION shop.loud(s text) RETURNS text RETURN upper(s)"),
+    (TEAM, "DROP FUNCTION shop.loud"),
     (TEAM, "GRANT CREATE ON SCHEMA shop TO bob"),
 ]
 AS_JSON = {
@@ -276,6 +286,32 @@ class Rights(TeamCase):
                     with self.assertRaises(psycopg.Error) as caught:
                         self.execute(user, statement)
                     self.assertIn(caught.exception.sqlstate, ["42501", "42P01"], caught.exception)
+
+    def test_a_subscription_ends_with_its_grant(self) -> None:
+        self.site.query("ada", "CREATE TABLE shop.lent (n int); GRANT SELECT ON shop.lent TO eve")
+        with contextlib.closing(self.site.connect("eve")) as eve:
+            eve.execute("BEGIN; DECLARE c CURSOR FOR SUBSCRIBE shop.lent WITH (progress)")
+            moment, *_ = eve.execute("FETCH c").fetchone()
+            resume = f"SUBSCRIBE shop.lent WITH (progress, after = '{moment}')"
+            self.fails("42501", "only a grant", self.site.query, "eve", resume)
+
+            self.site.query("ada", "REVOKE SELECT ON shop.lent FROM eve")
+            self.fails("42501", "shop-lent", eve.execute, "FETCH c")
+
+    def test_a_webhook_needs_a_writer_or_the_secret_of_one(self) -> None:
+        site = self.site
+        site.query("ada", "CREATE SOURCE shop.hook FROM WEBHOOK")
+        for user, status in [("nobody", 401), ("viewer", 403), ("bob", 200)]:
+            self.assertEqual(site.http(user, "sql", "POST /sources/shop.hook", {})[0], status)
+
+        def post() -> int:
+            return site.request("Bearer sesame", "sql", "POST /sources/lone", {})[0]
+
+        site.add_user("lone", "grant lone owner --prefix lone")
+        site.query("lone", "CREATE SOURCE lone FROM WEBHOOK (token = SECRET 'env:SQL_SECRET_HOOK')")
+        until(lambda: post() == 200)
+        site.run("first", "user delete lone")
+        until(lambda: post() == 403)
 
     def execute(self, user: str, statement: str) -> None:
         if not statement.startswith("COPY"):

@@ -41,6 +41,26 @@ pub(super) fn run_tables(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn run_subscriptions(session: &mut Session<'_>) -> Result<()> {
+    check(session, "test_subscriptions.py");
+    check(session, "test_sources.py");
+    check(session, "test_functions.py");
+    Ok(())
+}
+
+pub(super) fn run_table_outage(session: &mut Session<'_>) -> Result<()> {
+    check(session, "test_table_outage.py");
+    Ok(())
+}
+
+pub(super) fn run_tables_on_kafka(session: &mut Session<'_>) -> Result<()> {
+    let kafka = session.broker_of(Kind::Kafka, "kafka", &[("log.cleaner.backoff.ms", "50")])?;
+    let mut python = python(session.tools);
+    python.env("KAFKA", &kafka.address);
+    pytest::check(session, &mut python, "test_table_faults.py");
+    Ok(())
+}
+
 pub(super) fn run_random(session: &mut Session<'_>) -> Result<()> {
     session.random_rounds(|session, seed| {
         println!("    seed {seed}");
@@ -101,7 +121,7 @@ pub(super) fn install_public_files(tools: &Tools) -> Result<()> {
     provision::piece(&folder, PUBLIC_FILES, || {
         let mut npm = Command::new("npm");
         npm.args(["install", "--silent", "--no-audit", "--no-fund"]);
-        steps::quiet(npm.args([PUBLIC_FILES, "--prefix"]).arg(&folder))
+        steps::quiet(npm.args([PUBLIC_FILES, "--prefix"]).arg(&folder)).map(drop)
     })
 }
 

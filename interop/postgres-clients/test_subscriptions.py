@@ -1,0 +1,178 @@
+"""A subscriber gets what a query gets: rows, deletions, warnings and errors, at every entrance."""
+
+import json
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing
+from itertools import islice
+from typing import Any
+from urllib.request import Request
+
+import psycopg
+import pytest
+from psycopg import errors
+from subscriber import Subscriber, open_cursor, ordered, with_warnings
+
+from suitekit.processes import kill, start
+from suitekit.servers import MAINSTEM, Dev
+from suitekit.web import HTTP, REQUEST_TIMEOUT_S, fetch
+
+VIEW = "CREATE OR REPLACE MATERIALIZED VIEW v AS"
+
+
+@pytest.fixture(autouse=True)
+def table(dev: Dev) -> Iterator[None]:
+    dev.query("CREATE TABLE t (id int PRIMARY KEY, amount numeric(8, 2))")
+    dev.query("INSERT INTO t VALUES (1, 1.5), (2, 20)")
+    yield
+    dev.query("DROP MATERIALIZED VIEW IF EXISTS v DELETE TOPIC; DROP TABLE IF EXISTS t")
+
+
+def lines(dev: Dev, statement: str, flags: str) -> Iterator[Any]:
+    url = f"{dev.addresses['sql']}/query-stream?{flags}"
+    request = Request(url, json.dumps({"sql": statement}).encode())
+    with HTTP.open(request, timeout=REQUEST_TIMEOUT_S) as response:
+        yield from map(json.loads, response)
+
+
+def test_a_table_without_a_key_is_whole_at_each_commit(dev: Dev) -> None:
+    dev.query(
+        "CREATE TABLE bag (n int); INSERT INTO bag SELECT n / 2 FROM generate_series(1, 300) n"
+    )
+    with closing(Subscriber(dev, "bag")) as subscriber:
+        for statement in [
+            "BEGIN; DELETE FROM bag WHERE n > 3; INSERT INTO bag VALUES (1), (9); COMMIT",
+            "UPDATE bag SET n = -n WHERE n = 1",
+            "TRUNCATE bag",
+        ]:
+            dev.query(statement)
+            assert subscriber.next_state() == ordered(dev.query("TABLE bag"))
+
+
+@pytest.mark.parametrize("relation", ["t", "v"])
+def test_a_subscription_resumes_with_the_net_changes(dev: Dev, relation: str) -> None:
+    dev.query(f"INSERT INTO t VALUES (3, 3); {VIEW} TABLE t")
+    with closing(Subscriber(dev, relation)) as subscriber:
+        subscriber.close()
+        for statement in [
+            "DELETE FROM t WHERE id = 1",
+            *["UPDATE t SET amount = amount + 1 WHERE id = 2"] * 3,
+        ]:
+            dev.query(f"{statement}; FLUSH")
+
+        subscriber.resume(dev)
+        assert subscriber.next_state() == [(2, 23), (3, 3)]
+        assert [operation for operation, _ in subscriber.changes] == ["delete", "upsert"]
+
+
+def test_a_wrong_moment_is_refused(dev: Dev) -> None:
+    def resume(moment: str) -> None:
+        dev.query(f"SUBSCRIBE t WITH (progress, after = '{moment}')")
+
+    with closing(Subscriber(dev, "t")) as subscriber:
+        moment = subscriber.moment
+    with pytest.raises(errors.InvalidParameterValue, match="no moment"):
+        resume("yesterday")
+    with pytest.raises(errors.ObjectNotInPrerequisiteState, match="ends before"):
+        resume(moment + "000")
+
+    dev.query("ALTER TABLE t DROP amount, ADD amount numeric(8, 2)")
+    with pytest.raises(errors.ObjectNotInPrerequisiteState, match="other columns"):
+        resume(moment)
+
+
+@pytest.mark.parametrize(
+    ("statement", "code"),
+    [
+        ("UPDATE t SET amount = 0 WHERE id = 1", "22012"),
+        (f"{VIEW} SELECT id, 3 / amount AS part FROM t", "40001"),
+        ("DROP MATERIALIZED VIEW v DELETE TOPIC", "42P01"),
+    ],
+)
+def test_a_subscription_ends_in_the_place_of_wrong_rows(
+    dev: Dev, statement: str, code: str
+) -> None:
+    dev.query(f"{VIEW} SELECT id, 3 / amount AS share FROM t")
+    plain, _ = open_cursor(dev, "SUBSCRIBE v")
+    plain.execute("FETCH 1 c; FETCH 1 c")
+    subscriber = Subscriber(dev, "v")
+
+    dev.query(statement)
+    for connection in [subscriber.connection, plain]:
+        with closing(connection), pytest.raises(psycopg.Error) as caught:
+            connection.execute("FETCH 1 c")
+        assert caught.value.sqlstate == code
+
+
+def test_a_pull_query_of_ksqldb_fails_with_its_view(dev: Dev) -> None:
+    dev.query(f"{VIEW} SELECT id, 3 / (amount - 20) AS share FROM t")
+    _, last = json.loads(fetch(dev.addresses["sql"] + "/query", {"ksql": "SELECT * FROM v;"}))
+    assert last["errorMessage"]["sqlState"] == "22012"
+
+
+def test_a_subscriber_hears_what_a_view_lacks(dev: Dev) -> None:
+    dev.create("STREAM", "sales", "amount DECIMAL(8, 2)", partitions=1)
+    dev.query(f"{VIEW} SELECT sum(amount) FROM sales")
+    dev.produce("sales", ['{"amount": 119.988}', '{"amount": 5}'])
+    dev.query("FLUSH")
+    _, expected = with_warnings(dev, "TABLE v")
+    assert "lacks" in expected
+
+    for statement in ["SUBSCRIBE v", "SUBSCRIBE v WITH (progress, snapshot = false)"]:
+        connection, warnings = open_cursor(dev, statement)
+        with closing(connection):
+            connection.execute("FETCH 1 c")
+        assert warnings == [expected]
+
+    messages = lines(dev, "SUBSCRIBE v WITH (progress);", "warnings=true")
+    assert {"@type": "warning", "message": expected} in islice(messages, 4)
+
+
+def test_http_has_the_order_and_the_numbers_of_the_query(dev: Dev) -> None:
+    query = "SELECT id, sum(amount) AS total FROM t GROUP BY id ORDER BY sum(amount) DESC LIMIT 1"
+    assert with_warnings(dev, f"{VIEW} {query}") == ([], "")
+
+    messages = lines(dev, "SUBSCRIBE v;", "text=true")
+    header, first, _ = islice(messages, 3)
+    assert header["columnNames"] == ["_moment", "_op", "_key", "id", "total"]
+    assert header["orderBy"][0] == {"column": 4, "descending": True, "nullsFirst": True}
+    assert first[3:] == ["2", "20.00"]
+
+    dev.query("TRUNCATE t")
+    assert [row[1:3] for row in islice(messages, 2)] == [["delete", first[2]], ["commit", None]]
+    dev.query("DROP MATERIALIZED VIEW v DELETE TOPIC")
+    assert [it["sqlState"] for it in messages] == ["42P01"]
+
+
+def test_the_prompt_prints_only_the_changes(dev: Dev) -> None:
+    statement = "SUBSCRIBE t WITH (progress, snapshot = false);"
+    prompt = start(
+        MAINSTEM,
+        "sql",
+        "--url",
+        dev.addresses["sql"],
+        "-o",
+        "csv",
+        "-e",
+        statement,
+        stdout=subprocess.PIPE,
+    )
+    rows = (line.strip().partition(",")[2] for line in prompt.stdout)
+    assert list(islice(rows, 2)) == ["_op,_key,id,amount", "commit,,,"]
+
+    dev.query("UPDATE t SET amount = 7 WHERE id = 1")
+    assert list(islice(rows, 2)) == ['upsert,"{""id"":1}",1,7.00', "commit,,,"]
+    kill(prompt)
+
+
+def test_a_view_says_that_its_topic_was_emptied(dev: Dev) -> None:
+    create = f"{VIEW} SELECT sum(n) FROM loaded"
+    dev.create("STREAM", "loaded", "n INT", partitions=1)
+    dev.command("config", "set", "topic", "loaded", "retention.ms=-1")
+    dev.query(f"INSERT INTO loaded VALUES (200); {create}")
+    dev.command("topic", "empty", "loaded", "--yes")
+    dev.query("INSERT INTO loaded VALUES (20); FLUSH")
+    assert "deleted from the topic loaded" in with_warnings(dev, "TABLE v")[1]
+
+    dev.query(f"DROP MATERIALIZED VIEW v DELETE TOPIC; {create}; FLUSH")
+    assert with_warnings(dev, "TABLE v") == ([(20,)], "")

@@ -1,0 +1,98 @@
+"""The broker is killed during writes. Tables, webhooks, views and subscribers lose nothing."""
+
+import json
+import random
+import subprocess
+import threading
+from collections.abc import Callable
+from contextlib import closing
+
+import psycopg
+from subscriber import Subscriber
+
+from suitekit.ports import free_port
+from suitekit.processes import kill, start
+from suitekit.servers import MAINSTEM, SqlServer, folder, until
+from suitekit.web import http
+
+OUTAGES = 3
+
+
+class Broker:
+    def __init__(self) -> None:
+        self.home = folder()
+        self.port = free_port()
+        self.start()
+
+    def start(self) -> None:
+        options = ["--json", "--free-ports", "--data-dir", self.home, "--kafka-port", self.port]
+        self.process = start(MAINSTEM, "dev", *options, stdout=subprocess.PIPE)
+        self.address = json.loads(self.process.stdout.readline())["kafka"]
+
+
+class Writer(threading.Thread):
+    """Writes one number after the other, and remembers those that were acknowledged."""
+
+    def __init__(self, write: Callable[[int], bool]) -> None:
+        super().__init__(daemon=True)
+        self.write = write
+        self.acknowledged: set[int] = set()
+        self.is_done = threading.Event()
+        self.start()
+
+    def run(self) -> None:
+        number = 0
+        while not self.is_done.wait(0.02):
+            number += 1
+            if self.write(number):
+                self.acknowledged.add(number)
+
+    def advance(self, count: int) -> None:
+        wanted = len(self.acknowledged) + count
+        until(lambda: len(self.acknowledged) >= wanted)
+
+
+def test_an_outage_loses_and_repeats_no_row(
+    start_sql_server: Callable[..., SqlServer], dice: random.Random
+) -> None:
+    broker = Broker()
+    first, second = (start_sql_server(broker.address) for _ in range(2))
+    first.query("CREATE TABLE entries (n int); CREATE SOURCE posts (n int) FROM WEBHOOK")
+    first.query("CREATE MATERIALIZED VIEW copied AS TABLE entries")
+    until(lambda: second.query("SHOW MATERIALIZED VIEWS"))
+    subscribers = [Subscriber(second, name) for name in ["entries", "copied", "posts"]]
+
+    def insert(n: int) -> bool:
+        try:
+            first.query(f"INSERT INTO entries VALUES ({n}); INSERT INTO entries VALUES ({-n})")
+        except psycopg.Error:
+            return False
+        return True
+
+    def post(n: int) -> bool:
+        return http("POST", f"{first.http}/sources/posts", b'{"n": %d}' % n)[0] == 200
+
+    def is_warned() -> bool:
+        watcher.connection.execute("FETCH ALL c WITH (timeout = '1s')")
+        return any("out of date" in it for it in watcher.warnings)
+
+    writers = {"entries": Writer(insert), "posts": Writer(post)}
+    with closing(Subscriber(second, "entries")) as watcher:
+        for _ in range(OUTAGES):
+            writers["posts"].advance(dice.randrange(5, 20))
+            kill(broker.process)
+            until(is_warned)
+            broker.start()
+            writers["entries"].advance(3)
+
+    for name, writer in writers.items():
+        writer.is_done.set()
+        writer.join()
+        found = [n for (n,) in second.query(f"TABLE {name}")]
+        assert len(found) == len(set(found))
+        assert writer.acknowledged <= set(found)
+
+    subscribers.pop().reach(first.query("TABLE posts"))
+    for subscriber in subscribers:
+        states = subscriber.reach(first.query("TABLE entries"))
+        assert {sum(n for (n,) in state) for state in states} == {0}
