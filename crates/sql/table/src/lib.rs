@@ -28,6 +28,7 @@ mod error;
 mod follower;
 pub mod journal;
 mod log;
+pub mod log_id;
 mod reader;
 mod replace;
 mod rows;

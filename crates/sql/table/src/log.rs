@@ -45,7 +45,7 @@ impl Log {
                 .fresh_topic(&self.topic.name, OnUnknownTopic::Fail)
                 .await
             {
-                Ok(found) if found.id.to_string() == self.topic.id => return Ok(()),
+                Ok(found) if crate::log_id::of(&found) == self.topic.id => return Ok(()),
                 Err(error) if error.code() != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
                     return Err(error.into());
                 }

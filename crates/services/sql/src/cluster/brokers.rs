@@ -35,7 +35,7 @@ pub(crate) async fn pause(began: Instant) {
 /// Returns `None` if the topic does not exist.
 pub(crate) async fn topic_id(cluster: &Cluster, topic: &str) -> Result<Option<String>> {
     match Admin::new(cluster).describe_topic(topic).await {
-        Ok(found) => Ok(Some(found.id.to_string())),
+        Ok(found) => Ok(Some(table::log_id::of(&found))),
         Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(None),
         Err(error) => Err(system_error(error)),
     }

@@ -368,7 +368,7 @@ pub(crate) async fn partitions_of(
         .partitions
         .iter()
         .map(|it| TopicPartition::new(Arc::clone(&topic.name), it.index));
-    Ok((topic.id.to_string(), partitions.collect()))
+    Ok((table::log_id::of(&topic), partitions.collect()))
 }
 
 /// Looks an offset of each partition up, as a reader of committed records sees it.

@@ -25,7 +25,8 @@ pub(super) async fn check(context: &ViewContext, view: &Definition) -> Result<()
     }
 
     for (source, known) in view.sources.iter().zip(&view.extents) {
-        check_identity(context, &known.topic, &known.topic_id).await?;
+        // A restored source may still have all that the view has read. Streams checks that.
+        find_topic(context, &known.topic, &known.topic_id).await?;
         // The offsets come last, because the workers of other servers move on meanwhile.
         let present = extent(context.cluster(), &known.topic).await?;
         let progress = Progress::of(context, view).await?;
@@ -94,12 +95,23 @@ pub(super) async fn deletion_warning(
 }
 
 async fn check_identity(context: &ViewContext, topic: &str, known: &str) -> Result<()> {
+    if find_topic(context, topic, known).await? == known {
+        return Ok(());
+    }
+    let message = format!("the topic {topic} was restored from a backup, and the view was not");
+    Err(Error::new(NOT_READY, message))
+}
+
+/// Returns the present [name](table::log_id) of a topic's records, unless the topic is another one.
+async fn find_topic(context: &ViewContext, topic: &str, known: &str) -> Result<String> {
     /// A broker may not know a new topic yet.
     const ATTEMPTS: u32 = 10;
 
     for _ in 0..ATTEMPTS {
-        if topic_id(context.cluster(), topic).await?.as_deref() == Some(known) {
-            return Ok(());
+        if let Some(found) = topic_id(context.cluster(), topic).await?
+            && table::log_id::is_same_topic(&found, known)
+        {
+            return Ok(found);
         }
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }

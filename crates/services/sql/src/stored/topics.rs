@@ -81,7 +81,9 @@ impl StoredTables {
     pub(crate) async fn delete_topic(&self, topic: &TopicIdentity) -> Result<()> {
         let admin = self.admin()?;
         let outcome = match admin.describe_topic(&topic.name).await {
-            Ok(found) if found.id.to_string() == topic.id => admin.delete_topic(&topic.name).await,
+            Ok(found) if table::log_id::of(&found) == topic.id => {
+                admin.delete_topic(&topic.name).await
+            }
             other => other.map(drop),
         };
 
@@ -99,7 +101,7 @@ impl StoredTables {
                 Ok(found) => {
                     return Ok(TopicIdentity {
                         name: name.to_owned(),
-                        id: found.id.to_string(),
+                        id: table::log_id::of(&found),
                     });
                 }
                 Err(error) if is_unknown(&error) && began.elapsed() < NEW_TOPIC_TIMEOUT => {
