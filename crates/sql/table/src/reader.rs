@@ -6,7 +6,7 @@ use crate::{
     VERSION_HEADER, header_version,
     log::{JournalTail, Log},
     rows::sort_key,
-    snapshot::to_entry,
+    snapshot::EntryCodec,
 };
 use client::{Cluster, consumer::ConsumedRecord};
 use std::{collections::BTreeMap, fmt, sync::Arc};
@@ -38,6 +38,7 @@ pub struct Reader {
 
 struct LocalCopy {
     space: CopySpace,
+    entry_codec: EntryCodec,
     position: i64,
     /// The records that it has applied, and those that are known to have been superfluous.
     counted: u64,
@@ -91,6 +92,7 @@ impl Reader {
                     id.clone(),
                     LocalCopy {
                         space,
+                        entry_codec: EntryCodec::default(),
                         position: 0,
                         counted: 0,
                     },
@@ -147,7 +149,7 @@ impl Reader {
         }
 
         let apply = |records: &[ConsumedRecord]| {
-            let batch = write_batch(records, codec)?;
+            let batch = write_batch(records, codec, &mut copy.entry_codec)?;
             copy.space
                 .state
                 .backend()
@@ -174,6 +176,7 @@ impl Reader {
             .expect("each wanted table has a copy");
         let snapshot = Snapshot {
             entries: Some(copy.space.state.backend().snapshot().into()),
+            entry_codec: copy.entry_codec.clone(),
             state,
         };
 
@@ -194,7 +197,11 @@ impl Reader {
     }
 }
 
-fn write_batch(records: &[ConsumedRecord], codec: &RowCodec) -> Result<WriteBatch> {
+fn write_batch(
+    records: &[ConsumedRecord],
+    codec: &RowCodec,
+    entry_codec: &mut EntryCodec,
+) -> Result<WriteBatch> {
     let mut entries = BTreeMap::new();
     for record in records {
         let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
@@ -206,7 +213,7 @@ fn write_batch(records: &[ConsumedRecord], codec: &RowCodec) -> Result<WriteBatc
         let entry = record
             .value
             .as_deref()
-            .map(|row| to_entry(version, key, row));
+            .map(|row| entry_codec.encode(version, key, row));
         entries.insert(sort_key(&codec.decode_key(key)?), entry);
     }
     Ok(WriteBatch {

@@ -1,11 +1,15 @@
 //! The rows of a table at one moment, in a local copy.
 //!
 //! The key of an entry sorts as the row's key does. Its value is the record: the version, the
-//! length of the key, the key, and the row.
+//! length of the key, the key, and the row, all compressed. No copy outlives its process.
 use crate::{Error, Loss, Result, RowCodec, RowRecord, TableState, rows::sort_key};
 use bytes::{Buf, BufMut, Bytes};
+use lz4_flex::block::{compress_prepend_size_with_dict, decompress_size_prepended_with_dict};
 use std::{fmt, sync::Arc};
 use streams::backend::{self, Order};
+
+/// It is read again for each entry.
+const MAX_DICTIONARY_BYTES: usize = 4096;
 
 /// Sorts after the key of every row.
 pub(crate) const AFTER_ALL_KEYS: Bytes = Bytes::from_static(&[u8::MAX]);
@@ -14,6 +18,7 @@ pub(crate) const AFTER_ALL_KEYS: Bytes = Bytes::from_static(&[u8::MAX]);
 #[derive(Clone, Default)]
 pub struct Snapshot {
     pub(crate) entries: Option<Arc<dyn backend::Snapshot>>,
+    pub(crate) entry_codec: EntryCodec,
     pub(crate) state: TableState,
 }
 
@@ -41,7 +46,7 @@ impl Snapshot {
         entries
             .get(key)
             .map_err(Error::Disk)?
-            .map(from_entry)
+            .map(|entry| self.entry_codec.decode(&entry))
             .transpose()
     }
 
@@ -56,7 +61,7 @@ impl Snapshot {
             .map(|it| it.scan(from, to, Order::Ascending));
         found.into_iter().flatten().map(|entry| {
             let (key, value) = entry.map_err(Error::Disk)?;
-            Ok((key, from_entry(value)?))
+            Ok((key, self.entry_codec.decode(&value)?))
         })
     }
 
@@ -73,22 +78,39 @@ impl fmt::Debug for Snapshot {
     }
 }
 
-pub(crate) fn to_entry(version: u32, key: &[u8], row: &[u8]) -> Bytes {
-    let mut entry = Vec::with_capacity(2 * size_of::<u32>() + key.len() + row.len());
-    entry.put_u32(version);
-    entry.put_u32(key.len() as u32);
-    entry.put_slice(key);
-    entry.put_slice(row);
-    entry.into()
+/// Compresses the entries of one copy, with the first of them as the dictionary. That has the
+/// names of the columns, which are most of a row's JSON.
+#[derive(Clone, Default)]
+pub(crate) struct EntryCodec {
+    dictionary: Bytes,
 }
 
-fn from_entry(mut entry: Bytes) -> Result<RowRecord> {
-    match (entry.try_get_u32(), entry.try_get_u32()) {
-        (Ok(version), Ok(length)) if length as usize <= entry.len() => Ok(RowRecord {
-            version,
-            key: entry.split_to(length as usize),
-            value: Some(entry),
-        }),
-        _ => Err(Loss::Unreadable.into()),
+impl EntryCodec {
+    pub(crate) fn encode(&mut self, version: u32, key: &[u8], row: &[u8]) -> Bytes {
+        let mut entry = Vec::with_capacity(2 * size_of::<u32>() + key.len() + row.len());
+        entry.put_u32(version);
+        entry.put_u32(key.len() as u32);
+        entry.put_slice(key);
+        entry.put_slice(row);
+
+        if self.dictionary.is_empty() {
+            self.dictionary =
+                Bytes::copy_from_slice(&entry[..entry.len().min(MAX_DICTIONARY_BYTES)]);
+        }
+        compress_prepend_size_with_dict(&entry, &self.dictionary).into()
+    }
+
+    fn decode(&self, compressed: &[u8]) -> Result<RowRecord> {
+        let mut entry: Bytes = decompress_size_prepended_with_dict(compressed, &self.dictionary)
+            .map_err(|error| Error::Disk(error.into()))?
+            .into();
+        match (entry.try_get_u32(), entry.try_get_u32()) {
+            (Ok(version), Ok(length)) if length as usize <= entry.len() => Ok(RowRecord {
+                version,
+                key: entry.split_to(length as usize),
+                value: Some(entry),
+            }),
+            _ => Err(Loss::Unreadable.into()),
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Histories of replacements, beside a plain list of rows.
 use super::*;
-use crate::{Description, TableColumn, Versions, snapshot::to_entry};
+use crate::{Description, TableColumn, Versions};
 use query::{SpillFile, Type, Zone};
 use serde_json::value::RawValue;
 use streams::{State, backend::WriteBatch};
@@ -70,7 +70,7 @@ impl Table {
                 key,
                 value,
             } = record?;
-            let entry = value.map(|row| to_entry(version, &key, &row));
+            let entry = value.map(|row| self.snapshot.entry_codec.encode(version, &key, &row));
             let entries = vec![(sort_key(&self.codec.decode_key(&key)?), entry)];
             self.copy
                 .backend()
