@@ -225,6 +225,22 @@ def test_a_declared_table_keeps_its_rules(table: Table) -> None:
     assert table.rows() == [(1, "3000", 1.5, "kg")]
 
 
+def test_texts_of_a_later_file_do_not_change_their_meaning(table: Table) -> None:
+    table.load("a.csv", "item,day,seen\n1,2026-01-31,2026-01-31 10:00\n")
+    book = openpyxl.Workbook()
+    for row in [["item"], ["1.1"], ["1.10"]]:
+        book.active.append(row)
+    book.save(table.folder / "b.xlsx")
+    assert "stores as text" in table.run("--table", "b.xlsx", "--strict", code=2)
+
+    row = "SELECT '007' AS item, '01/02/2026' AS day, '2026-02-01T10:00:00+02:00' AS seen"
+    duckdb.sql(f"COPY ({row}) TO '{table.folder}/c.parquet'")
+    assert "--type item=text" in table.run("--table", "c.parquet", code=2)
+    assert "--date-order" in table.run("--table", "c.parquet", "--type=item=text", code=2)
+    table.run("--table", "c.parquet", "--type=item=text", "--date-order=dmy")
+    assert list(map(str, table.rows()[0])) == ["007", "2026-02-01", "2026-02-01 08:00:00"]
+
+
 def test_statements_do_not_see_the_column_of_the_file(table: Table) -> None:
     table.load("a.csv", "id,n\n1,1\n")
     with pytest.raises(psycopg.errors.SyntaxError):

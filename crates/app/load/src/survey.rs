@@ -190,22 +190,28 @@ impl Survey {
         let mut columns = Vec::new();
         for ((field, cells), named) in self.fields.iter().zip(named) {
             let mut column = Column::new(field, &columns);
+            let existing = options.table.as_ref().and_then(|table| table.find(&column));
             let declared = self
                 .declared
                 .as_ref()
                 .and_then(|schema| schema.field(field));
             if let (Some(declared), None) = (declared, named) {
-                column.declare(&declared.schema, options);
-                columns.push(column);
-                continue;
+                let mut typed = column.clone();
+                typed.declare(&declared.schema, options);
+                if existing.is_none_or(|it| it.takes(&typed.kind)) {
+                    columns.push(typed);
+                    continue;
+                }
             }
 
-            let existing = options.table.as_ref().and_then(|table| table.find(&column));
+            let is_text_of_sheet = code_columns.contains(&columns.len());
             let reading = match (named, existing) {
-                (None, Some(existing)) => existing.reading(field, cells, options)?,
+                (None, Some(existing)) => {
+                    existing.reading(field, cells, is_text_of_sheet, options)?
+                }
                 _ => named.cloned(),
             };
-            if reading.is_none() && cells.values > 0 && code_columns.contains(&columns.len()) {
+            if reading.is_none() && cells.values > 0 && is_text_of_sheet {
                 let note = if options.table.is_some() {
                     "stays text, as in the workbook (--type)"
                 } else {

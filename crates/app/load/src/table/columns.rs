@@ -51,11 +51,32 @@ impl ExistingTable {
 }
 
 impl ExistingColumn {
+    /// Whether the server reads the values of a type that a file declares with their meaning.
+    pub(crate) fn takes(&self, declared: &SqlType) -> bool {
+        match self.kind {
+            _ if self.is_number() => declared.is_numeric(),
+            Type::Date | Type::Timestamp | Type::TimestampTz => {
+                matches!(declared, SqlType::Date | SqlType::Timestamp)
+            }
+            Type::Time => *declared == SqlType::Time,
+            Type::Bool => *declared == SqlType::Boolean,
+            _ => true,
+        }
+    }
+
+    fn is_number(&self) -> bool {
+        matches!(
+            self.kind,
+            Type::Int2 | Type::Int4 | Type::Int8 | Type::Numeric | Type::Float4 | Type::Float8
+        )
+    }
+
     /// Returns the type with which a later file's cells are read, or asks if they are of another.
     pub(crate) fn reading(
         &self,
         field: &str,
         cells: &ColumnSurvey,
+        is_text_of_sheet: bool,
         options: &Options,
     ) -> Result<Option<NamedType>> {
         use ColumnType::{Boolean, Date, Number, Time, Timestamp};
@@ -67,9 +88,7 @@ impl ExistingColumn {
         };
         let (reading, word, fits) = match self.kind {
             _ if self.is_untyped => return Ok(None),
-            Type::Int2 | Type::Int4 | Type::Int8 | Type::Numeric | Type::Float4 | Type::Float8 => {
-                (NamedType::Number, "number", found == Some(Number))
-            }
+            _ if self.is_number() => (NamedType::Number, "number", found == Some(Number)),
             Type::Date if found != Some(Timestamp) => {
                 (Exact(SqlType::Date), "date", found == Some(Date))
             }
@@ -83,7 +102,11 @@ impl ExistingColumn {
             // The server reads the text of any other type.
             _ => (Exact(SqlType::String), "text", true),
         };
-        if fits || cells.values == 0 || options.empties_odd_cells.is_some() {
+
+        // The items 1.1 and 1.10 would become one number, and neither would count as an odd cell.
+        let may_merge_codes = is_text_of_sheet && self.is_number();
+        let is_settled = fits || options.empties_odd_cells.is_some();
+        if cells.values == 0 || (is_settled && !may_merge_codes) {
             return Ok(Some(reading));
         }
 
@@ -91,6 +114,7 @@ impl ExistingColumn {
             Err(Ambiguity::Type(example, ..)) => {
                 format!(", such as `{}` in line {}", example.text, example.line)
             }
+            _ if may_merge_codes => ", which the workbook stores as text".to_owned(),
             _ => String::new(),
         };
         Err(Error::question(
@@ -103,7 +127,7 @@ impl ExistingColumn {
                 (&format!("{field}=text"), "change the column to text"),
                 (
                     &format!("{field}={word}"),
-                    "take NULL for the cells that do not fit",
+                    "convert them, and take NULL for those that do not fit",
                 ),
             ],
         ))
