@@ -241,6 +241,12 @@ def test_texts_of_a_later_file_do_not_change_their_meaning(table: Table) -> None
     assert list(map(str, table.rows()[0])) == ["007", "2026-02-01", "2026-02-01 08:00:00"]
 
 
+def test_names_that_differ_only_in_case_keep_their_columns(table: Table) -> None:
+    for number, text in enumerate(['{"t":1,"T":10}', '{"T":20,"t":2}', '{"T":30}']):
+        table.load(f"{number}.json", text)
+    assert table.sql('SELECT sum(t), sum("T") FROM $t') == [(3, 60)]
+
+
 def test_statements_do_not_see_the_column_of_the_file(table: Table) -> None:
     table.load("a.csv", "id,n\n1,1\n")
     with pytest.raises(psycopg.errors.SyntaxError):

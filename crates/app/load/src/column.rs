@@ -38,6 +38,8 @@ pub struct Column {
     units: Vec<&'static str>,
     /// Whether the file declares the type, so that its JSON needs no conversion.
     pub(crate) is_declared: bool,
+    /// Whether the name of another column differs from its own only in case.
+    pub(crate) has_namesake: bool,
     /// Set if the file goes into a table.
     pub(crate) stored: Option<StoredColumn>,
 }
@@ -66,6 +68,7 @@ impl Column {
             digits: None,
             units: Vec::new(),
             is_declared: false,
+            has_namesake: false,
             stored: None,
         }
     }

@@ -190,6 +190,7 @@ impl Survey {
         let mut columns = Vec::new();
         for ((field, cells), named) in self.fields.iter().zip(named) {
             let mut column = Column::new(field, &columns);
+            column.has_namesake = self.has_namesake(field);
             let existing = options.table.as_ref().and_then(|table| table.find(&column));
             let declared = self
                 .declared
@@ -229,6 +230,11 @@ impl Survey {
             columns.push(column);
         }
         Ok(columns)
+    }
+
+    fn has_namesake(&self, field: &str) -> bool {
+        let mut names = self.fields.iter().map(|(name, _)| name);
+        names.any(|name| name != field && name.eq_ignore_ascii_case(field))
     }
 
     /// Asks if the first row may be data, or another row may be none.

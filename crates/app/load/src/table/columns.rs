@@ -41,7 +41,12 @@ pub(crate) struct StoredColumn {
 impl ExistingTable {
     pub(crate) fn find(&self, column: &Column) -> Option<&ExistingColumn> {
         let name = name_in_table(column);
-        let exact = self.columns.iter().find(|it| it.name == name);
+        let named = |name: &str| self.columns.iter().find(|it| it.name == name);
+        let exact = named(&column.field).or_else(|| named(&name));
+        if column.has_namesake {
+            return exact;
+        }
+
         exact.or_else(|| {
             self.columns
                 .iter()
@@ -280,10 +285,12 @@ fn widened(existing: Type, column: &Column) -> Type {
     }
 }
 
-/// A plain word is in lower case, so that it needs no quotes.
+/// A plain word is in lower case, so that it needs no quotes, unless only its case sets it apart.
 fn name_in_table(column: &Column) -> String {
     let member = &column.member;
-    if member.eq_ignore_ascii_case("_file") {
+    if column.has_namesake && column.field != "_file" {
+        column.field.replace(char::is_control, " ")
+    } else if member.eq_ignore_ascii_case("_file") {
         "_file_".to_owned()
     } else if member.chars().all(|it| it.is_alphanumeric() || it == '_') {
         member.to_ascii_lowercase()
