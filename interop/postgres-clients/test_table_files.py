@@ -247,6 +247,16 @@ def test_names_that_differ_only_in_case_keep_their_columns(table: Table) -> None
     assert table.sql('SELECT sum(t), sum("T") FROM $t') == [(3, 60)]
 
 
+def test_nested_times_of_parquet_stay_times(table: Table) -> None:
+    row = """SELECT [{'day': DATE '2026-01-31', 'n': 1}, NULL] AS list,
+        MAP {'seen': TIMESTAMP '2026-01-31 10:00:00.123456'} AS map"""
+    duckdb.sql(f"COPY ({row}) TO '{table.folder}/a.parquet'")
+    table.run("--table", "a.parquet")
+    assert table.sql("SELECT list, (map ->> 'seen')::timestamp::text FROM $t") == [
+        ([{"day": "2026-01-31", "n": 1}, None], "2026-01-31 10:00:00.123456")
+    ]
+
+
 def test_statements_do_not_see_the_column_of_the_file(table: Table) -> None:
     table.load("a.csv", "id,n\n1,1\n")
     with pytest.raises(psycopg.errors.SyntaxError):

@@ -4,7 +4,7 @@ use crate::{
     Options, Result, Source,
     rejection::{Reason, Rejection},
     source::check_encoding,
-    time_unit::TimeUnit,
+    time_unit::{TimeUnit, convert_nested},
 };
 use file_io::format::{
     Bookmark, Fault, Input, Item, ReadFormat, Reader, csv, excerpt, json::to_text,
@@ -181,12 +181,23 @@ impl<'a> Rows<'a> {
         let json = to_text(data.schema.as_deref(), &data.value).map_err(Reason::NoJson)?;
         let mut fields = members(&json)?;
         for (name, content) in &mut fields {
-            if let Some(schema) = &self.declared
-                && let Some(field) = schema.field(name.as_str())
-                && let Some(unit) = TimeUnit::of(&field.schema, self.options)
+            let Some(field) = self
+                .declared
+                .as_ref()
+                .and_then(|it| it.field(name.as_str()))
+            else {
+                continue;
+            };
+
+            if let Some(unit) = TimeUnit::of(&field.schema, self.options)
                 && let Some(time) = unit.convert(content)
             {
                 *content = time;
+            } else if self.options.table.is_some()
+                && let Content::Json(json) = &*content
+                && let Some(nested) = convert_nested(&field.schema, json, self.options)
+            {
+                *content = Content::Json(nested.get().into());
             }
         }
         Ok(fields)

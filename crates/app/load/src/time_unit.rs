@@ -3,10 +3,12 @@
 use crate::{Options, rows::Content};
 use schema::{
     avro::LOGICAL_TYPE,
-    data::{Logical, Schema},
+    data::{Kind, Logical, Schema},
     infer::WrittenTime,
 };
+use serde_json::value::{RawValue, to_raw_value};
 use sql_plan::text::SqlType;
+use std::collections::BTreeMap;
 
 const MILLISECOND: i128 = 1_000_000;
 const DAY: i128 = 86_400_000 * MILLISECOND;
@@ -89,5 +91,46 @@ impl TimeUnit {
                 Content::Json(number.as_str().into())
             }
         })
+    }
+}
+
+/// Writes the dates and times inside an array or an object as text, because `jsonb` keeps no type
+/// that would explain their numbers. Returns `None` for anything else.
+pub(crate) fn convert_nested(
+    schema: &Schema,
+    json: &str,
+    options: &Options,
+) -> Option<Box<RawValue>> {
+    let convert = |schema: &Schema, part: &mut Box<RawValue>| {
+        let converted = match TimeUnit::of(schema, options) {
+            Some(unit) => unit
+                .convert(&Content::Json(part.get().into()))
+                .and_then(|time| to_raw_value(time.cell()?.text()).ok()),
+            None => convert_nested(schema, part.get(), options),
+        };
+        if let Some(converted) = converted {
+            *part = converted;
+        }
+    };
+
+    match schema.kind() {
+        Kind::Array(item_schema) => {
+            let mut items: Vec<Box<RawValue>> = serde_json::from_str(json).ok()?;
+            for item in &mut items {
+                convert(item_schema, item);
+            }
+            to_raw_value(&items).ok()
+        }
+        Kind::Struct(_) | Kind::Map(..) => {
+            let mut members: BTreeMap<String, Box<RawValue>> = serde_json::from_str(json).ok()?;
+            for (name, member) in &mut members {
+                match schema.kind() {
+                    Kind::Map(_, value_schema) => convert(value_schema, member),
+                    _ => convert(&schema.field(name)?.schema, member),
+                }
+            }
+            to_raw_value(&members).ok()
+        }
+        _ => None,
     }
 }
