@@ -257,6 +257,15 @@ def test_nested_times_of_parquet_stay_times(table: Table) -> None:
     ]
 
 
+def test_a_file_without_rows_empties_its_part(table: Table) -> None:
+    assert "no rows" in table.load("a.csv", "id,n\n", code=2)
+    table.load("a.csv", "id,n\n1,1\n", "--key=id")
+    table.load("b.csv", "id,n\n2,2\n")
+    assert "--deletions allow" in table.load("a.csv", "id,n\n", code=2)
+    assert "was bigint" not in table.load("a.csv", "id,n\n", "--key=id", "--deletions=allow")
+    assert table.rows() == [(2, 2)]
+
+
 def test_statements_do_not_see_the_column_of_the_file(table: Table) -> None:
     table.load("a.csv", "id,n\n1,1\n")
     with pytest.raises(psycopg.errors.SyntaxError):

@@ -117,7 +117,9 @@ impl Plan {
             path: PathBuf::new(),
             companions: Vec::new(),
         };
-        plan.check_any_row_fits()?;
+        if plan.rows > 0 {
+            plan.check_any_row_fits()?;
+        }
         Ok(plan)
     }
 

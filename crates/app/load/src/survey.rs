@@ -76,6 +76,13 @@ impl Survey {
                 return Err(Error::ask_about_rejections(message));
             }
         }
+
+        if let (0, Some(table)) = (rows.count, &rows.options.table) {
+            // An export may have lost its last row. It has no layout to check, and changes no column.
+            let empty = |name: &str| (name.to_owned(), ColumnSurvey::default());
+            survey.fields = table.names().map(empty).collect();
+            survey.separator = None;
+        }
         if survey.fields.is_empty() {
             return Err(Error::Invalid("the file has no rows".to_owned()));
         }

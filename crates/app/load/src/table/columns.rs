@@ -39,6 +39,10 @@ pub(crate) struct StoredColumn {
 }
 
 impl ExistingTable {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.columns.iter().map(|it| it.name.as_str())
+    }
+
     pub(crate) fn find(&self, column: &Column) -> Option<&ExistingColumn> {
         let name = name_in_table(column);
         let named = |name: &str| self.columns.iter().find(|it| it.name == name);
@@ -173,7 +177,7 @@ impl Plan {
             None => Vec::new(),
         };
 
-        let mut missing = Vec::from_iter(table.columns.iter().map(|it| it.name.as_str()));
+        let mut missing = Vec::from_iter(table.names());
         for (index, column) in plan.columns.iter_mut().enumerate() {
             let stored = place(column, &table, plan.table_key.contains(&index));
             missing.retain(|name| *name != stored.name);
