@@ -266,6 +266,29 @@ def test_a_file_without_rows_empties_its_part(table: Table) -> None:
     assert table.rows() == [(2, 2)]
 
 
+@pytest.mark.parametrize("key", ["", ", PRIMARY KEY (id)", ", PRIMARY KEY (shop)"])
+def test_generated_values_outlast_a_reload(table: Table, key: str) -> None:
+    table.sql(
+        f"CREATE TABLE $t (id serial, since timestamptz DEFAULT now(), shop text, n int{key})"
+    )
+    table.load("a.csv", "shop,n\na,1\nb,2\n")
+    first, second = table.rows()
+    assert ": 2 unchanged" in table.load("a.csv", "shop,n\nb,2\na,1\n")
+
+    table.load("a.csv", "shop,n\nb,5\na,1\n")
+    unchanged, corrected = table.rows()
+    assert unchanged == first
+    assert corrected[2:] == ("b", 5)
+    assert (corrected[:2] == second[:2]) == ("shop" in key)
+
+
+def test_a_generated_key_replaces_no_other_row(table: Table) -> None:
+    table.sql("CREATE TABLE $t (id serial PRIMARY KEY, shop text)")
+    table.load("a.csv", "id,shop\n1,a\n")
+    assert "same key" in table.load("b.csv", "shop\nb\n", code=2)
+    assert table.rows() == [(1, "a")]
+
+
 def test_statements_do_not_see_the_column_of_the_file(table: Table) -> None:
     table.load("a.csv", "id,n\n1,1\n")
     with pytest.raises(psycopg.errors.SyntaxError):

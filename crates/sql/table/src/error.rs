@@ -29,7 +29,7 @@ pub enum Error {
     /// The response to a commit was lost, and so was the answer in the journal.
     #[error("it is not known whether the transaction was committed")]
     InDoubt(#[source] client::Error),
-    /// Two new rows of a replacement have this key.
+    /// Two new rows of a replacement have this key, or it was generated and an old row has it.
     #[error("an earlier row has the same key, {0:.200}")]
     DuplicateKey(String),
     /// The caller has ended the work, or its temporary file has failed.

@@ -5,7 +5,7 @@
 //!
 //! With a primary key, rows are matched by their keys, and a new row also takes over its key from
 //! another part. Without one, they are matched by their content, so the order does not matter, and
-//! a changed row is a deletion and an insertion.
+//! a changed row is a deletion and an insertion. So they are if the table generates the key.
 //!
 //! Memory does not grow with the table. All calls block on the disk.
 mod multiset;
@@ -102,28 +102,34 @@ impl Difference {
 #[expect(missing_debug_implementations, reason = "functions cannot be printed")]
 pub struct Replacement<'a> {
     old: OldRows<'a>,
-    /// With a primary key, the keys of the new rows. Without, the old rows that are unmatched.
+    /// The primary keys of the new rows. When matching by content, also the unmatched old rows.
     matching: Multiset,
     difference: Difference,
 }
 
 impl<'a> Replacement<'a> {
     /// Begins to replace a part of a snapshot. The codec may have later versions than that.
+    ///
+    /// `generated` has the columns that get a default or an identity, and so are no part of a row's
+    /// content. If there are any, the rows must come through [`TargetRows`].
     pub fn new(
         snapshot: &'a Snapshot,
         codec: &'a RowCodec,
         part: Part,
+        generated: &'a [usize],
         workspace: Workspace<'a>,
     ) -> Result<Self> {
         let old = OldRows {
             snapshot,
             codec,
             part,
+            generated,
+            is_matched_by_key: has_given_key(codec, generated),
             check_interrupt: workspace.check_interrupt,
         };
         let mut matching = Multiset::new(workspace.hashes);
         let mut counts = RowCounts::default();
-        if !old.has_key() {
+        if !old.is_matched_by_key {
             counts.previous =
                 old.for_each(|record| matching.insert(&old.content(record)?).map(drop))?;
         }
@@ -144,18 +150,22 @@ impl<'a> Replacement<'a> {
 
     /// Takes a new row. It fails if an earlier one has the same primary key.
     pub fn put(&mut self, row: &EncodedRow) -> Result<()> {
-        if self.old.has_key() {
-            return self.put_by_key(row);
+        if self.old.is_matched_by_key {
+            self.put_by_key(row)
+        } else {
+            self.put_by_content(row, &row.json)
         }
-        if self.matching.remove(&row.json)? {
-            self.difference.counts.unchanged += 1;
-            return Ok(());
-        }
+    }
 
-        let number = self.difference.totals.next_number(ROW_COUNTER);
-        self.difference.counts.inserted += 1;
-        self.difference
-            .push(row_number_key(number).as_bytes(), &row.json)
+    /// Returns the generated columns of the old row with this primary key.
+    pub fn generated_values(&self, key: &[Value]) -> Result<Option<Vec<Value>>> {
+        if !self.old.is_matched_by_key || self.old.generated.is_empty() {
+            return Ok(None);
+        }
+        match self.old.snapshot.get(&sort_key(key))? {
+            Some(record) => self.old.codec.decode(&record, self.old.generated),
+            None => Ok(None),
+        }
     }
 
     /// Deletes the old rows that no new one has matched.
@@ -166,9 +176,9 @@ impl<'a> Replacement<'a> {
             mut difference,
         } = self;
 
-        if old.has_key() || !matching.is_empty() {
+        if old.is_matched_by_key || !matching.is_empty() {
             difference.counts.previous = old.for_each(|record| {
-                let is_gone = if old.has_key() {
+                let is_gone = if old.is_matched_by_key {
                     !matching.contains(&record.key)?
                 } else {
                     matching.remove(&old.content(record)?)?
@@ -187,12 +197,30 @@ impl<'a> Replacement<'a> {
         Ok(difference)
     }
 
+    fn put_by_content(&mut self, row: &EncodedRow, content: &[u8]) -> Result<()> {
+        if self.matching.remove(content)? {
+            self.difference.counts.unchanged += 1;
+            return Ok(());
+        }
+
+        self.difference.counts.inserted += 1;
+        if row.key.is_empty() {
+            let key = row_number_key(self.difference.totals.next_number(ROW_COUNTER));
+            return self.difference.push(key.as_bytes(), &row.json);
+        }
+
+        // A generated key says nothing about the row, so it must not take the place of another.
+        let key = self.old.codec.tombstone(&row.key)?.key;
+        if self.old.snapshot.get(&sort_key(&row.key))?.is_some() || !self.matching.insert(&key)? {
+            return Err(duplicate(&key));
+        }
+        self.difference.push(&key, &row.json)
+    }
+
     fn put_by_key(&mut self, row: &EncodedRow) -> Result<()> {
         let key = self.old.codec.tombstone(&row.key)?.key;
         if !self.matching.insert(&key)? {
-            return Err(Error::DuplicateKey(
-                String::from_utf8_lossy(&key).into_owned(),
-            ));
+            return Err(duplicate(&key));
         }
 
         let counts = &mut self.difference.counts;
@@ -215,7 +243,11 @@ impl TargetRows for Replacement<'_> {
     }
 
     fn insert(&mut self, row: &[Value]) -> query::Result<()> {
-        Ok(self.put(&self.old.codec.encode_values(row))?)
+        let encoded = self.old.codec.encode_values(row);
+        if self.old.ignored().is_empty() {
+            return Ok(self.put(&encoded)?);
+        }
+        Ok(self.put_by_content(&encoded, &self.old.content_of(row.to_vec()))?)
     }
 
     fn delete(&mut self, _: &[Value]) -> query::Result<()> {
@@ -237,12 +269,19 @@ struct OldRows<'a> {
     snapshot: &'a Snapshot,
     codec: &'a RowCodec,
     part: Part,
+    generated: &'a [usize],
+    is_matched_by_key: bool,
     check_interrupt: &'a dyn Fn() -> query::Result<()>,
 }
 
 impl OldRows<'_> {
-    fn has_key(&self) -> bool {
-        !self.codec.versions().current().key.is_empty()
+    /// Returns the columns in which equal rows may differ.
+    fn ignored(&self) -> &[usize] {
+        if self.is_matched_by_key {
+            &[]
+        } else {
+            self.generated
+        }
     }
 
     /// Visits the rows of the part, and returns their number.
@@ -274,12 +313,32 @@ impl OldRows<'_> {
 
     /// Returns the JSON that the latest version gives a row, so that equal rows have equal bytes.
     fn content(&self, record: &RowRecord) -> Result<Bytes> {
-        if record.version == self.codec.versions().number() {
+        if record.version == self.codec.versions().number() && self.ignored().is_empty() {
             return Ok(record.value.clone().unwrap_or_default());
         }
         let row = self.codec.decode(record, &self.codec.all_columns())?;
-        Ok(row.map_or_else(Bytes::new, |row| self.codec.encode_values(&row).json.into()))
+        Ok(row.map_or_else(Bytes::new, |row| self.content_of(row)))
     }
+
+    fn content_of(&self, mut row: Vec<Value>) -> Bytes {
+        for column in self.ignored() {
+            row[*column] = Value::Null;
+        }
+        self.codec.encode_values(&row).json.into()
+    }
+}
+
+/// Whether the new rows bring their primary key. A part of it may be a default, but no counter.
+fn has_given_key(codec: &RowCodec, generated: &[usize]) -> bool {
+    let table = codec.versions().current();
+    let key = table.key_positions();
+    let is_counted =
+        |it: &usize| generated.contains(it) && table.columns[*it].rules.identity.is_some();
+    key.iter().any(|it| !generated.contains(it)) && !key.iter().any(is_counted)
+}
+
+fn duplicate(key: &[u8]) -> Error {
+    Error::DuplicateKey(String::from_utf8_lossy(key).into_owned())
 }
 
 #[cfg(test)]

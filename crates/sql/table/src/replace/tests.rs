@@ -58,7 +58,7 @@ impl Table {
             records: Spool::new(Box::new(MemoryFile(Vec::new()))),
             check_interrupt: &|| Ok(()),
         };
-        let mut replacement = Replacement::new(&self.snapshot, &self.codec, part, workspace)?;
+        let mut replacement = Replacement::new(&self.snapshot, &self.codec, part, &[], workspace)?;
         for row in rows {
             replacement.put(&self.codec.encode_values(&row.map(Value::Int)))?;
         }

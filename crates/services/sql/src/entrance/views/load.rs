@@ -200,7 +200,7 @@ fn difference(
     };
 
     let part = Part::Equal(layout.file_column(), query::Value::text(&file.file));
-    let mut replacement = Replacement::new(&snapshot, &codec, part, workspace)?;
+    let mut replacement = Replacement::new(&snapshot, &codec, part, &layout.generated, workspace)?;
     layout.put_all(scope, rows, &mut replacement)?;
     Ok(replacement.finish()?)
 }

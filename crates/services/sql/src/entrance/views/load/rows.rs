@@ -10,6 +10,7 @@ use crate::{
 use postgres_wire::Database;
 use query::{
     Environment, Error, Result, SqlState, Value, algebra::canonical_number, quote_identifier,
+    write::Write,
 };
 use serde_json::value::{RawValue, to_raw_value};
 use std::sync::Arc;
@@ -23,6 +24,8 @@ pub(super) struct Layout<'a> {
     codec: &'a RowCodec,
     /// The column of each cell. The name of the file is a further, last cell.
     positions: Vec<usize>,
+    /// The columns that the file lacks, and that have a default or an identity.
+    pub generated: Vec<usize>,
 }
 
 impl<'a> Layout<'a> {
@@ -33,15 +36,20 @@ impl<'a> Layout<'a> {
             .iter()
             .map(|it| it.name.as_str())
             .chain([FILE_COLUMN]);
-        let positions: Option<_> = names
+        let positions: Option<Vec<_>> = names
             .map(|name| columns.iter().position(|it| it.name == name))
             .collect();
 
         // A column is missing only if another session has just altered the table.
+        let positions = positions.ok_or(table::Error::Conflict)?;
+        let generated = (0..columns.len())
+            .filter(|it| has_default(&columns[*it]) && !positions.contains(it))
+            .collect();
         Ok(Self {
             file,
             codec,
-            positions: positions.ok_or(table::Error::Conflict)?,
+            positions,
+            generated,
         })
     }
 
@@ -56,15 +64,12 @@ impl<'a> Layout<'a> {
         target: &mut Replacement<'_>,
     ) -> Result<()> {
         let table = self.codec.versions().current();
-        let is_plain = |it: &TableColumn| {
-            it.modifier < 0 && it.rules.default.is_none() && it.rules.identity.is_none()
-        };
+        let is_plain = |it: &TableColumn| it.modifier < 0 && !has_default(it);
         if !table.checks.is_empty() || !table.columns.iter().all(is_plain) {
             return self.insert_all(scope, rows, target);
         }
 
-        let cell_of = |column| self.positions.iter().position(|it| *it == column);
-        let sources = Vec::from_iter((0..table.columns.len()).map(cell_of));
+        let sources = Vec::from_iter((0..table.columns.len()).map(|it| self.cell_of(it)));
         let mut row = EncodedRow::default();
         self.for_each(scope, rows, |cells| {
             self.codec.encode_cells(
@@ -82,7 +87,55 @@ impl<'a> Layout<'a> {
         target: &mut Replacement<'_>,
     ) -> Result<()> {
         let table = self.codec.versions().current();
-        let columns = Vec::from_iter(self.positions.iter().map(|it| &table.columns[*it]));
+        let insert_new = self.plan_insert(scope, &self.positions)?;
+        let insert_known =
+            self.plan_insert(scope, &[&self.positions[..], &self.generated[..]].concat())?;
+        let key_cells: Option<Vec<_>> = table
+            .key_positions()
+            .into_iter()
+            .map(|it| self.cell_of(it))
+            .collect();
+
+        let environment = Arc::clone(&scope.context) as Arc<dyn Environment>;
+        self.for_each(scope, rows, |cells| {
+            let values = cells
+                .iter()
+                .zip(&self.positions)
+                .map(|(cell, column)| self.codec.parse_cell(cell, *column));
+            let mut values = values.collect::<Result<Vec<_>>>()?;
+
+            // A row keeps its number and its defaults, and the checks must see them.
+            let mut insert = &insert_new;
+            if let Some(key_cells) = &key_cells {
+                let key = Vec::from_iter(key_cells.iter().map(|it| values[*it].clone()));
+                if let Some(kept) = target.generated_values(&key)? {
+                    values.extend(kept);
+                    insert = &insert_known;
+                }
+            }
+            let result = insert.execute(&values, &environment, &scope.context.options(), target)?;
+
+            match values[..cells.len()]
+                .iter()
+                .zip(&result.rows[0])
+                .position(is_rounded)
+            {
+                Some(index) => Err(Error::new(
+                    SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
+                    format!(
+                        "column \"{}\" would round {}",
+                        table.columns[self.positions[index]].name, cells[index]
+                    ),
+                )
+                .with_hint("Round it in the file, or use a column of plain numeric.")),
+                None => Ok(()),
+            }
+        })
+    }
+
+    fn plan_insert(&self, scope: &Scope<'_>, positions: &[usize]) -> Result<Write> {
+        let table = self.codec.versions().current();
+        let columns = Vec::from_iter(positions.iter().map(|it| &table.columns[*it]));
         let names = Vec::from_iter(columns.iter().map(|it| quote_identifier(&it.name))).join(", ");
         let parameters = Vec::from_iter((1..=columns.len()).map(|number| format!("${number}")));
         let text = format!(
@@ -92,28 +145,11 @@ impl<'a> Layout<'a> {
         );
 
         let types = Vec::from_iter(columns.iter().map(|it| it.kind()));
-        let insert = plan(scope, &text, &types)?.swap_remove(0);
-        let environment = Arc::clone(&scope.context) as Arc<dyn Environment>;
-        self.for_each(scope, rows, |cells| {
-            let values = cells
-                .iter()
-                .zip(&self.positions)
-                .map(|(cell, column)| self.codec.parse_cell(cell, *column));
-            let values = values.collect::<Result<Vec<_>>>()?;
-            let result = insert.execute(&values, &environment, &scope.context.options(), target)?;
+        Ok(plan(scope, &text, &types)?.swap_remove(0))
+    }
 
-            match values.iter().zip(&result.rows[0]).position(is_rounded) {
-                Some(index) => Err(Error::new(
-                    SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
-                    format!(
-                        "column \"{}\" would round {}",
-                        columns[index].name, cells[index]
-                    ),
-                )
-                .with_hint("Round it in the file, or use a column of plain numeric.")),
-                None => Ok(()),
-            }
-        })
+    fn cell_of(&self, column: usize) -> Option<usize> {
+        self.positions.iter().position(|it| *it == column)
     }
 
     /// Visits the cells of each row, and adds its line to an error.
@@ -152,6 +188,10 @@ impl<'a> Layout<'a> {
         }
         Ok(())
     }
+}
+
+fn has_default(column: &TableColumn) -> bool {
+    column.rules.default.is_some() || column.rules.identity.is_some()
 }
 
 fn is_rounded((given, stored): (&Value, &Value)) -> bool {
