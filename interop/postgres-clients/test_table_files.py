@@ -289,6 +289,14 @@ def test_a_generated_key_replaces_no_other_row(table: Table) -> None:
     assert table.rows() == [(1, "a")]
 
 
+def test_a_copy_follows_large_and_small_corrections(table: Table) -> None:
+    # The long rows go straight into the files of the copy, and the short ones through its journal.
+    for count, length in [(50, 1), (48, 100_000), (46, 2)]:
+        lines = "".join(f"{number},{'x' * length}\n" for number in range(count))
+        table.load("a.csv", "id,note\n" + lines, "--key=id")
+        assert table.sql("SELECT count(*), sum(length(note)) FROM $t") == [(count, count * length)]
+
+
 def test_statements_do_not_see_the_column_of_the_file(table: Table) -> None:
     table.load("a.csv", "id,n\n1,1\n")
     with pytest.raises(psycopg.errors.SyntaxError):

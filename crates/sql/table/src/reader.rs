@@ -8,12 +8,17 @@ use crate::{
     rows::sort_key,
     snapshot::EntryCodec,
 };
+use bytes::Bytes;
 use client::{Cluster, consumer::ConsumedRecord};
 use std::{collections::BTreeMap, fmt, sync::Arc};
 use streams::{BoxError, State, backend::WriteBatch};
 
 /// A copy that has missed a tombstone starts again. Another can expire even then.
 const COPY_ATTEMPTS: u32 = 3;
+
+/// Records of this size become a sorted file at once. Smaller writes also go to the backend's
+/// journal, and so take twice the space.
+const INGEST_BYTES: usize = 4 << 20;
 
 /// An empty place for the copy of one table.
 #[derive(Debug)]
@@ -37,11 +42,18 @@ pub struct Reader {
 }
 
 struct LocalCopy {
-    space: CopySpace,
-    entry_codec: EntryCodec,
+    entries: Entries,
     position: i64,
     /// The records that it has applied, and those that are known to have been superfluous.
     counted: u64,
+}
+
+/// The rows of a copy, of which the latest may still be in memory.
+struct Entries {
+    space: CopySpace,
+    codec: EntryCodec,
+    pending: BTreeMap<Bytes, Option<Bytes>>,
+    pending_bytes: usize,
 }
 
 type Tables = BTreeMap<TableId, Arc<RowCodec>>;
@@ -91,8 +103,7 @@ impl Reader {
                 self.copies.insert(
                     id.clone(),
                     LocalCopy {
-                        space,
-                        entry_codec: EntryCodec::default(),
+                        entries: Entries::new(space),
                         position: 0,
                         counted: 0,
                     },
@@ -149,20 +160,15 @@ impl Reader {
         }
 
         let apply = |records: &[ConsumedRecord]| {
-            let batch = write_batch(records, codec, &mut copy.entry_codec)?;
-            copy.space
-                .state
-                .backend()
-                .write(batch)
-                .map_err(Error::Disk)?;
-
+            copy.entries.add(records, codec)?;
             copy.counted += records.len() as u64;
             for record in records {
                 follower.count_record(id, record.offset);
             }
             Ok(())
         };
-        log.read(&mut copy.position, end, apply).await
+        log.read(&mut copy.position, end, apply).await?;
+        copy.entries.flush()
     }
 
     /// Returns a table that has caught up. A copy that has missed records must have as many rows
@@ -174,11 +180,7 @@ impl Reader {
             .copies
             .get_mut(id)
             .expect("each wanted table has a copy");
-        let snapshot = Snapshot {
-            entries: Some(copy.space.state.backend().snapshot().into()),
-            entry_codec: copy.entry_codec.clone(),
-            state,
-        };
+        let snapshot = copy.entries.snapshot(state)?;
 
         if copy.counted < wanted.records && snapshot.count_rows()? != wanted.rows {
             self.copies.remove(id);
@@ -197,27 +199,66 @@ impl Reader {
     }
 }
 
-fn write_batch(
-    records: &[ConsumedRecord],
-    codec: &RowCodec,
-    entry_codec: &mut EntryCodec,
-) -> Result<WriteBatch> {
-    let mut entries = BTreeMap::new();
-    for record in records {
-        let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
-        let version = header.and_then(|it| header_version(it.value.as_deref()?));
-        let (Some(version), Some(key)) = (version, &record.key) else {
-            return Err(Loss::ForeignRecords(record.at.topic.to_string()).into());
-        };
-
-        let entry = record
-            .value
-            .as_deref()
-            .map(|row| entry_codec.encode(version, key, row));
-        entries.insert(sort_key(&codec.decode_key(key)?), entry);
+impl Entries {
+    fn new(space: CopySpace) -> Self {
+        Self {
+            space,
+            codec: EntryCodec::default(),
+            pending: BTreeMap::new(),
+            pending_bytes: 0,
+        }
     }
-    Ok(WriteBatch {
-        cleared: Vec::new(),
-        entries: entries.into_iter().collect(),
-    })
+
+    /// After an error, the same records can be added again.
+    fn add(&mut self, records: &[ConsumedRecord], codec: &RowCodec) -> Result<()> {
+        for record in records {
+            let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
+            let version = header.and_then(|it| header_version(it.value.as_deref()?));
+            let (Some(version), Some(key)) = (version, &record.key) else {
+                return Err(Loss::ForeignRecords(record.at.topic.to_string()).into());
+            };
+
+            let row = record.value.as_deref();
+            let entry = row.map(|row| self.codec.encode(version, key, row));
+            self.pending
+                .insert(sort_key(&codec.decode_key(key)?), entry);
+            self.pending_bytes += 2 * size_of::<Bytes>() + key.len() + row.map_or(0, <[u8]>::len);
+        }
+
+        if self.pending_bytes >= INGEST_BYTES {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    /// After an error, the entries are still pending.
+    fn flush(&mut self) -> Result<()> {
+        if self.pending.is_empty() {
+            return Ok(());
+        }
+
+        let backend = self.space.state.backend();
+        let batch = WriteBatch {
+            cleared: Vec::new(),
+            entries: self.pending.clone().into_iter().collect(),
+        };
+        if self.pending_bytes >= INGEST_BYTES {
+            backend.ingest(batch).map_err(Error::Disk)?;
+        } else {
+            backend.write(batch).map_err(Error::Disk)?;
+        }
+
+        self.pending.clear();
+        self.pending_bytes = 0;
+        Ok(())
+    }
+
+    fn snapshot(&mut self, state: TableState) -> Result<Snapshot> {
+        self.flush()?;
+        Ok(Snapshot {
+            entries: Some(self.space.state.backend().snapshot().into()),
+            entry_codec: self.codec.clone(),
+            state,
+        })
+    }
 }
