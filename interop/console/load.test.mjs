@@ -177,6 +177,16 @@ test("a result says what it leaves out, and which dialect answers", async () => 
   assert.equal(await page.getByLabel("Dialect").inputValue(), "ksql");
 });
 
+test("a live table sorts intervals by their length", async () => {
+  const waits = ["-02:00:00", "1 day -03:00:00", "22:00:00", "2 days", "100:00:00", "10 days", "1 mon"];
+  await sql(`CREATE TABLE waits (wait interval);
+    INSERT INTO waits VALUES ${waits.map((wait) => `('${wait}')`).join(", ")};
+    CREATE MATERIALIZED VIEW shortest AS SELECT wait FROM waits ORDER BY wait;`);
+  await follow("SUBSCRIBE shortest;", "table");
+  await ui.seen("1 mon");
+  assert.deepEqual(await page.locator(".grid td").allTextContents(), waits);
+});
+
 test("a link changes nothing", async () => {
   await Promise.all([page.waitForResponse(/console\/check/), follow("DROP MATERIALIZED VIEW kept_360;", "bars")]);
   await page.locator('.answers[aria-busy="false"]').waitFor();

@@ -6,7 +6,7 @@
 /** @import { Column } from "./chart-data.js" */
 import { isNumber } from "./rows.js";
 
-/** @typedef {{ column: number, descending: boolean, nullsFirst: boolean }} Order */
+/** @typedef {{ column: number, descending: boolean, nullsFirst: boolean, isInterval?: boolean }} Order */
 /** @typedef {(string | null)[]} Cells Each is the text that psql prints. */
 
 /** Before its cells, a line has the moment, the operation and the key. */
@@ -14,6 +14,8 @@ export const CONTROL_COLUMNS = 3;
 const MAX_ROWS = 100_000;
 const TOO_MANY_ROWS = "A live result can have 100,000 rows here. Subscribe to a view with GROUP BY or LIMIT.";
 const JSON_NUMBER = /^-?\d+(\.\d+)?(e[+-]?\d+)?$/i;
+/** As PostgreSQL compares intervals. */
+const DAYS = { year: 360, mon: 30, day: 1 };
 
 export class LiveRows {
   /** Grows whenever the rows change. */
@@ -88,13 +90,14 @@ export class LiveRows {
 
   /** @param {Cells} one @param {Cells} other */
   #compare(one, other) {
-    for (const { column, descending, nullsFirst } of this.#order) {
+    for (const { column, descending, nullsFirst, isInterval } of this.#order) {
       const left = one[column];
       const right = other[column];
       if (left === right) continue;
       if (left === null || right === null) return (left === null) === nullsFirst ? -1 : 1;
 
-      const order = isNumber(this.#columns[column]) ? compareNumbers(left, right) : compareTexts(left, right);
+      const compare = isNumber(this.#columns[column]) ? compareNumbers : compareTexts;
+      const order = isInterval ? secondsOf(left) - secondsOf(right) : compare(left, right);
       if (order !== 0) return descending ? -order : order;
     }
     return 0;
@@ -113,6 +116,16 @@ function compareNumbers(left, right) {
     return BigInt(whole + fraction.padEnd(left.length + right.length, "0"));
   };
   return Number(scaled(left) - scaled(right));
+}
+
+/** @param {string} interval Such as `1 mon 2 days -03:00:00.5`. */
+function secondsOf(interval) {
+  let days = 0;
+  for (const [, count, unit] of interval.matchAll(/(-?\d+) (year|mon|day)/g)) days += Number(count) * DAYS[unit];
+
+  const [, sign, ...clock] = /(-?)(\d+):(\d+):([\d.]+)/.exec(interval) ?? [];
+  const seconds = clock.reduce((sum, part) => 60 * sum + Number(part), 0);
+  return 86_400 * days + (sign ? -seconds : seconds);
 }
 
 /** The server sorts by code points, and `<` by the units of UTF-16. @param {string} left @param {string} right */

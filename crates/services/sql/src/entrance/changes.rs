@@ -30,8 +30,12 @@ pub(super) fn as_push_query(
         schema: Some(schema_of(&subscription.columns)),
         items,
     };
+    let order = subscription
+        .order
+        .iter()
+        .map(|&(column, direction)| (column, subscription.columns[column].kind, direction));
     let reply = Reply {
-        order: Some(subscription.order.clone()),
+        order: Some(order.collect()),
         ..Reply::new(rows, options.warnings.clone())
     };
 

@@ -2,7 +2,7 @@
 use crate::{catalogue::Schema, engine::Response, topology::ResultRow};
 use config::policy::Notice;
 use parking_lot::Mutex;
-use query::{Direction, Error};
+use query::{Direction, Error, Type};
 use std::{
     collections::VecDeque,
     sync::{Arc, OnceLock},
@@ -19,7 +19,7 @@ pub(crate) struct Reply<T> {
     /// Says which dialect answers, if the server has chosen it.
     pub dialect_note: Option<String>,
     /// Set for a subscription with moments, whose client sorts its own copy.
-    pub order: Option<RowOrder>,
+    pub order: Option<Vec<(usize, Type, Direction)>>,
     pub failure: LateFailure,
 }
 

@@ -169,12 +169,17 @@ fn notes(reply: &Reply<Rows>) -> String {
     }
 
     if let Some(order) = &reply.order {
-        let keys = order.iter().map(|(column, direction)| {
-            json!({
+        let keys = order.iter().map(|(column, kind, direction)| {
+            let mut key = json!({
                 "column": column,
                 "descending": direction.is_descending,
                 "nullsFirst": direction.nulls_first,
-            })
+            });
+            // ksqlDB's types call it a string.
+            if *kind == query::Type::Interval {
+                key["isInterval"] = true.into();
+            }
+            key
         });
         text += &format!(",\"orderBy\":{}", serde_json::Value::from_iter(keys));
     }
