@@ -187,6 +187,16 @@ test("a live table sorts intervals by their length", async () => {
   assert.deepEqual(await page.locator(".grid td").allTextContents(), waits);
 });
 
+test("a file whose stream exists can still be added to it", async () => {
+  await ui.visit("topics");
+  await drop("events.csv", `${SALES}West;25.02.2026;1\n`);
+  await ui.press("Use a stream");
+  await ui.seen(/events gets 3 columns/);
+  await ui.confirm("Load");
+  await ui.seen(/Loaded 1 row into events, which had 4 already/);
+  ui.assertQuiet(/uploads/);
+});
+
 test("a link changes nothing", async () => {
   await Promise.all([page.waitForResponse(/console\/check/), follow("DROP MATERIALIZED VIEW kept_360;", "bars")]);
   await page.locator('.answers[aria-busy="false"]').waitFor();

@@ -42,6 +42,8 @@ class LoadDialog {
   #chosen = new Map();
   /** The server takes one request for a file at a time. @type {Promise<unknown>} */
   #queue = Promise.resolve();
+  /** @type {HTMLElement | undefined} */
+  #failure;
   #isReviewed = false;
   #isClosed = false;
 
@@ -132,7 +134,20 @@ class LoadDialog {
   #review() {
     this.#isReviewed = false;
     this.#more.dispatchEvent(new Event("input", { bubbles: true }));
-    this.#request(true).catch((error) => this.#outcome.prepend(callout("bad", withCode(explain(error)))));
+    this.#request(true).catch((error) => this.#showFailure(error));
+  }
+
+  /** The name may be that of a stream, or the server may have no tables. @param {unknown} error */
+  #showFailure(error) {
+    const chooseStream = () => {
+      this.#target.value = "stream";
+      this.#changeTarget();
+    };
+    const offer = this.#prefersTable && h("div", { class: "actions" }, button("Use a stream", chooseStream));
+
+    this.#failure?.remove();
+    this.#failure = h("div", { class: "stack" }, callout("bad", withCode(explain(error))), offer);
+    this.#outcome.prepend(this.#failure);
   }
 
   /** @param {AbortSignal} signal */
