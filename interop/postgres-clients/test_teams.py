@@ -287,6 +287,15 @@ class Rights(TeamCase):
                         self.execute(user, statement)
                     self.assertIn(caught.exception.sqlstate, ["42501", "42P01"], caught.exception)
 
+    def test_a_team_loads_files_into_its_schema(self) -> None:
+        load = "load - --table --schema shop --name sales"
+        self.site.run("ada", load, "id,n\n1,1\n")
+        self.site.run("bob", load, "id,n\n1,1\n2,2.5\n")
+        for user in ["viewer", "eve"]:
+            refusal = self.site.attempt(user, load, "id,n\n1,1\n")
+            self.assertRegex(refusal.stderr, "permission denied|Write")
+        self.assertEqual(self.site.query("viewer", "SELECT sum(n) FROM shop.sales"), [(3.5,)])
+
     def test_a_subscription_ends_with_its_grant(self) -> None:
         self.site.query("ada", "CREATE TABLE shop.lent (n int); GRANT SELECT ON shop.lent TO eve")
         with contextlib.closing(self.site.connect("eve")) as eve:
