@@ -1,5 +1,6 @@
 //! Pure: names a state of a relation. Clients store its text, so that must stay readable.
 use crate::cluster::brokers::NOT_READY;
+use client::restores::restores_between;
 use query::{Error, Result, SqlState};
 use std::fmt;
 
@@ -9,6 +10,8 @@ pub(super) struct Moment {
     pub identity: String,
     /// Everything that was committed before this time is a part of it.
     pub time_ms: i64,
+    /// The highest of the topic. It tells a restored cluster, which gives out offsets again.
+    pub leader_epoch: i32,
     /// At most so many records were ever committed. Only a table knows the exact number.
     pub records: i64,
     /// The end of each partition.
@@ -22,12 +25,18 @@ impl Moment {
         let numbers: Option<Vec<i64>> = parts.map(|it| it.parse().ok()).collect();
 
         match numbers.as_deref() {
-            Some([time_ms, records, ends @ ..]) if !ends.is_empty() => Ok(Self {
-                identity,
-                time_ms: *time_ms,
-                records: *records,
-                ends: ends.to_vec(),
-            }),
+            Some([time_ms, epoch, records, ends @ ..])
+                if !ends.is_empty()
+                    && let Ok(leader_epoch) = i32::try_from(*epoch) =>
+            {
+                Ok(Self {
+                    identity,
+                    time_ms: *time_ms,
+                    leader_epoch,
+                    records: *records,
+                    ends: ends.to_vec(),
+                })
+            }
             _ => Err(Error::new(
                 SqlState::INVALID_PARAMETER_VALUE,
                 format!("'{text}' is no moment"),
@@ -38,6 +47,9 @@ impl Moment {
 
     /// Fails unless further records lead from this moment to a later one.
     pub(super) fn check_leads_to(&self, later: &Self) -> Result<()> {
+        if restores_between(self.leader_epoch, later.leader_epoch) > 0 {
+            return Err(cannot_continue("the topic was restored from a backup"));
+        }
         if self.identity != later.identity {
             return Err(cannot_continue(
                 "the moment is of another topic, or of other columns",
@@ -58,7 +70,11 @@ impl Moment {
 
 impl fmt::Display for Moment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}-{}", self.identity, self.time_ms, self.records)?;
+        write!(
+            f,
+            "{}-{}-{}-{}",
+            self.identity, self.time_ms, self.leader_epoch, self.records
+        )?;
         self.ends.iter().try_for_each(|end| write!(f, "-{end}"))
     }
 }

@@ -20,6 +20,7 @@ use crate::{
 };
 use base::hex::to_hex;
 use bytes::Bytes;
+use client::{Admin, Cluster, restores::highest_epoch};
 use query::{Result, Value};
 use ring::digest::{SHA256, digest};
 use sql_topology::view::results::{LoggedRow, ROW};
@@ -78,6 +79,9 @@ impl Snapshot {
             (.., Some(decoder)) => Self::of_source(subscriber, &view, decoder)?,
             _ => unreachable!("the router admits only relations with a topic"),
         };
+
+        let cluster = subscriber.adhoc.sources.cluster()?;
+        snapshot.moment.leader_epoch = subscriber.wait(leader_epoch(cluster, &snapshot.topic))?;
         snapshot.moment.time_ms = time_ms;
         Ok(snapshot)
     }
@@ -270,9 +274,28 @@ fn moment(identity: &str, ends: Vec<i64>) -> Moment {
     Moment {
         identity: to_hex(&digest(&SHA256, identity.as_bytes()).as_ref()[..IDENTITY_BYTES]),
         time_ms: 0,
+        leader_epoch: 0,
         records: ends.iter().sum(),
         ends,
     }
+}
+
+/// Known metadata is recent enough, because no fetch succeeds with an epoch from before a restore.
+async fn leader_epoch(cluster: &Cluster, name: &str) -> Result<i32> {
+    let known = cluster
+        .metadata()
+        .topics
+        .get(name)
+        .map(|it| highest_epoch(it));
+    if let Some(epoch @ 0..) = known {
+        return Ok(epoch);
+    }
+
+    let topic = Admin::new(cluster)
+        .describe_topic(name)
+        .await
+        .map_err(system_error)?;
+    Ok(highest_epoch(&topic).max(0))
 }
 
 fn view_row(value: &[u8]) -> Result<Vec<Value>> {

@@ -5,6 +5,7 @@ use crate::{
         execution::Execution,
         queries::AdHocQueries,
     },
+    cluster::brokers::system_error,
     engine::objects::View,
     reading::results::LARGE_ROW_BYTES,
     request::reply::Warnings,
@@ -86,6 +87,10 @@ impl Subscriber {
 
     /// Fails if the subscription must end.
     pub(super) fn check(&self) -> Result<()> {
+        // This also fails on a server that has outlived a restore of its cluster.
+        let catalog = self.adhoc.commands.check_command_reader();
+        catalog.map_err(|failure| system_error(failure.message))?;
+
         if self.last_check.get().elapsed() >= CHECK_INTERVAL {
             self.check_rights()?;
         }
