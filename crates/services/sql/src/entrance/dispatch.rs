@@ -32,7 +32,10 @@ use crate::{
         statement::{ClassifiedStatement, classify, split_script},
     },
     rights::access::Access,
-    subscriptions::{feed, guard::guarded},
+    subscriptions::{
+        feed,
+        guard::{Reader, guarded},
+    },
     text::{self, Statement},
 };
 use query::definition;
@@ -165,6 +168,7 @@ impl Entrance {
         Ok(guarded(
             &self.adhoc,
             &statement.parsed,
+            Reader::HttpClient,
             Reply::new(rows, options.warnings.clone()),
         ))
     }
@@ -175,6 +179,7 @@ impl Entrance {
         access: &Access,
         statement: &ClassifiedStatement<'_>,
         session: &Session,
+        reader: Reader,
         warnings: Warnings,
     ) -> Result<Reply<Rows>, Failure> {
         self.accept(session).await?;
@@ -188,6 +193,7 @@ impl Entrance {
         Ok(guarded(
             &self.adhoc,
             &statement.parsed,
+            reader,
             Reply::new(rows, warnings),
         ))
     }
@@ -205,23 +211,41 @@ impl Entrance {
         let push = classify(&engine, &push_query, session)?;
         let Some(access) = subscription.granted_access(&self.adhoc, access).await? else {
             return self
-                .subscribe(access, &push, &subscription.session(session), warnings)
+                .subscribe(
+                    access,
+                    &push,
+                    &subscription.session(session),
+                    Reader::Subscriber,
+                    warnings,
+                )
                 .await;
         };
 
         // The changes begin before the present rows are read, so that none is missed.
         let session = ViewSubscription::session_of_grantee(&engine);
         let changes = self
-            .subscribe(&access, &push, &session, warnings.clone())
+            .subscribe(
+                &access,
+                &push,
+                &session,
+                Reader::Subscriber,
+                warnings.clone(),
+            )
             .await?;
         let mut present = None;
         if subscription.has_snapshot {
             let pull_query = subscription.pull_query() + ";";
             let pull = classify(&engine, &pull_query, &session)?;
             present = Some(
-                self.subscribe(&access, &pull, &session, warnings.clone())
-                    .await?
-                    .content,
+                self.subscribe(
+                    &access,
+                    &pull,
+                    &session,
+                    Reader::Subscriber,
+                    warnings.clone(),
+                )
+                .await?
+                .content,
             );
         }
 

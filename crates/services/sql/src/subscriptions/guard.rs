@@ -2,6 +2,8 @@
 //!
 //! Such a topic has no errors: a row whose query fails looks deleted there, and a renamed column
 //! looks NULL. So rows pass only after a look at the views, which also finds their warnings.
+//!
+//! A query whose rows may still be right, such as a lookup of another key, only gets a warning.
 use super::subscriber::{changed, dropped};
 use crate::{
     adhoc::queries::AdHocQueries,
@@ -15,10 +17,10 @@ use crate::{
         dialect::words_of,
         reply::{Item, Reply, Rows, Warnings},
     },
-    text::{ParsedStatement, Statement},
+    text::{Field, ParsedStatement, Statement},
 };
 use postgres_wire::codes;
-use query::Result;
+use query::{Error, Result};
 use sql_topology::view::PublicLayout;
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -36,6 +38,17 @@ const MAX_BATCH_BYTES: usize = 1 << 20;
 /// A transaction that stays open for longer is that of a dead server, and has no visible rows.
 const MARKER_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A query that only gets warnings waits no longer for a backfill, or for the server's copy.
+const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Who reads the rows.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Reader {
+    Subscriber,
+    PostgresClient,
+    HttpClient,
+}
+
 struct Guard {
     adhoc: Arc<AdHocQueries>,
     /// As they were at the start.
@@ -43,21 +56,32 @@ struct Guard {
     /// Those of the query, which tell the columns that it may read.
     words: Vec<String>,
     warnings: Warnings,
+    /// Whether the client has asked for all rows, so that a failing view makes the result wrong.
+    is_strict: bool,
+    /// Whether the rows can end without the item that has their warnings.
+    lacks_final_item: bool,
+}
+
+/// What a look at the views has found.
+#[derive(Default)]
+struct Findings {
+    warnings: Vec<String>,
+    has_failure: bool,
 }
 
 /// Leaves the rows of any other statement as they are.
 pub(crate) fn guarded(
     adhoc: &Arc<AdHocQueries>,
     statement: &ParsedStatement,
+    reader: Reader,
     mut reply: Reply<Rows>,
 ) -> Reply<Rows> {
     let engine = adhoc.engine.current();
-    let names = match &statement.statement {
-        Statement::Query(query) if !engine.objects().views.is_empty() => {
-            engine.sources_behind(query)
-        }
+    let query = match &statement.statement {
+        Statement::Query(query) if !engine.objects().views.is_empty() => query,
         _ => return reply,
     };
+    let names = engine.sources_behind(query);
     let views = Vec::from_iter(
         names
             .iter()
@@ -67,7 +91,15 @@ pub(crate) fn guarded(
         return reply;
     }
 
+    let is_pulled = query.emit.is_none();
+    let reads_all = query.filter.is_none()
+        && query.having.is_none()
+        && query.limit.is_none()
+        && query.joins.is_empty()
+        && query.sources() == names;
     let guard = Guard {
+        is_strict: reader == Reader::Subscriber || (is_pulled && reads_all),
+        lacks_final_item: reader == Reader::HttpClient && is_pulled,
         adhoc: Arc::clone(adhoc),
         views,
         words: words_of(&statement.text),
@@ -94,14 +126,21 @@ impl Guard {
         mut source: mpsc::Receiver<Item>,
         target: &mpsc::Sender<Item>,
     ) -> Result<()> {
-        let mut known = Vec::new();
-        while let Some(items) = next_batch(&mut source).await {
-            let mut warnings = Vec::new();
-            for view in &self.views {
-                warnings.extend(self.check(view).await?);
+        let mut findings = Findings::default();
+        let mut next_look = Instant::now();
+
+        loop {
+            // A result without any row needs a look too.
+            let batch = next_batch(&mut source).await;
+            let has_ended = batch.is_none();
+            if Instant::now() >= next_look || (self.is_strict && !has_ended) {
+                findings = self.look(&findings).await?;
+                next_look = Instant::now() + IDLE_INTERVAL;
             }
-            self.warnings.push_new(&warnings, &known);
-            known = warnings;
+
+            let Some(items) = batch else { break };
+            let has_last_item = matches!(items.last(), Some(Item::Final(_) | Item::Failed(_)));
+            self.check_columns()?;
 
             // Sending fails only if the client has left.
             for item in items {
@@ -110,11 +149,46 @@ impl Guard {
                 }
                 let _ = target.send(item).await;
             }
+            if has_last_item {
+                return Ok(());
+            }
+        }
+
+        if findings.has_failure && self.lacks_final_item {
+            let _ = target.send(Item::Final("Query Completed")).await;
         }
         Ok(())
     }
 
-    /// Returns the warnings of a view, or fails if its topic misleads the query.
+    /// Tells the client what is new about the views.
+    async fn look(&self, earlier: &Findings) -> Result<Findings> {
+        let mut findings = Findings::default();
+        for view in &self.views {
+            match self.check(view).await {
+                Ok(warnings) => findings.warnings.extend(warnings),
+                // The query itself outlasts an outage.
+                Err(error) if [NOT_READY, codes::SYSTEM_ERROR].contains(&error.code()) => {
+                    findings
+                        .warnings
+                        .push(format!("the rows may be out of date, because {error}"));
+                }
+                Err(error) if self.is_strict => return Err(error),
+                Err(error) => {
+                    findings.has_failure = true;
+                    findings.warnings.push(format!(
+                        "rows of {} may be missing: {error}",
+                        view.full_name()
+                    ));
+                }
+            }
+        }
+
+        self.warnings
+            .push_new(&findings.warnings, &earlier.warnings);
+        Ok(findings)
+    }
+
+    /// Returns the warnings of a view, or fails if its topic can mislead the query.
     async fn check(&self, known: &View) -> Result<Vec<String>> {
         let present = self.current(known)?;
         let Some(definition) = &present.definition else {
@@ -122,21 +196,34 @@ impl Guard {
         };
 
         let outcome = self.warnings_of(definition).await;
-        self.current(known)?;
-        match outcome {
-            // The query itself outlasts an outage.
-            Err(error) if [NOT_READY, codes::SYSTEM_ERROR].contains(&error.code()) => {
-                Ok(vec![format!(
-                    "the rows may be out of date, because {error}"
-                )])
-            }
-            outcome => outcome,
+        let latest = self.current(known)?;
+        if !self.fits(known, &latest, Field::eq) {
+            return Err(changed(&latest));
         }
+        outcome
+    }
+
+    /// Fails if the query would show NULL for a column that a view has lost.
+    fn check_columns(&self) -> Result<()> {
+        for known in &self.views {
+            if let Ok(present) = self.current(known)
+                && !self.fits(known, &present, |old, new| old.name == new.name)
+            {
+                return Err(changed(&present));
+            }
+        }
+        Ok(())
     }
 
     async fn warnings_of(&self, view: &Definition) -> Result<Vec<String>> {
-        // A transaction can be visible in the topic a moment before it is in the log.
         let views = &self.adhoc.materialized;
+        if !self.is_strict {
+            let slow = |_| Error::new(NOT_READY, "the view is still being built or read");
+            let snapshot = timeout(LOOK_TIMEOUT, views.snapshot(view, &Vec::new())).await;
+            return Ok(snapshot.map_err(slow)??.warnings);
+        }
+
+        // A transaction can be visible in the topic a moment before it is in the log.
         let log = views.result_log(view);
         let cluster = self.adhoc.sources.cluster()?;
         timeout(MARKER_TIMEOUT, until_stable(cluster, &[&log]))
@@ -149,21 +236,19 @@ impl Guard {
     /// Returns the view that has the topic now. Tools drop a view and create it again at once.
     fn current(&self, known: &View) -> Result<Arc<View>> {
         let engine = self.adhoc.engine.current();
-        let present = known
-            .topic()
-            .and_then(|it| engine.objects().by_topic(it))
-            .ok_or_else(|| dropped(known))?;
-
-        match known.definition.as_ref().zip(present.definition.as_ref()) {
-            Some((old, new)) if old.layout == new.layout || self.fits(old, new) => {
-                Ok(Arc::clone(present))
-            }
-            _ => Err(changed(present)),
-        }
+        let present = known.topic().and_then(|it| engine.objects().by_topic(it));
+        present.cloned().ok_or_else(|| dropped(known))
     }
 
     /// Whether the records of a later generation still have all that the query reads.
-    fn fits(&self, old: &Definition, new: &Definition) -> bool {
+    fn fits(&self, known: &View, present: &View, is_same: fn(&Field, &Field) -> bool) -> bool {
+        let Some((old, new)) = known.definition.as_ref().zip(present.definition.as_ref()) else {
+            return false;
+        };
+        if old.layout == new.layout {
+            return true;
+        }
+
         let before = PublicLayout::of(&old.plan);
         let after = PublicLayout::of(&new.plan);
         let kept = after.value_fields();
@@ -178,7 +263,7 @@ impl Guard {
             && before
                 .value_fields()
                 .iter()
-                .all(|it| kept.contains(it) || !may_read(&it.name))
+                .all(|it| kept.iter().any(|field| is_same(it, field)) || !may_read(&it.name))
     }
 }
 

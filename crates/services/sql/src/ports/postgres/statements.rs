@@ -18,6 +18,7 @@ use crate::{
     },
     rights::required,
     server::Server,
+    subscriptions::guard::Reader,
     tables::inference::unknown_sources,
     text::{self, Query, Statement},
 };
@@ -284,6 +285,7 @@ impl EngineCall<'_> {
             access,
             classified,
             self.session,
+            Reader::PostgresClient,
             self.control.warnings.clone(),
         );
         let reply = self.wait(Box::pin(start))?;
