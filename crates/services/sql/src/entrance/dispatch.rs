@@ -389,7 +389,7 @@ impl Entrance {
         Ok(Reply::new(content, warnings))
     }
 
-    /// Plans a query that the engine has refused with this message.
+    /// Plans a query that the engine has refused with this message, or that is only PostgreSQL's.
     ///
     /// If that fails, it returns a better message with its offset in bytes, if there is one.
     pub(crate) async fn check_adhoc(
@@ -398,7 +398,7 @@ impl Entrance {
         statement: &str,
         session: &Session,
         engine: Arc<Engine>,
-        refusal: &str,
+        refusal: Option<&str>,
     ) -> Result<(), Option<(String, usize)>> {
         let planned = Box::pin(start_adhoc(
             &self.adhoc,
@@ -409,10 +409,11 @@ impl Entrance {
         ))
         .await;
         planned.map(drop).map_err(|error| {
-            Some((
-                explanation(&engine, statement, session, refusal, &error)?,
-                error.offset().unwrap_or(0),
-            ))
+            let message = match refusal {
+                Some(refusal) => explanation(&engine, statement, session, refusal, &error)?,
+                None => with_hint(&error),
+            };
+            Some((message, error.offset().unwrap_or(0)))
         })
     }
 

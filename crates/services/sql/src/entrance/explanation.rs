@@ -1,7 +1,7 @@
 //! Chooses the message for a query that both dialects refuse.
 use crate::{
     engine::{Engine, Session},
-    request::{dialect::Dialect, reply::with_hint, statement::offset_of},
+    request::{reply::with_hint, statement::offset_of},
     text,
 };
 use query::{Error, SqlState, tokenize};
@@ -16,10 +16,6 @@ pub(super) fn explanation(
     refusal: &str,
     error: &Error,
 ) -> Option<String> {
-    if Dialect::chosen(engine, session) == Some(Dialect::Postgres) {
-        return Some(with_hint(error));
-    }
-
     let is_syntax = error.code() == SqlState::SYNTAX_ERROR;
     let lacks_backticks = || {
         let substituted = engine.substitute(statement, session);

@@ -41,6 +41,7 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
             .validator
             .dry_run(&server.access, request.session())
             .await?;
+        let principal = server.access.caller.principal();
         let script = request.ksql.clone();
         dry_run.declarations = server
             .components
@@ -57,7 +58,10 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
             .components
             .user_limits
             .compute(&server.access, move || {
-                (check::check(&script, &mut dry_run), dry_run.assumed)
+                (
+                    check::check(&script, principal.as_deref(), &mut dry_run),
+                    dry_run.assumed,
+                )
             })
             .await?;
         let missing = server
@@ -101,7 +105,7 @@ async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> 
                 &adhoc.query,
                 &adhoc.session,
                 Arc::clone(&adhoc.engine),
-                &message,
+                adhoc.may_be_ksql.then_some(message.as_str()),
             )
             .await
         else {

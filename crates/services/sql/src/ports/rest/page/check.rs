@@ -5,10 +5,7 @@ use crate::{
     entrance::views::routing::{
         Endpoint, PostgresStatement, Route, Router, ViewRequest, endpoint_of,
     },
-    request::{
-        dialect::{DIALECT_SETTING, Dialect},
-        statement::is_adhoc_query,
-    },
+    request::{dialect::Dialect, statement::is_adhoc_query},
     text::{self, Emit, Error, ParsedStatement, Position, Statement},
 };
 use query::definition::{self, Change};
@@ -44,6 +41,8 @@ pub(super) struct AdHocCheck {
     pub(super) query: String,
     pub(super) engine: Arc<Engine>,
     pub(super) session: Session,
+    /// Whether ksqlDB's dialect is tried first, so that its refusal counts.
+    pub(super) may_be_ksql: bool,
     /// Where it begins in the whole text, in JavaScript's units.
     start: usize,
 }
@@ -76,7 +75,7 @@ pub(super) struct Problem {
 }
 
 /// Validates statements up to the first certain mistake. Each is tried with all before it.
-pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
+pub(super) fn check(text: &str, principal: Option<&str>, dry_run: &mut DryRun) -> Vec<CheckResult> {
     let script = text::split(text);
     // At an editor, the last semicolon may be missing. It must not become a part of a comment.
     let last = script.unfinished.map(|piece| {
@@ -103,24 +102,25 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
 
     for (piece, statement) in pieces {
         start += text[start..].find(piece).unwrap_or_default();
-        let dialect = Dialect::chosen(&dry_run.engine, &dry_run.session);
 
-        let routed = Router::for_http(&dry_run.engine, &dry_run.session, Dialect::Auto, None)
+        let principal = principal.map(str::to_owned);
+        let routed = Router::for_http(&dry_run.engine, &dry_run.session, Dialect::Auto, principal)
             .route(&statement);
-        let may_be_adhoc = dialect != Some(Dialect::Ksql) && matches!(routed, Ok(Route::Query(..)));
+        let is_postgres = matches!(routed, Ok(Route::Query(Dialect::Postgres, _)));
+        let may_be_adhoc = is_postgres || matches!(routed, Ok(Route::Query(Dialect::Auto, _)));
 
-        let verdict = if may_be_adhoc && dialect == Some(Dialect::Postgres) {
-            // The ad-hoc check replaces this error, unless the text has too many queries for it.
-            Err(Error::new(format!(
-                "a text can have {MAX_ADHOC_QUERIES} ad-hoc queries"
-            )))
+        let verdict = if is_postgres {
+            // The ad-hoc check replaces this error.
+            Err(Error::new("the query has not been checked"))
         } else {
             judge(&statement, dry_run)
         };
 
         match verdict {
             Ok(parsed) => checked.push(described(statement, &parsed.statement)),
-            Err(_) if follows_view => checked.push(unjudged(statement)),
+            Err(_) if follows_view || (is_postgres && adhoc_queries >= MAX_ADHOC_QUERIES) => {
+                checked.push(unjudged(statement));
+            }
             Err(error) if !matches!(routed, Ok(Route::Ksql(_) | Route::Query(..))) => {
                 follows_view = true;
                 let at = utf16_length(&text[..start]);
@@ -153,6 +153,7 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
                     query: statement.clone(),
                     engine: Arc::new(dry_run.engine.clone()),
                     session: dry_run.session.clone(),
+                    may_be_ksql: !is_postgres,
                     start: utf16_length(&text[..start]),
                 });
                 checked.push(CheckResult {
@@ -205,17 +206,11 @@ fn view_check(request: &ViewRequest, dry_run: &DryRun, start: usize) -> Option<A
         return None;
     };
 
-    let mut session = dry_run.session.clone();
-    if request.in_ksql.is_none() {
-        session.properties.insert(
-            DIALECT_SETTING.to_owned(),
-            Dialect::Postgres.name().to_owned(),
-        );
-    }
     Some(AdHocCheck {
         query: format!("{};", create.query),
         engine: Arc::new(dry_run.engine.clone()),
-        session,
+        session: dry_run.session.clone(),
+        may_be_ksql: request.in_ksql.is_some(),
         start: start + utf16_length(&request.text[..create.query_offset]),
     })
 }

@@ -37,6 +37,7 @@ async fn checked(text: &str) -> Vec<check::CheckResult> {
         &server,
         check::check(
             text,
+            None,
             &mut server
                 .components
                 .validator
