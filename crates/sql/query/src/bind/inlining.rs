@@ -20,6 +20,18 @@ const CALL_DEPTH: usize = 10;
 impl Binder<'_> {
     /// Returns `None` if no function of PostgreSQL's dialect takes these arguments.
     pub(super) fn inlined_call(&mut self, name: &str, arguments: &[Expr]) -> Result<Option<Expr>> {
+        let outcome = self.inline(name, arguments);
+
+        // A function of both dialects keeps the calls that only ksqlDB's can plan. That computes
+        // each argument once, and has other rules for overloads.
+        let in_ksql = self.catalog.streaming_functions();
+        if outcome.is_err() && in_ksql.get(&name.to_ascii_uppercase()).is_some() {
+            return Ok(None);
+        }
+        outcome
+    }
+
+    fn inline(&mut self, name: &str, arguments: &[Expr]) -> Result<Option<Expr>> {
         let catalog = self.catalog;
         let given = kinds(arguments);
         let mut functions = catalog.sql_functions(name.strip_prefix("public.").unwrap_or(name));
@@ -64,14 +76,6 @@ impl Binder<'_> {
             .zip(uses)
             .any(|(argument, count)| count > 1 && argument.is_volatile())
         {
-            // ksqlDB's dialect computes each argument once.
-            if catalog
-                .streaming_functions()
-                .get(&name.to_ascii_uppercase())
-                .is_some()
-            {
-                return Ok(None);
-            }
             fail!(
                 FEATURE_NOT_SUPPORTED,
                 "{name} uses a volatile argument twice; compute that in a subquery"

@@ -8,7 +8,7 @@ use crate::{
     adhoc::{control::error_of, tables::columns_of},
     engine::{Engine, Outcome, Response, Session, Topics, objects::View},
     entrance::views::{commit::commit, editor::Editor, routing::ViewRequest},
-    request::dialect::differing_constructs,
+    request::dialect::{DIALECT_SETTING, differing_constructs},
     text::{ParsedStatement, ViewStatement},
 };
 use query::{
@@ -137,6 +137,8 @@ impl ViewSession<'_> {
             properties: client.session.properties.clone(),
             ..Session::default()
         };
+        // Commands store the settings of their session, and earlier versions do not know this one.
+        session.properties.remove(DIALECT_SETTING);
 
         let responses = client.control.wait(self.executor.run_pieces(
             &client.access,

@@ -7,11 +7,11 @@ use crate::{
     engine::{Response, Session, Topics, object_changes::Edit},
     entrance::views::{commit::commit, editor::Editor, routing::ViewRequest},
     functions::Functions,
-    request::dialect::{Dialect, words_of},
+    request::dialect::{Dialect, differing_constructs, words_of},
     text::ParsedStatement,
 };
 use query::{
-    Result, SqlState,
+    Result, SqlState, Type,
     definition::{Change, CreateFunction},
     is_built_in_function,
 };
@@ -45,8 +45,9 @@ impl ViewSession<'_> {
         // Like any statement of ksqlDB's, this acts at once.
         self.run_in_ksql(&parsed.text)?;
         let name = &create.function.name;
-        match self.postgres_function(create) {
-            Ok(edit) => commit(&self.client, vec![edit])?,
+        let edit = self.postgres_function(create);
+        match edit.and_then(|edit| commit(&self.client, vec![edit])) {
+            Ok(()) => self.warn_of_differences(create),
             Err(error) if error.code() == SqlState::QUERY_CANCELED => return Err(error),
             Err(reason) => self.client.warn(format!(
                 "the function {name} has only ksqlDB's dialect. In PostgreSQL's, {reason}"
@@ -64,6 +65,22 @@ impl ViewSession<'_> {
             "Function {} created.",
             name.to_ascii_uppercase()
         ))))
+    }
+
+    fn warn_of_differences(&self, create: &CreateFunction) {
+        let function = &create.function;
+        let mut constructs = differing_constructs(&function.body);
+        if function.returns == Type::Numeric {
+            constructs.push("the scale of the result".to_owned());
+        }
+
+        if !constructs.is_empty() {
+            self.client.warn(format!(
+                "the function {} follows the dialect of each caller, and these differ in {}",
+                function.name,
+                constructs.join(", ")
+            ));
+        }
     }
 
     fn postgres_function(&self, create: &CreateFunction) -> Result<Edit> {
