@@ -122,6 +122,13 @@ impl Engine {
             return Err(Error::new(message).advise("Drop or replace them first."));
         }
 
+        if action == "drop"
+            && let Some(caller) = self.postgres_caller_of(&name)
+        {
+            let message = format!("Cannot drop the function {name}, because {caller} uses it.");
+            return Err(Error::new(message).advise("Drop or change that first."));
+        }
+
         let stored = statement.to_string();
         FunctionStatement::parse_stored(&stored)?;
         let id = CommandId::new("function", &name, action);

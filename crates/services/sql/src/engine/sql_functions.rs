@@ -1,7 +1,7 @@
 //! The functions that users have created in PostgreSQL's dialect.
 use super::Engine;
 use crate::functions::{Function, Functions};
-use query::definition::SqlFunction;
+use query::{definition::SqlFunction, tokenize};
 use serde::{Deserialize, Serialize};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -87,6 +87,23 @@ impl Engine {
             .collect()
     }
 
+    /// Returns a table whose rules call a function, or a function of PostgreSQL's alone that does.
+    pub(super) fn postgres_caller_of(&self, name: &str) -> Option<String> {
+        for (view, table) in self.objects.stored_tables() {
+            let rules = table.versions.current().rules();
+            let defaults = rules.columns.iter().filter_map(|it| it.default.as_ref());
+            let checks = rules.checks.iter().map(|it| &it.condition);
+            if defaults.chain(checks).any(|it| calls(&it.text, name)) {
+                return Some(view.full_name().to_string());
+            }
+        }
+
+        let mut functions = self.objects.functions.iter();
+        let (signature, _) =
+            functions.find(|(_, it)| it.in_ksql.is_none() && calls(&it.function.body, name))?;
+        Some(signature.clone())
+    }
+
     /// Follows a statement of ksqlDB's dialect that has replaced or dropped a function.
     pub(super) fn forget_outdated_functions(&mut self, name: &str) {
         let present = self.ksql_definitions(name);
@@ -98,4 +115,17 @@ impl Engine {
                     .is_none_or(|text| present.contains(text))
         });
     }
+}
+
+/// Whether an expression calls a function. The name has its schema, unless that is `public`.
+fn calls(expression: &str, name: &str) -> bool {
+    let tokens = tokenize(expression).unwrap_or_default();
+    let words = Vec::from_iter(tokens.iter().map(|it| it.text.as_str()));
+    (1..=words.len()).any(|end| match words[..end] {
+        [.., schema, ".", called, "("] if schema != "public" => {
+            name.eq_ignore_ascii_case(&format!("{schema}.{called}"))
+        }
+        [.., called, "("] => name.eq_ignore_ascii_case(called),
+        _ => false,
+    })
 }
