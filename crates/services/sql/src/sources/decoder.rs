@@ -11,7 +11,7 @@ use crate::{
     runtime::outage::RegistryWait,
 };
 use bytes::Bytes;
-use query::{Column, Error, Result, Value};
+use query::{Column, Error, Result, Type, Value};
 use schema::registry::{self, Registry};
 use sql_plan::envelope::Envelope as WithSchema;
 use std::{borrow::Cow, sync::Arc};
@@ -181,7 +181,7 @@ impl SourceDecoder {
         self.key.iter().map(|it| self.cell(*it, read)).collect()
     }
 
-    /// Returns `None` for a deletion. What `key` has is not looked for in the value.
+    /// Returns `None` for a deletion. What `key` has need not be in the value.
     fn row(&self, value: Option<&Bytes>, key: &[Value]) -> Result<Option<Vec<Value>>> {
         let Some(bytes) = value else {
             return Ok(None);
@@ -221,6 +221,14 @@ impl SourceDecoder {
 
     fn cells(&self, key: &[Value], read: impl Fn(&Column) -> Result<Value>) -> Result<Vec<Value>> {
         let cell = |index| match self.key.iter().zip(key).find(|(it, _)| **it == index) {
+            // Equal keys have equal bytes, so only the value may tell 1.50 from 1.5.
+            Some((_, value))
+                if self.columns[index].kind == Type::Numeric
+                    && self.source.format != RecordFormat::Text =>
+            {
+                let written = self.cell(index, &read).ok().filter(|it| it == value);
+                Ok(written.unwrap_or_else(|| value.clone()))
+            }
             Some((_, value)) => Ok(value.clone()),
             None => self.cell(index, &read),
         };
@@ -240,6 +248,12 @@ impl SourceDecoder {
         }
     }
 
+    /// Whether the columns are the two fields into which Connect wraps a row.
+    fn declares_wrapper(&self) -> bool {
+        let is_declared = |name| self.columns.iter().any(|it| it.name == name);
+        self.columns.len() == 2 && is_declared("schema") && is_declared("payload")
+    }
+
     /// Returns a key or a value as plain JSON, or as it is in the format text.
     fn text_of<'b>(
         &self,
@@ -254,7 +268,10 @@ impl SourceDecoder {
                 avro::write(&mut json, &data.value, &schema)?;
                 (json.into(), true)
             }
-            (RecordFormat::Json, _) if let Some(both) = WithSchema::parse(bytes) => {
+            (RecordFormat::Json, _)
+                if let Some(both) = WithSchema::parse(bytes)
+                    && !self.declares_wrapper() =>
+            {
                 (both.payload().map_err(misfit)?.into(), both.has_schema())
             }
             _ => (str::from_utf8(bytes).map_err(misfit)?.into(), false),
