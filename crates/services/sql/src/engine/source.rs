@@ -45,6 +45,14 @@ pub(crate) enum RecordFormat {
     Avro,
     /// All bytes are the text of one column.
     Text,
+    Protobuf,
+}
+
+impl RecordFormat {
+    /// Whether each record names a schema in the registry.
+    pub(crate) fn is_registered(self) -> bool {
+        matches!(self, Self::Avro | Self::Protobuf)
+    }
 }
 
 /// What a record means for the rows.

@@ -12,7 +12,10 @@ use crate::{
 };
 use bytes::Bytes;
 use query::{Column, Error, Result, Type, Value};
-use schema::registry::{self, Registry};
+use schema::{
+    RecordDecoder,
+    registry::{self, Registry},
+};
 use sql_plan::envelope::Envelope as WithSchema;
 use std::{borrow::Cow, sync::Arc};
 use streams::InputRecord;
@@ -33,9 +36,15 @@ pub(crate) struct SourceDecoder {
     columns: Vec<Column>,
     key: Vec<usize>,
     keys: RowCodec,
-    /// Set if the key or the value has that format.
-    avro: Option<schema::Codec>,
+    /// Set if the key or the value needs the registry.
+    codecs: Option<RegistryCodecs>,
     wait: Arc<RegistryWait>,
+}
+
+struct RegistryCodecs {
+    avro: schema::Codec,
+    /// Unlike Connect's types, its JSON has all digits of unsigned numbers and of times.
+    protobuf: RecordDecoder,
 }
 
 impl SourceDecoder {
@@ -44,21 +53,24 @@ impl SourceDecoder {
         registry: Option<&Arc<dyn Registry>>,
         wait: &Arc<RegistryWait>,
     ) -> Result<Self> {
-        let mut avro = None;
-        if [source.format, source.key_format].contains(&RecordFormat::Avro) {
+        let mut codecs = None;
+        if source.format.is_registered() || source.key_format.is_registered() {
             let missing = || {
                 Error::new(
                     NOT_READY,
-                    "the format avro needs the setting ksql.schema.registry.url",
+                    "this format needs the setting ksql.schema.registry.url",
                 )
             };
             let registry = wait.around(registry.ok_or_else(missing)?);
-            avro = Some(schema_codec(
-                &FormatInfo::plain(Format::Avro),
-                registry::Format::Avro,
-                &registry,
-                false,
-            ));
+            codecs = Some(RegistryCodecs {
+                avro: schema_codec(
+                    &FormatInfo::plain(Format::Avro),
+                    registry::Format::Avro,
+                    &registry,
+                    false,
+                ),
+                protobuf: RecordDecoder::new(registry),
+            });
         }
 
         let description = &source.description;
@@ -67,7 +79,7 @@ impl SourceDecoder {
             columns: description.columns.iter().map(|it| it.column()).collect(),
             key: description.key_positions(),
             keys: RowCodec::new(&Versions::new(description.clone())),
-            avro,
+            codecs,
             wait: Arc::clone(wait),
         })
     }
@@ -79,8 +91,8 @@ impl SourceDecoder {
     /// Fails only for an outage of the schema registry, on which it blocks.
     pub(crate) fn decode(&self, partition: i32, record: &InputRecord) -> Result<SourceChange> {
         let record = record.clone().with_schema_ids_in_front(
-            self.source.key_format == RecordFormat::Avro,
-            self.source.format == RecordFormat::Avro,
+            self.source.key_format.is_registered(),
+            self.source.format.is_registered(),
         );
 
         let mut change = if self.source.is_keyed() {
@@ -206,14 +218,16 @@ impl SourceDecoder {
     }
 
     fn field(&self, object: &Json<'_>, column: &Column, conventions: Conventions) -> Result<Value> {
-        let has_twin = || {
-            self.columns
-                .iter()
-                .any(|it| it.name != column.name && it.name.eq_ignore_ascii_case(&column.name))
+        let spelled = |name: &str| {
+            let is_twin =
+                |it: &Column| it.name != column.name && it.name.eq_ignore_ascii_case(name);
+            member(object, name).filter(|_| !self.columns.iter().any(is_twin))
         };
-        let found = object
-            .get(&column.name)
-            .or_else(|| member(object, &column.name).filter(|_| !has_twin()));
+
+        let mut found = object.get(&column.name).or_else(|| spelled(&column.name));
+        if found.is_none() && conventions == Conventions::Protobuf {
+            found = spelled(&column.name.replace('_', ""));
+        }
         found.map_or(Ok(Value::Null), |json| {
             value_of(json, column.kind, conventions)
         })
@@ -260,13 +274,24 @@ impl SourceDecoder {
         bytes: &'b Bytes,
         format: RecordFormat,
     ) -> Result<(Cow<'b, str>, Conventions)> {
-        let (text, has_schema) = match (format, &self.avro) {
-            (RecordFormat::Avro, Some(codec)) => {
-                let data = codec.decode(bytes).map_err(misfit)?;
+        let (text, has_schema) = match (format, &self.codecs) {
+            (RecordFormat::Avro, Some(codecs)) => {
+                let data = codecs.avro.decode(bytes).map_err(misfit)?;
                 let schema = data.schema.ok_or_else(|| misfit("it has no schema"))?;
                 let mut json = String::new();
                 avro::write(&mut json, &data.value, &schema)?;
                 (json.into(), true)
+            }
+            (RecordFormat::Protobuf, Some(codecs)) => {
+                let mut json = String::new();
+                let schema = codecs
+                    .protobuf
+                    .to_json(bytes, None, &mut json)
+                    .map_err(misfit)?;
+                if schema.is_none_or(|it| it.format != registry::Format::Protobuf) {
+                    return Err(misfit("it names no schema of Protobuf"));
+                }
+                return Ok((json.into(), Conventions::Protobuf));
             }
             (RecordFormat::Json, _)
                 if let Some(both) = WithSchema::parse(bytes)

@@ -14,10 +14,11 @@ const DEFAULT_BODY_BYTES: usize = 1 << 20;
 /// The limit of any request to the port.
 const MAX_BODY_BYTES: usize = 16 << 20;
 
-pub(crate) const FORMATS: [(&str, RecordFormat); 3] = [
+pub(crate) const FORMATS: [(&str, RecordFormat); 4] = [
     ("json", RecordFormat::Json),
     ("avro", RecordFormat::Avro),
     ("text", RecordFormat::Text),
+    ("protobuf", RecordFormat::Protobuf),
 ];
 
 pub(crate) const ENVELOPES: [(&str, Envelope); 3] = [
@@ -91,7 +92,9 @@ fn check_columns(source: &TopicSource) -> Result<()> {
         "this envelope needs a PRIMARY KEY, with the fields of the records' keys"
     } else if !source.is_keyed() && !key.is_empty() {
         "a source with a PRIMARY KEY has the envelope upsert or debezium"
-    } else if is_text && source.envelope == Envelope::Debezium {
+    } else if (is_text || source.format == RecordFormat::Protobuf)
+        && source.envelope == Envelope::Debezium
+    {
         "the envelope debezium needs the format json or avro"
     } else if is_text && columns.len() != key.len() + 1 {
         "the format text needs exactly one column besides the key"

@@ -18,6 +18,8 @@ pub(super) const DAYS: RangeInclusive<i64> = -719_162..=2_932_896;
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Conventions {
     Plain,
+    /// Its names are in `lowerCamelCase`.
+    Protobuf,
     /// A schema has turned its decimals into numbers and its times into text.
     Debezium,
     DebeziumWithoutSchema,
@@ -25,7 +27,10 @@ pub(super) enum Conventions {
 
 pub(super) fn value_of(json: &Json<'_>, kind: Type, conventions: Conventions) -> Result<Value> {
     let parse = |text: &str| parse_text(text, kind);
-    let is_debezium = conventions != Conventions::Plain;
+    let is_debezium = matches!(
+        conventions,
+        Conventions::Debezium | Conventions::DebeziumWithoutSchema
+    );
     let lacks_schema = conventions == Conventions::DebeziumWithoutSchema;
     if is_debezium && is_placeholder(json) {
         return Err(misfit(
