@@ -25,6 +25,9 @@
 //! - Record bytes are sliced out of the request and written to the log, and read from the log and
 //!   sliced into the reply; they are decoded or copied only where a topic's settings ask for it.
 //! - A topic is answered as created when it can be used here.
+
+// The proof that a fetcher is `Send` leads through the tier into the types of the HTTP client.
+#![recursion_limit = "256"]
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

@@ -53,6 +53,9 @@ struct Role {
     caught_up_until: Option<Instant>,
     /// Whether the leader can have taken the replica into the in-sync replicas by its last fetch.
     may_have_joined: bool,
+    /// The leader is told no later log start than this one, which outlives a crash.
+    durable_start: Offset,
+    is_persisting_start: bool,
 }
 
 /// What the metadata says about how a replica is copied.
@@ -115,6 +118,8 @@ impl FollowerPartition {
             copying,
             caught_up_until: None,
             may_have_joined: false,
+            durable_start: log.earliest_offset(),
+            is_persisting_start: false,
         };
 
         let role = Mutex::new(Some(role));
@@ -219,25 +224,50 @@ impl FollowerPartition {
         let Some(Role {
             follower,
             resting_until,
+            durable_start,
             ..
         }) = &*role
         else {
             return Next::Nothing;
         };
 
+        let fetch = |position: FetchPosition| {
+            Next::Fetch(FetchPosition {
+                log_start: position.log_start.min(*durable_start),
+                ..position
+            })
+        };
         match resting_until.filter(|until| *until > now) {
             Some(until) => Next::Rest(until),
             None if self.log.durable_end_offset() < self.log.log_end_offset() => {
                 Next::Rest(now + OFFLINE_BACKOFF)
             }
             None => match missing(&self.log) {
-                Ok(None) => Next::Fetch(follower.next(&WholeLog(&self.log))),
-                Ok(Some(gap)) => Next::Fetch(follower.next(&before(&self.log, gap))),
+                Ok(None) => fetch(follower.next(&WholeLog(&self.log))),
+                Ok(Some(gap)) => fetch(follower.next(&before(&self.log, gap))),
                 Err(error) => {
                     tracing::warn!(partition = %self.log.partition(), %error, "nobody can tell what the log lacks");
                     Next::Rest(now + OFFLINE_BACKOFF)
                 }
             },
+        }
+    }
+
+    /// Returns the log start if it must be persisted. [`Self::set_durable_start`] must follow.
+    pub(super) fn take_moved_start(&self) -> Option<Offset> {
+        let start = self.log.earliest_offset();
+        let mut role = self.role.lock();
+        let role = role
+            .as_mut()
+            .filter(|role| role.durable_start != start && !role.is_persisting_start)?;
+        role.is_persisting_start = true;
+        Some(start)
+    }
+
+    pub(super) fn set_durable_start(&self, start: Offset) {
+        if let Some(role) = &mut *self.role.lock() {
+            role.durable_start = start;
+            role.is_persisting_start = false;
         }
     }
 

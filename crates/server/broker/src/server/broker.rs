@@ -189,7 +189,11 @@ impl Broker {
             Tiering::open(&node, source.voter())?,
         ));
         let mut broker = Self {
-            fetchers: Arc::new(Fetchers::new(&node, services.replication.clone())),
+            fetchers: Arc::new(Fetchers::new(
+                &node,
+                services.replication.clone(),
+                &services.storage,
+            )),
             audit_writer: audit_destination::start_writer(&services),
             services,
             source,

@@ -10,6 +10,7 @@
 //! caught up (see [`Lane`]). So the replicas that producers wait for never wait for them. Replicas
 //! that are flushed have loops of their own too, so that they do not slow down the others.
 mod fetch_loop;
+mod log_starts;
 mod requests;
 mod resting;
 mod space;
@@ -32,11 +33,12 @@ use parking_lot::Mutex;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicI64, AtomicU32, Ordering::Relaxed},
     },
     time::{Duration, Instant},
 };
+use storage::LogManager;
 use tokio::sync::Notify;
 use transport::{Address, Backoff, Config, Dialer, Peers, Purpose};
 use wire::Text;
@@ -75,6 +77,7 @@ struct Common {
     config: ReplicationConfig,
     peers: Peers,
     state: Arc<ReplicationState>,
+    storage: Weak<LogManager>,
     threads: Threads,
     /// Held while a partition comes to a fetcher or leaves it.
     running: Mutex<Running>,
@@ -104,7 +107,11 @@ struct Partitions {
 }
 
 impl Fetchers {
-    pub(crate) fn new(node: &NodeContext, state: Arc<ReplicationState>) -> Self {
+    pub(crate) fn new(
+        node: &NodeContext,
+        state: Arc<ReplicationState>,
+        storage: &Arc<LogManager>,
+    ) -> Self {
         let NodeContext {
             config,
             host,
@@ -125,6 +132,7 @@ impl Fetchers {
             config: config.replication.clone(),
             peers: Peers::new(dialer, RECONNECT).in_cluster(&node.cluster_id),
             state,
+            storage: Arc::downgrade(storage),
             threads: host.threads.clone(),
             running: Mutex::default(),
         };

@@ -8,7 +8,7 @@
 //! node refuses every partition. The loop then finds out who it is, and closes the connection, so
 //! that the name is looked up again.
 use super::{
-    Fetcher, FollowerPartition, Key, RECONNECT,
+    Fetcher, FollowerPartition, Key, RECONNECT, log_starts,
     requests::{EARLIEST, EARLIEST_LOCAL, LATEST, read},
     resting::Resting,
     space::PausedMoves,
@@ -155,6 +155,9 @@ impl FetchLoop {
     }
 
     async fn update_positions(&mut self, partitions: &Partitions) {
+        let moved = self.moved.iter().filter_map(|key| partitions.get(key));
+        log_starts::persist(&self.fetcher.common, moved);
+
         // A replica that is about to change its lane is flushed there.
         let begun = Instant::now();
         let flushes: Vec<_> = self
