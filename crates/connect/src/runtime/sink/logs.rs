@@ -170,6 +170,17 @@ impl Logs {
             }
         }
 
+        if let Some(id) =
+            text(TRUNCATED).filter(|_| position.is_truncated && metadata[COPIED] == true)
+        {
+            let message = format!(
+                "`{}` was restored from a backup with new offsets, so the sink can repeat records, \
+                 and overwrite what its target keeps by offset",
+                at.topic
+            );
+            self.accepted.check(&id, &message)?;
+        }
+
         // The worker may have ended between that commit and storing the loss.
         if let Some(id) = text(TRUNCATED).filter(|_| position.is_truncated) {
             self.accepted.check(
@@ -187,6 +198,8 @@ impl Logs {
 pub(super) const BOOKMARK: &str = "bookmark";
 /// The member with the id of the loss for which the group was moved back.
 pub(super) const TRUNCATED: &str = "truncated";
+/// The member by which `mainstem backup restore-topic` says that this loss is a copied topic.
+const COPIED: &str = "copied";
 
 /// Returns the topics that do not exist. It returns none if the cluster does not tell at once.
 pub(super) async fn unknown_topics(cluster: &Cluster, topics: &[String]) -> Vec<String> {

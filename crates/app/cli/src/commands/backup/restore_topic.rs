@@ -125,7 +125,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
             return Ok(());
         };
         note!(
-            "warning: `{name}` cannot keep its id and its offsets, because {obstacle}; queries, views and sinks take it for a new topic"
+            "warning: `{name}` cannot keep its id and its offsets, because {obstacle}; queries, views and sinks report a loss, and sources do not write again what it lacks"
         );
     }
     Box::pin(restore.as_copy()).await

@@ -1,12 +1,15 @@
 //! Restores a topic as an ordinary producer. The new topic has a new id, and its offsets begin at 0.
 //! Each group's offset is moved to the same record.
 use super::{Restore, copy::Copier};
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
+use backup::topic::GroupOffset;
+use base::CollectOrdered;
 use client::{
     Admin, ErrorCode,
-    admin::{ConfigChange, CreateOptions, NewTopic, Resource},
+    admin::{ConfigChange, CreateOptions, DescribeGroupsOptions, NewTopic, Resource},
 };
 use config::Properties;
+use serde_json::{Value, json};
 
 /// The topic has these settings while it is filled, so that it takes and keeps all old records.
 const WHILE_FILLED: [(&str, &str); 7] = [
@@ -23,6 +26,9 @@ impl Restore<'_> {
     pub(super) async fn as_copy(&self) -> Result<(), Failure> {
         let name = self.name;
         let mut offsets = self.group_offsets().await?;
+        if name == self.arguments.topic {
+            Box::pin(self.hold_sinks(&mut offsets)).await?;
+        }
         self.create().await?;
         self.announce().await;
 
@@ -39,6 +45,48 @@ impl Restore<'_> {
         apply_settings(&self.admin, name, &self.final_settings(copier.oldest_ms)).await?;
         self.report(copier.records)?;
         self.commit_offsets(offsets, -1).await
+    }
+
+    /// A sink reads a new topic from its beginning, and its target can name rows or files by offset.
+    /// So it must not run during the copy, and its commits get a loss that a person must accept.
+    async fn hold_sinks(&self, offsets: &mut [GroupOffset]) -> Result<(), Failure> {
+        if self.arguments.skip_groups {
+            note!(
+                "warning: without their offsets, sinks write the whole topic again, and can overwrite what their targets keep by offset"
+            );
+        }
+
+        let mut of_sinks: Vec<_> = offsets
+            .iter_mut()
+            .filter(|offset| is_of_sink(offset))
+            .collect();
+        let groups = Vec::from_iter(
+            of_sinks
+                .iter()
+                .map(|offset| offset.group.clone())
+                .collect_set(),
+        );
+        let described = self
+            .admin
+            .describe_consumer_groups(&groups, DescribeGroupsOptions::default())
+            .await;
+        for (group, description) in described {
+            if description.is_ok_and(|it| !it.members.is_empty()) {
+                let what = format!(
+                    "the sink of group `{group}` runs, and could overwrite its target; nothing was changed"
+                );
+                return Err(Failure::new(Exit::Other, what)
+                    .next_step("stop it with `mainstem connect stop`, and run the command again"));
+            }
+        }
+
+        // Workers of all releases stop at `truncated`.
+        let loss_id = format!("copy of {} at {}", self.name, host::clock::now_ms());
+        let metadata = json!({"truncated": loss_id, "copied": true}).to_string();
+        for offset in &mut of_sinks {
+            offset.metadata.clone_from(&metadata);
+        }
+        Ok(())
     }
 
     async fn create(&self) -> Result<(), Failure> {
@@ -76,6 +124,13 @@ impl Restore<'_> {
             created => Ok(created.map(drop)?),
         }
     }
+}
+
+/// The commits of Connect's sinks name their cluster and their topic.
+fn is_of_sink(offset: &GroupOffset) -> bool {
+    serde_json::from_str::<Value>(&offset.metadata).is_ok_and(|metadata| {
+        metadata["cluster_id"].is_string() && metadata["topic_id"].is_string()
+    })
 }
 
 /// Replaces the settings in [`WHILE_FILLED`] by the topic's own.
