@@ -15,7 +15,11 @@ use crate::{
 use base::ColdSort;
 use client::TopicPartition;
 use connect_api::{resets::OffsetResets, status::loss_trace};
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 /// The member of a key that names the topic of a reset. It is null for a reset of all topics.
 const RESET: &str = "reset";
@@ -24,12 +28,23 @@ const DEFAULTS: &str = "defaults";
 const COMMITTED: &str = "committed_topic";
 /// The member of a key that names a topic to which a source has written.
 const OUTPUT: &str = "output_topic";
+/// The member of a key that names the topic of a [`Tail`].
+const TAIL: &str = "tail_topic";
 const MAX_ATTEMPTS: u32 = 10;
 const BACKOFF: Duration = Duration::from_secs(1);
 
 pub(crate) struct Losses<'a> {
     store: &'a dyn OffsetStore,
     connector: &'a str,
+}
+
+/// How far a source task has written a partition.
+#[derive(Clone)]
+pub(crate) struct Tail {
+    pub(crate) topic_id: String,
+    /// An epoch in which the log had all these records.
+    pub(crate) leader_epoch: i32,
+    pub(crate) end: i64,
 }
 
 struct Loss {
@@ -255,6 +270,34 @@ impl<'a> Losses<'a> {
         self.change(changes).await
     }
 
+    pub(crate) async fn tails(&self, task: usize) -> Result<BTreeMap<TopicPartition, Tail>> {
+        let mut tails = BTreeMap::new();
+        for (key, value) in self.entries().await? {
+            if integer(&key, "task") == i64::try_from(task).ok() {
+                tails.extend(partition(&key, TAIL).zip(Tail::read(&value)));
+            }
+        }
+        Ok(tails)
+    }
+
+    /// `None` removes the tail of its partition.
+    pub(crate) async fn store_tails(
+        &self,
+        task: usize,
+        tails: &[(&TopicPartition, Option<&Tail>)],
+    ) -> Result<()> {
+        let mut changes = Changes::new();
+        for (at, tail) in tails {
+            let key = document([
+                (TAIL, (*at.topic).into()),
+                ("partition", at.partition.into()),
+                ("task", task.into()),
+            ]);
+            changes.push((key.into(), tail.map(Tail::value)));
+        }
+        self.change(changes).await
+    }
+
     fn failure(&self, message: &str) -> Error {
         let message = message.trim_end_matches('.');
         let name = self.connector;
@@ -309,6 +352,24 @@ impl<'a> Losses<'a> {
         } else {
             self.store.write(&self.name(), changes).await
         }
+    }
+}
+
+impl Tail {
+    fn read(value: &Document) -> Option<Self> {
+        Some(Self {
+            topic_id: text(value, "topic_id")?,
+            leader_epoch: integer(value, "leader_epoch")?.try_into().ok()?,
+            end: integer(value, "end")?,
+        })
+    }
+
+    fn value(&self) -> Document {
+        document([
+            ("topic_id", self.topic_id.as_str().into()),
+            ("leader_epoch", self.leader_epoch.into()),
+            ("end", self.end.into()),
+        ])
     }
 }
 

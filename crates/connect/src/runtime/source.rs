@@ -4,6 +4,7 @@
 //! A position is committed only when all records up to it are in Kafka, as themselves or as dead
 //! letters. After a crash the source goes on from the last committed position, so records can be
 //! repeated but not lost. The module `distributed::transactional` has the loop that repeats none.
+pub(crate) mod lost_tails;
 pub(crate) mod preparation;
 pub(crate) mod restored_topics;
 pub(crate) mod restores;
@@ -28,6 +29,7 @@ use client::{
     Producer,
     producer::{Delivery, Header},
 };
+use lost_tails::TailCheck;
 use preparation::{Preparation, PreparedRecord, letter};
 use restores::RestoreCheck;
 use std::{sync::Arc, time::Duration};
@@ -67,6 +69,7 @@ pub(crate) struct Source {
     /// What its connector declares. It is only asked where that matters.
     pub(crate) support: ExactlyOnceSupport,
     pub(crate) restores: RestoreCheck,
+    pub(crate) tails: TailCheck,
 }
 
 /// A record on its way to Kafka, with the memory of its batch.
@@ -86,8 +89,10 @@ impl Source {
             topics,
             dead_letters,
             restores,
+            mut tails,
             ..
         } = self;
+        tails.start().await?;
         start(
             context.stall,
             &mut *task,
@@ -114,6 +119,7 @@ impl Source {
             written: task.wants_written_records().then(Vec::new),
             commit_at,
             restores,
+            tails,
         };
 
         let outcome = sender.work(&mut *task).await;
@@ -151,6 +157,7 @@ struct Sender {
     written: Option<Vec<WrittenRecord>>,
     commit_at: Instant,
     restores: RestoreCheck,
+    tails: TailCheck,
 }
 
 impl Sender {
@@ -170,6 +177,9 @@ impl Sender {
             // A task whose polls never wait gives `meanwhile` no turn.
             if self.commit_at <= Instant::now() {
                 self.commit().await?;
+            }
+            if self.tails.next_check() <= Instant::now() {
+                self.tails.check().await?;
             }
 
             self.confirm(task).await?;
@@ -260,6 +270,7 @@ impl Sender {
                 }
                 done = &mut wait => return Ok(Some(done)),
                 () = sleep_until(self.commit_at) => self.commit().await?,
+                () = sleep_until(self.tails.next_check()) => self.tails.check().await?,
                 () = delivered => self.advance()?,
             }
         }
@@ -431,6 +442,7 @@ impl Sender {
             dead_letters,
             late,
             written,
+            tails,
             ..
         } = self;
 
@@ -438,6 +450,7 @@ impl Sender {
         let advanced =
             deliveries.advance(|sent, partition, offset| match sent.delivery.outcome()? {
                 Ok(metadata) => {
+                    tails.note_delivery(&metadata);
                     context.note_processed();
                     if let Some(written) = written {
                         written.push(WrittenRecord::new(
@@ -490,11 +503,12 @@ impl Sender {
     async fn save(&mut self) -> Result<()> {
         self.check_restores().await?;
         self.unsaved.extend(self.deliveries.take_safe());
-        if self.unsaved.is_empty() {
+        if self.unsaved.is_empty() || self.tails.has_failed() {
             return Ok(());
         }
 
         let started = Instant::now();
+        Box::pin(self.tails.commit()).await?;
         let written = self
             .offsets
             .write(&self.context.id.connector, changes(&self.unsaved))

@@ -18,7 +18,9 @@ use crate::{
         losses::{Losses, worse},
         metrics::Startup,
         sink::{Logs, Sink},
-        source::{Source, restored_topics::TopicWatch, restores::RestoreCheck},
+        source::{
+            Source, lost_tails::TailCheck, restored_topics::TopicWatch, restores::RestoreCheck,
+        },
         task::{Command, Context, Event, Reports, stop_requested},
         topics::Topics,
     },
@@ -166,6 +168,8 @@ impl TaskRun {
 
                 let losses = Losses::new(&*shared.offsets, &self.id.connector);
                 let watch = Box::pin(TopicWatch::start(&cluster, losses, accepted.clone())).await?;
+                let tails =
+                    TailCheck::new(&context, &cluster, shared.offsets.clone(), accepted.clone());
                 let source = Source {
                     context,
                     task,
@@ -173,6 +177,7 @@ impl TaskRun {
                     dead_letters,
                     support,
                     restores: RestoreCheck::new(cluster.clone(), accepted.clone()),
+                    tails,
                 };
                 let run = self.sources.run(shared, source, &config);
                 (Box::pin(watch.beside(run, written)), cluster)
