@@ -47,7 +47,7 @@ impl ViewSession<'_> {
         let name = &create.function.name;
         let edit = self.postgres_function(create);
         match edit.and_then(|edit| commit(&self.client, vec![edit])) {
-            Ok(()) => self.warn_of_differences(create),
+            Ok(()) => self.warn_of_two_meanings(create),
             Err(error) if error.code() == SqlState::QUERY_CANCELED => return Err(error),
             Err(reason) => self.client.warn(format!(
                 "the function {name} has only ksqlDB's dialect. In PostgreSQL's, {reason}"
@@ -67,7 +67,7 @@ impl ViewSession<'_> {
         ))))
     }
 
-    fn warn_of_differences(&self, create: &CreateFunction) {
+    fn warn_of_two_meanings(&self, create: &CreateFunction) {
         let function = &create.function;
         let mut constructs = differing_constructs(&function.body);
         if function.returns == Type::Numeric {
