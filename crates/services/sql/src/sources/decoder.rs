@@ -234,7 +234,7 @@ impl SourceDecoder {
     }
 
     fn cells(&self, key: &[Value], read: impl Fn(&Column) -> Result<Value>) -> Result<Vec<Value>> {
-        let cell = |index| match self.key.iter().zip(key).find(|(it, _)| **it == index) {
+        let cell = |index: usize| match self.key.iter().zip(key).find(|(it, _)| **it == index) {
             // Equal keys have equal bytes, so only the value may tell 1.50 from 1.5.
             Some((_, value))
                 if self.columns[index].kind == Type::Numeric
