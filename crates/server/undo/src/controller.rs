@@ -68,7 +68,7 @@ fn decide(draft: &mut Draft, proposal: &Proposal, moment: &mut Moment<'_>) -> Re
         }
         _ if !is_supported(&draft.image) => return Err(Error::Unsupported),
         Proposal::Reserve { attempt, replace } => {
-            returning::reserve(draft, attempt, *replace, moment)?
+            returning::reserve(draft, attempt, *replace, moment)?;
         }
         Proposal::ReserveForRestore {
             attempt,

@@ -57,7 +57,7 @@ impl Peers {
             match reports.failures.pop_first() {
                 None => return Ok(reports),
                 Some((_, Error::NotReady { .. })) if Instant::now() < self.deadline => {
-                    tokio::time::sleep(BACKOFF).await
+                    tokio::time::sleep(BACKOFF).await;
                 }
                 Some((_, error)) => return Err(error),
             }
