@@ -89,9 +89,10 @@ tar)
 deb)
     export unit=/usr/lib/systemd/system/mainstem.service
     rm -f /usr/local/bin/mainstem
-    dpkg --install --force-confmiss "$file"
+    dpkg --install "$file"
     changed=$(dpkg --verify mainstem)
     [ -z "$changed" ]
+    grep -q '^mainstem.undo' $settings
     bash -c '. /usr/share/bash-completion/completions/mainstem && complete -p mainstem'
     write_a_record
     back_up_and_restore
@@ -102,6 +103,7 @@ deb)
     [ ! -e /usr/bin/mainstem ]
     [ ! -e $settings ]
     dpkg --install "$file"
+    grep -q '^#mainstem.undo' $settings
     read_the_record
     ;;
 nothing) ;;

@@ -15,11 +15,6 @@ pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Re
     let root = staging.join("debian/mainstem");
     contents.install(&root.join("usr"), "/usr")?;
     write(
-        &root.join("etc/mainstem/server.properties"),
-        packaging("server.properties")?,
-        TEXT,
-    )?;
-    write(
         &root.join("usr/share/doc/mainstem/copyright"),
         packaging("debian/copyright")?,
         TEXT,
@@ -45,7 +40,6 @@ pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Re
         .replace("@LIBRARIES@", &libraries);
     write(&root.join("DEBIAN/control"), control, TEXT)?;
     for (name, mode) in [
-        ("conffiles", TEXT),
         ("postinst", PROGRAM),
         ("prerm", PROGRAM),
         ("postrm", PROGRAM),

@@ -29,8 +29,9 @@ mainstem.admin.listener=0.0.0.0:9644
 default.replication.factor={{ min .root.Values.nodes 3 }}
 offsets.topic.replication.factor={{ min .root.Values.nodes 3 }}
 min.insync.replicas={{ min .root.Values.nodes 2 }}
-{{- /* People rely on deletion, so an upgrade does not turn this on. */}}
-{{- if or .root.Release.IsInstall (lookup "v1" "ConfigMap" .root.Release.Namespace (print .root.Release.Name "-settings") | toJson | contains "mainstem.undo.retention.ms") }}
+{{- /* People rely on deletion, so an upgrade does not turn this on. Without a cluster, as under Argo CD, each upgrade looks like an installation. */}}
+{{- $isNew := and .root.Release.IsInstall (lookup "v1" "ConfigMap" .root.Release.Namespace "") }}
+{{- if or $isNew (lookup "v1" "ConfigMap" .root.Release.Namespace (print .root.Release.Name "-settings") | toJson | contains "mainstem.undo.retention.ms") }}
 mainstem.undo.retention.ms=86400000
 {{- end }}
 {{- if $isSecured }}
