@@ -174,7 +174,12 @@ async fn create(peers: &Peers, attempt: &Attempt) -> Result<Reply, Error> {
 async fn return_records(peers: &Peers, name: String, since_ms: i64) -> Result<Reply, Error> {
     let node = &peers.services.node;
     let not_kept = || Error::NotKept(name.clone());
-    let id = node.image().topic_id(&name).map(Id).ok_or_else(not_kept)?;
+    let Some(id) = node.image().topic_id(&name).map(Id) else {
+        return Err(Error::refused(
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            format!("there is no topic `{name}`; `mainstem undo topic` brings back a deleted one"),
+        ));
+    };
     let keeps_nothing = peers
         .services
         .topics
