@@ -75,7 +75,7 @@ impl Tables<'_> {
         let request = (self.request)(Method::GET, &path)?.without_timeout();
         let existing: Option<ExistingTable> =
             read_response(&self.runtime.block_on(request.send())?)?;
-        Plan::for_table(source, options, existing.unwrap_or_default(), observer)
+        Plan::for_table(source, options, &existing.unwrap_or_default(), observer)
     }
 
     /// Makes the file's rows in the table equal to the file. After a question, nothing has changed.

@@ -150,13 +150,13 @@ impl Plan {
         options: &Options,
         observer: &mut dyn Observer,
     ) -> Result<Self> {
-        Self::for_table(source, options, ExistingTable::default(), observer)
+        Self::for_table(source, options, &ExistingTable::default(), observer)
     }
 
     pub(super) fn for_table(
         source: &Source,
         options: &Options,
-        table: ExistingTable,
+        table: &ExistingTable,
         observer: &mut dyn Observer,
     ) -> Result<Self> {
         if options.time.is_some() || options.existing.is_some() || options.follows {
@@ -179,7 +179,7 @@ impl Plan {
 
         let mut missing = Vec::from_iter(table.names());
         for (index, column) in plan.columns.iter_mut().enumerate() {
-            let stored = place(column, &table, plan.table_key.contains(&index));
+            let stored = place(column, table, plan.table_key.contains(&index));
             missing.retain(|name| *name != stored.name);
             column.stored = Some(stored);
         }

@@ -77,7 +77,7 @@ impl ViewSession<'_> {
             control.start_statement(None);
             match self.replace(&file, &rows) {
                 Err(error) if CONFLICTS.contains(&error.code()) && attempts < MAX_ATTEMPTS => {
-                    attempts += 1
+                    attempts += 1;
                 }
                 outcome => break outcome?,
             }
