@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from psycopg import errors
+from psycopg import Error, errors
 from subscriber import with_warnings
 from test_tables import outcome
 
@@ -52,6 +52,8 @@ CREATE TABLE s.codes (code text CHECK (s.fits(code)))
 INSERT INTO s.codes VALUES ('long')
 DROP FUNCTION s.fits
 DROP SCHEMA s CASCADE
+CREATE FUNCTION positive(n int) RETURNS boolean RETURN n > 0
+SELECT positive(whole(x) - (SELECT count(*)::int FROM t u WHERE u.x <= t.x)) FROM t
 DROP FUNCTION net
 SELECT net(1)
 """
@@ -83,7 +85,8 @@ def test_an_unused_argument_keeps_its_rows(dev: Dev, postgres: Server) -> None:
 def test_each_dialect_calls_a_function_by_its_own_rules(dev: Dev) -> None:
     create = "CREATE OR REPLACE FUNCTION cut(x decimal(8, 2)) RETURNS int RETURN CAST(x AS int)"
     dev.create("STREAM", "prices", "x DECIMAL(8, 2)", partitions=1)
-    dev.query(f"INSERT INTO prices VALUES (2.7); {create}")
+    dev.query("INSERT INTO prices VALUES (2.7)")
+    assert "differ in cast()" in with_warnings(dev, create)[1]
     assert with_warnings(dev, "SELECT cut(x) FROM prices") == ([(3,)], "")
     assert ksql(dev, "/query", "SELECT cut(x) FROM prices;")[1]["row"]["columns"] == [2]
 
@@ -115,3 +118,22 @@ def test_what_cannot_be_put_in_its_place_is_refused(dev: Dev) -> None:
         dev.query("SELECT zero(random())")
     with pytest.raises(errors.StatementTooComplex):
         dev.query("SELECT " + "zero(" * 40 + "1" + ")" * 40)
+
+
+def test_a_function_of_both_dialects_keeps_the_calls_of_ksqldb(dev: Dev) -> None:
+    dev.query("CREATE FUNCTION same_twice(n int) RETURNS int RETURN n - n + 1")
+    assert dev.query("SELECT same_twice((random() * 1000)::int)") == [(1,)]
+    assert dev.query("SELECT " + "same_twice(" * 30 + "1" + ")" * 30) == [(1,)]
+
+
+def test_a_function_of_both_dialects_stays_while_it_is_needed(dev: Dev) -> None:
+    dev.query("CREATE FUNCTION small(n int) RETURNS boolean RETURN n < 9")
+    for kind, rest in [
+        ("TABLE", "(n int CHECK (public.small(n)))"),
+        ("FUNCTION", "(s text) RETURNS bool RETURN small(length(s))"),
+    ]:
+        dev.query(f"CREATE {kind} caller {rest}")
+        with pytest.raises(Error, match=r"caller.* uses it"):
+            dev.query("DROP FUNCTION small")
+        dev.query(f"DROP {kind} caller")
+    dev.query("DROP FUNCTION small")

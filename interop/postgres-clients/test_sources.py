@@ -6,6 +6,7 @@ import json
 import random
 from collections.abc import Callable
 from contextlib import closing
+from datetime import UTC, datetime
 from pathlib import Path
 
 import psycopg
@@ -161,6 +162,33 @@ def test_captured_changes_equal_their_table(
             subscriber.reach(shop.query("TABLE t"))
             check_readers(dev, subscriber, shop.query("TABLE t"))
     fetch(f"{dev.addresses['connect']}/connectors/{form}", method="DELETE")
+
+
+def test_protobuf_keeps_all_digits(dev: Dev, tmp_path: Path) -> None:
+    schema = tmp_path / "order.proto"
+    schema.write_text("""syntax = "proto3"; import "google/protobuf/timestamp.proto";
+        message Order { fixed64 order_id = 1; google.protobuf.Timestamp placed = 2;
+        int32 zero = 3; optional int32 absent = 4; repeated string tags = 5; }""")
+    placed = datetime(2026, 1, 31, microsecond=123456, tzinfo=UTC)
+    order = {"orderId": str(2**64 - 1), "placed": placed.isoformat(), "tags": ["a"]}
+    options = ["--schema", str(schema), "--registry", dev.addresses["registry"]]
+    dev.produce("orders", [json.dumps(order)], *options)
+
+    columns = "order_id numeric, placed timestamptz, zero int, absent int, tags text[]"
+    dev.query(f"CREATE SOURCE orders ({columns}) FROM KAFKA (format = 'protobuf')")
+    assert dev.query("TABLE orders") == [(2**64 - 1, placed, 0, None, ["a"])]
+    with follow(dev, "orders") as subscriber:
+        check_readers(dev, subscriber, dev.query("TABLE orders"))
+
+
+def test_a_webhook_returns_what_it_was_sent(dev: Dev) -> None:
+    dev.query("CREATE SOURCE rates (rate numeric PRIMARY KEY) FROM WEBHOOK")
+    post(dev, "rates", '[{"rate": 1.5}, {"rate": 1.50}]')
+    assert dev.query("SELECT rate::text FROM rates") == [("1.50",)]
+
+    dev.query("CREATE SOURCE wrapped (schema text, payload jsonb) FROM WEBHOOK")
+    post(dev, "wrapped", '{"schema": null, "payload": {"n": 1}}')
+    assert dev.query("TABLE wrapped") == [(None, {"n": 1})]
 
 
 def test_no_scale_and_no_missing_value_is_guessed(dev: Dev) -> None:

@@ -14,7 +14,7 @@ from psycopg import errors
 from subscriber import Subscriber, open_cursor, ordered, with_warnings
 
 from suitekit.processes import kill, start
-from suitekit.servers import MAINSTEM, Dev
+from suitekit.servers import MAINSTEM, Dev, until
 from suitekit.web import HTTP, REQUEST_TIMEOUT_S, fetch
 
 VIEW = "CREATE OR REPLACE MATERIALIZED VIEW v AS"
@@ -104,10 +104,47 @@ def test_a_subscription_ends_in_the_place_of_wrong_rows(
         assert caught.value.sqlstate == code
 
 
-def test_a_pull_query_of_ksqldb_fails_with_its_view(dev: Dev) -> None:
-    dev.query(f"{VIEW} SELECT id, 3 / (amount - 20) AS share FROM t")
-    _, last = json.loads(fetch(dev.addresses["sql"] + "/query", {"ksql": "SELECT * FROM v;"}))
-    assert last["errorMessage"]["sqlState"] == "22012"
+def test_only_a_pull_query_for_all_rows_fails_with_its_view(dev: Dev) -> None:
+    def pull(rest: str) -> list[Any]:
+        request = {"ksql": f"SELECT * FROM v {rest};"}
+        return json.loads(fetch(dev.addresses["sql"] + "/query", request))[1:]
+
+    dev.query(f"{VIEW} SELECT id, 6 / (2 - id) AS share FROM t")
+    assert pull("")[0]["errorMessage"]["sqlState"] == "22012"
+    assert pull("WHERE id = 1")[0]["row"]["columns"] == [1, 6]
+    until(lambda: "division by zero" in str(pull("WHERE id = 2")))
+
+    dev.query("DELETE FROM t WHERE id = 1")
+    until(lambda: "row" not in pull("WHERE id = 1")[0])
+    assert pull("")[0]["errorMessage"]["sqlState"] == "22012"
+
+
+def test_a_push_query_outlasts_all_but_a_lost_column(dev: Dev) -> None:
+    def read_up_to(text: str) -> None:
+        assert any(text in str(it) for it in messages)
+
+    create = f"{VIEW} SELECT id, 6 / (2 - id) AS share FROM t"
+    dev.query(create)
+    messages = lines(dev, "SELECT * FROM v EMIT CHANGES;", "warnings=true")
+    read_up_to("may be missing: division by zero")
+    dev.query("INSERT INTO t VALUES (3)")
+    read_up_to("[3, -6]")
+
+    dev.query("DROP MATERIALIZED VIEW v")
+    read_up_to("has been dropped")
+    dev.query(create)
+    dev.query("UPDATE t SET id = 4 WHERE id = 2")
+    read_up_to("[4, -3]")
+
+    dev.query(create.replace("share", "part"))
+    assert list(messages)[-1]["sqlState"] == "40001"
+
+
+def test_the_page_checks_a_query_of_a_view_as_it_will_run(dev: Dev) -> None:
+    dev.query(f"{VIEW} TABLE t")
+    request = {"ksql": "SELECT id::text FROM v; SELECT CAST(id AS STRING) + 'a' FROM v;"}
+    checked = json.loads(fetch(dev.addresses["sql"] + "/console/check", request))
+    assert ["problem" in it for it in checked["statements"]] == [False, True]
 
 
 def test_a_subscriber_hears_what_a_view_lacks(dev: Dev) -> None:

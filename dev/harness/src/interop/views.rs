@@ -50,6 +50,7 @@ pub(super) fn run_subscriptions(session: &mut Session<'_>) -> Result<()> {
 
 pub(super) fn run_table_outage(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_table_outage.py");
+    check(session, "test_subscription_faults.py");
     Ok(())
 }
 
