@@ -218,6 +218,20 @@ class Load(Case):
             shown = load(write("unnamed.csv", content), "--dry-run", *options)
             self.assertIn('"column_3":"rot"', shown)
 
+    def test_padded_numbers_and_merged_cells_are_noted(self) -> None:
+        book = openpyxl.Workbook()
+        for row in [["state", "zip"], ["NY", 10001], ["MA", 2135], [None, 2136]]:
+            book.active.append(row)
+        book.active["B2"].number_format = "00000"
+        book.save(FILES / "zips.xlsx")
+        self.assertNotRegex(load(FILES / "zips.xlsx", "--dry-run"), "zeros|merged")
+
+        book.active["B3"].number_format = "00000"
+        book.active.merge_cells("A3:A4")
+        book.save(FILES / "zips.xlsx")
+        shown = load(FILES / "zips.xlsx", "--dry-run")
+        self.assertRegex(shown, "(?s)02135 in row 3 is 2135.*merged cell.*row 3")
+
     def test_what_is_not_understood_is_noted(self) -> None:
         book = openpyxl.Workbook()
         for row in [["took", "n"], [datetime.timedelta(hours=36), "=1+1"]]:

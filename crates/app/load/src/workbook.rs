@@ -3,6 +3,7 @@
 //! Cells are read one at a time. Only the workbook's table of distinct texts is in memory.
 
 mod codes;
+mod formats;
 
 use crate::{Error, Options, Result};
 use calamine::{DataRef, ExcelDateTime, Reader as _, Xlsx, XlsxError};
@@ -43,6 +44,7 @@ pub(crate) fn to_csv(mut file: File, options: &Options) -> Result<Sheet> {
     let mut workbook = Xlsx::new(BufReader::new(file))?;
     let sheet = choose_sheet(&mut workbook, options.sheet.as_deref())?;
     let (first, last) = used_columns(&mut workbook, &sheet)?;
+    let mut notes = formats::notes(&mut workbook, &sheet)?;
 
     let mut out = BufWriter::new(tempfile::tempfile()?);
     let mut cells = workbook.worksheet_cells_reader(&sheet)?;
@@ -94,7 +96,7 @@ pub(crate) fn to_csv(mut file: File, options: &Options) -> Result<Sheet> {
         .into_inner()
         .map_err(std::io::IntoInnerError::into_error)?;
 
-    let mut notes = Vec::from_iter(first_uncomputed.map(|row| {
+    notes.extend(first_uncomputed.map(|row| {
         format!(
             "formulas that were never computed are NULL, the first in row {row}; open and save \
              the workbook to compute them"
