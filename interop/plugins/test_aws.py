@@ -18,6 +18,7 @@ from suitekit.msk import receive_token
 from suitekit.servers import Dev
 from suitekit.waiting import until, until_matches
 
+OFFSET_FILE = "offset.storage.file.filename"
 ROLE = "arn:aws:iam::123456789012:role"
 KEYS = {"AWS_ACCESS_KEY_ID": "variable", "AWS_SECRET_ACCESS_KEY": "s"}
 POD = {"AWS_WEB_IDENTITY_TOKEN_FILE": "{home}/token", "AWS_ROLE_ARN": f"{ROLE}/pod"}
@@ -51,7 +52,7 @@ def kafka(dev: Dev) -> str:
 
 def machine(kafka: str, aws: Aws, variables: Settings, profile: str = "") -> Worker:
     """Returns a worker whose default profile has this text."""
-    worker = Worker(kafka, {})
+    worker = Worker(kafka, {OFFSET_FILE: "offsets"})
     places = {"url": aws.url, "home": worker.home}
     worker.variables |= {name: value.format(**places) for name, value in variables.items()}
     worker.variables |= {

@@ -71,6 +71,7 @@ impl Connect {
 
         let shared = self.shared.clone();
         let tried = Box::pin(async move {
+            let resolved = shared.with_kept_defaults(resolved).await?;
             let mut connector = shared.connector(&resolved)?;
             let late = |_| {
                 Error::new(format!(
@@ -112,7 +113,10 @@ impl Connect {
         }
 
         let shared = self.shared.clone();
-        let preview = Box::pin(async move { preview::preview(&shared, &resolved, count).await });
+        let preview = Box::pin(async move {
+            let resolved = shared.with_kept_defaults(resolved).await?;
+            preview::preview(&shared, &resolved, count).await
+        });
         let mut previewed = isolated(preview)
             .await
             .map_err(|error| Problem::Failed(secrets.hide(&error.trace())))?;

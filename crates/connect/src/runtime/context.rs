@@ -78,12 +78,24 @@ impl WorkerContext {
     /// tasks.
     pub(crate) async fn with_kept_defaults(&self, mut settings: Settings) -> Result<Settings> {
         let age_matters = !defaults::kept(defaults::UNKNOWN, &settings).is_empty();
-        if let Some(name) = settings.get("name").filter(|_| age_matters).cloned()
-            && let Some(generation) = Losses::new(&*self.offsets, &name).generation().await?
-        {
-            settings.extend(defaults::kept(generation, &settings));
-        }
+        let stored = match settings.get("name").filter(|_| age_matters) {
+            Some(name) => Losses::new(&*self.offsets, name).generation().await?,
+            None => None,
+        };
+
+        let generation = stored.unwrap_or_else(|| self.newest_generation());
+        settings.extend(defaults::kept(generation, &settings));
         Ok(settings)
+    }
+
+    /// Returns the generation of a connector that starts for the first time.
+    pub(crate) fn newest_generation(&self) -> defaults::Generation {
+        let file = self.config.optional_string("offset.storage.file.filename");
+        if self.defaults.is_distributed || file.is_some() {
+            defaults::CURRENT
+        } else {
+            defaults::WITHOUT_STORE
+        }
     }
 
     pub(crate) fn definition(&self, settings: &Settings) -> Result<ConfigDef> {

@@ -194,9 +194,11 @@ pub(crate) async fn misspelled_masks(
     if !is_source || !chain.has_masks() {
         return Ok(Vec::new());
     }
+
+    let settings = shared.with_kept_defaults(settings.clone()).await?;
     read(
         shared,
-        settings,
+        &settings,
         &mut chain,
         VALIDATION_TIMEOUT,
         &mut |chain, _| Ok(chain.has_searched()),

@@ -10,6 +10,9 @@ pub(crate) type Generation = i64;
 
 /// The defaults of a connector that starts for the first time.
 pub(crate) const CURRENT: Generation = 3;
+/// The newest defaults on a worker that forgets generations when it stops. It can only guess a
+/// connector's age, and later defaults decide where the data is.
+pub(crate) const WITHOUT_STORE: Generation = 2;
 /// The connector has run before generations were stored. It keeps the defaults of the last such
 /// release, but can be older.
 pub(crate) const UNKNOWN: Generation = 1;

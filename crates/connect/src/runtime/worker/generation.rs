@@ -8,7 +8,7 @@ use crate::{
     config_def::Settings,
     plugins::lookup,
     runtime::{clients::group, context::WorkerContext, losses::Losses},
-    settings::defaults::{self, CURRENT, Generation, UNKNOWN},
+    settings::defaults::{self, Generation, UNKNOWN},
 };
 use client::Admin;
 use connect_api::plugin::Kind;
@@ -35,7 +35,11 @@ pub(super) async fn find(
         return Ok(stored);
     }
 
-    let generation = if is_old { UNKNOWN } else { CURRENT };
+    let generation = if is_old {
+        UNKNOWN
+    } else {
+        shared.newest_generation()
+    };
     // A task can work while its store is full. The next start tries again.
     if let Ok(Err(error)) = timeout(STORE_TIMEOUT, store.store_generation(generation)).await {
         let error = error.trace();
