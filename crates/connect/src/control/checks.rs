@@ -194,7 +194,8 @@ impl Connect {
             let create = async move {
                 let plugin = lookup::connector(&shared.catalogue, &settings)?;
                 admit(&shared, &written).await?;
-                let connector = shared.connector(&settings)?;
+                let admitted = shared.admitted_settings(&settings).await?;
+                let connector = shared.connector(&admitted)?;
                 let of_sql = sql_findings(&shared.catalogue, &settings);
                 if plugin.kind() != Kind::Source || !of_sql.is_empty() {
                     return Ok::<_, Error>(of_sql);

@@ -216,7 +216,12 @@ impl Connect {
         let changes: Option<Changes> = match positions {
             None => None,
             Some(positions) => {
-                let connector = self.shared.connector(&settings).map_err(invalid)?;
+                let admitted = self
+                    .shared
+                    .admitted_settings(&settings)
+                    .await
+                    .map_err(invalid)?;
+                let connector = self.shared.connector(&admitted).map_err(invalid)?;
                 let check = |Position { partition, offset }: Position| {
                     let missing =
                         || Problem::Invalid("Partition objects cannot be null".to_owned());

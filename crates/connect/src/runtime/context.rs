@@ -88,6 +88,16 @@ impl WorkerContext {
         Ok(settings)
     }
 
+    /// Returns the settings with which a team's connector was admitted. With newer defaults, it
+    /// could name a server that the team may not use.
+    pub(crate) async fn admitted_settings(&self, settings: &Settings) -> Result<Settings> {
+        if self.authorizer.guard(settings)?.has_owner() {
+            self.with_kept_defaults(settings.clone()).await
+        } else {
+            Ok(settings.clone())
+        }
+    }
+
     /// Returns the generation of a connector that starts for the first time.
     pub(crate) fn newest_generation(&self) -> defaults::Generation {
         let file = self.config.optional_string("offset.storage.file.filename");

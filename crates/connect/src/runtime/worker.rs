@@ -131,7 +131,8 @@ impl Worker {
             let stays = async {
                 admit(&shared, &written).await?;
                 let resolved = shared.resolve(&written).await?;
-                Ok::<_, Error>(shared.connector(&resolved)?.removed().await)
+                let admitted = shared.admitted_settings(&resolved).await?;
+                Ok::<_, Error>(shared.connector(&admitted)?.removed().await)
             };
 
             match stays.await {

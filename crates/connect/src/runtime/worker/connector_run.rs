@@ -89,10 +89,17 @@ impl ConnectorRun {
 
         let guard = admit(shared, &self.written).await?;
         let max_tasks = shared.parse(&settings)?.count("tasks.max");
-        let mut connector = shared.connector(&settings)?;
+        let admitted = shared.admitted_settings(&settings).await?;
+        let mut connector = shared.connector(&admitted)?;
+
         let work = async {
             loop {
-                let tasks = connector.tasks(max_tasks).await?;
+                let mut tasks = connector.tasks(max_tasks).await?;
+                // Each task finds its defaults itself, so they are not stored.
+                for own in &mut tasks {
+                    own.retain(|key, _| settings.contains_key(key) || !admitted.contains_key(key));
+                }
+
                 let tasks = tasks
                     .into_iter()
                     .map(|own| as_written(own, &self.written, &settings))
