@@ -123,7 +123,7 @@ def test_what_cannot_be_put_in_its_place_is_refused(dev: Dev) -> None:
 def test_a_function_of_both_dialects_keeps_the_calls_of_ksqldb(dev: Dev) -> None:
     dev.query("CREATE FUNCTION same_twice(n int) RETURNS int RETURN n - n + 1")
     assert dev.query("SELECT same_twice((random() * 1000)::int)") == [(1,)]
-    assert dev.query("SELECT " + "same_twice(" * 30 + "1" + ")" * 30) == [(1,)]
+    assert dev.query("SELECT " + "same_twice(" * 30 + "1" + ")" * 30 + " + 1") == [(2,)]
 
 
 def test_a_function_of_both_dialects_stays_while_it_is_needed(dev: Dev) -> None:

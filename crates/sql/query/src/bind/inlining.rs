@@ -1,7 +1,7 @@
 //! Puts the body of a user's function in the place of its call. So a stored plan has a copy of it.
 use super::{Binder, MAX_DEPTH, coercion::kinds, scope::Scope};
 use crate::{
-    Error, Result, Type, Value,
+    Error, Result, SqlState, Type, Value,
     data::{NO_MODIFIER, cast},
     definition::SqlFunction,
     error::fail,
@@ -17,18 +17,28 @@ use std::sync::Arc;
 /// What a call adds to the depth, which also ends a recursion.
 const CALL_DEPTH: usize = 10;
 
+/// Nested calls multiply their arguments, which would use up the limit of a statement.
+const MAX_COPIED_NODES: usize = 10_000;
+
 impl Binder<'_> {
     /// Returns `None` if no function of PostgreSQL's dialect takes these arguments.
     pub(super) fn inlined_call(&mut self, name: &str, arguments: &[Expr]) -> Result<Option<Expr>> {
-        let outcome = self.inline(name, arguments);
-
-        // A function of both dialects keeps the calls that only ksqlDB's can plan. That computes
-        // each argument once, and has other rules for overloads.
         let in_ksql = self.catalog.streaming_functions();
-        if outcome.is_err() && in_ksql.get(&name.to_ascii_uppercase()).is_some() {
+        if in_ksql.get(&name.to_ascii_uppercase()).is_none()
+            || self.catalog.sql_functions(name).is_empty()
+        {
+            return self.inline(name, arguments);
+        }
+
+        // A function of both dialects keeps the calls that only ksqlDB's can plan. That copies no
+        // argument, and has other rules for overloads.
+        if arguments.iter().map(Expr::size).sum::<usize>() > MAX_COPIED_NODES {
             return Ok(None);
         }
-        outcome
+        match self.inline(name, arguments) {
+            Err(error) if error.code() != SqlState::QUERY_CANCELED => Ok(None),
+            outcome => outcome,
+        }
     }
 
     fn inline(&mut self, name: &str, arguments: &[Expr]) -> Result<Option<Expr>> {
