@@ -131,6 +131,32 @@ def test_endpoint_and_region_are_botocores(kafka: str, variables: Settings, prof
     assert (aws.url, scope_of(aws.requests[0])[2]) == (judge.endpoint_url, judge.region_name)
 
 
+@pytest.mark.parametrize(
+    ("has_offset_file", "region"), [(True, "eu-north-1"), (False, "us-east-1")]
+)
+def test_defaults_are_the_same_in_a_check_and_after_a_restart(
+    dev: Dev, kafka: str, has_offset_file: bool, region: str
+) -> None:
+    aws = Aws()
+    worker = machine(kafka, aws, KEYS, "region=eu-north-1")
+    if not has_offset_file:
+        del worker.settings[OFFSET_FILE]
+
+    name = f"sink-{worker.port}"
+    catalog = {"iceberg.catalog.type": "hadoop", "iceberg.catalog.s3.endpoint": aws.url}
+    config = ICEBERG | catalog | {"name": name, "topics": name}
+    file = worker.home / "sink.json"
+    file.write_text(json.dumps(config))
+
+    for count in (1, 2):
+        dev.produce(name, ['{"id":1}'])
+        with worker:
+            worker.command("validate", file)
+            worker.create(name, config)
+            until_matches(lambda: sum("/snap-" in key for key in list(aws.objects)), count)
+    assert {scope_of(request)[2] for request in aws.requests} == {region}
+
+
 def test_glue_gets_the_region_and_its_throttling_is_an_outage(kafka: str) -> None:
     aws = Aws()
     with machine(kafka, aws, KEYS | ENDPOINT, "region=eu-north-1") as worker:

@@ -5,10 +5,11 @@ from pathlib import Path
 
 import pytest
 from stand_in import Request, Response, StandIn
-from workers import Client, Settings
+from workers import PLAIN_JSON, Client, Settings
 
 from suitekit.processes import CommandError
 from suitekit.servers import Dev, folder
+from suitekit.waiting import until_matches
 
 
 class Account(StandIn):
@@ -32,8 +33,8 @@ class Account(StandIn):
     def forms(self, path: str) -> list[Settings]:
         return [request.form for request in self.requests if request.path == path]
 
-    def validate(self, dev: Dev, more: Settings) -> None:
-        config = {
+    def config(self) -> Settings:
+        return PLAIN_JSON | {
             "connector.class": "SnowflakeStreamingSinkConnector",
             "topics": "orders",
             "snowflake.url.name": self.url,
@@ -45,9 +46,58 @@ class Account(StandIn):
             "snowflake.oauth.client.id": "i",
             "snowflake.oauth.client.secret": "s",
         }
+
+    def validate(self, dev: Dev, more: Settings) -> None:
         file: Path = folder() / "snowflake.json"
-        file.write_text(json.dumps(config | more))
+        file.write_text(json.dumps(self.config() | more))
         Client(dev.addresses["connect"]).command("validate", file)
+
+
+class Channel(Account):
+    """An account with one channel, which takes only the token of the last exchange."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.scoped_token = ""
+        self.offset: str | None = None
+        self.ids: list[int] = []
+
+    def respond(self, request: Request) -> Response:
+        if "/pipes/" in request.path:
+            return self.stream(request)
+
+        status, content = super().respond(request)
+        if (status, request.path) == (200, "/oauth/token"):
+            content = self.scoped_token = f"scoped{self.issued}"
+        return status, content
+
+    def stream(self, request: Request) -> Response:
+        if request.headers["Authorization"] != f"Bearer {self.scoped_token}":
+            return 401, "{}"
+
+        names = []
+        if request.path.endswith("/rows"):
+            self.ids += [json.loads(line)["id"] for line in request.body.splitlines()]
+            self.offset = request.query["endOffsetToken"]
+        elif request.path.endswith(":bulk-channel-status"):
+            names = json.loads(request.body)["channel_names"]
+
+        status = {"last_committed_offset_token": self.offset}
+        statuses = {"channel_status": status, "channel_statuses": dict.fromkeys(names, status)}
+        return 200, json.dumps(statuses | {"next_continuation_token": "next"})
+
+
+def test_rows_arrive_once_although_a_token_is_revoked(dev: Dev) -> None:
+    channel = Channel()
+    connect = Client(dev.addresses["connect"])
+    dev.produce("orders", ['{"id": 1}'])
+    connect.create("orders", channel.config() | {"snowflake.oauth.refresh.token": "r0"})
+    until_matches(lambda: channel.ids, [1])
+
+    channel.scoped_token = "revoked"
+    dev.produce("orders", ['{"id": 2}'])
+    until_matches(lambda: channel.ids, [1, 2])
+    connect.command("delete", "orders")
 
 
 def test_a_refresh_token_is_exchanged_and_replaced(dev: Dev) -> None:
