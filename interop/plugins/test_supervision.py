@@ -86,6 +86,25 @@ def test_a_task_moves_when_java_or_mainstem_is_killed(dev: Dev, counter: Path) -
     assert set(numbers) == set(range(max(numbers) + 1))
 
 
+def test_a_task_is_restarted_although_the_leader_has_no_plugins(dev: Dev, counter: Path) -> None:
+    kafka = dev.addresses["kafka"]
+    settings = group("uneven") | JAVA
+    plugins = {"plugin.path": str(counter.parent), "mainstem.java.enable": "true"}
+    failing = COUNTER | {
+        "value.converter": "org.apache.kafka.connect.converters.IntegerConverter",
+        "errors.restart.delay.ms": "1000",
+    }
+
+    first = Worker(kafka, settings | plugins, {"KAFKA_HOME": str(PUBLISHED)})
+    with first:
+        until("Java", lambda: http("GET", f"{first.url}/connectors")[0] == 200)
+        first.create("failing", failing)
+
+    with Worker(kafka, settings) as leader, first:
+        waiting.until_matches(lambda: http("GET", f"{leader.url}/connectors"), "no Java plug-ins")
+        until("a restart", lambda: re.search("onlyFailed.*202", first.log.read_text()))
+
+
 def test_a_standalone_worker_keeps_and_removes_a_plugin(dev: Dev, counter: Path) -> None:
     """It has an older Kafka, and a default converter that Java lacks."""
     settings = JAVA | {

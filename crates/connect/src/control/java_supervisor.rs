@@ -63,16 +63,16 @@ impl Supervisor {
 
         let mut report = Report::default();
         for ((name, connector), status) in connectors.iter().zip(statuses) {
-            let failures = count(&status, "FAILED");
+            let failures = parts_in(&status, "FAILED").count() as u64;
             report.failures.push((name.clone(), failures));
             match readmit_to_java(&self.shared, &self.java, name, connector).await {
                 Err(error) if !error.is_retriable() => {
                     report.denials.insert(name.clone(), error.trace());
-                    if count(&status, "RUNNING") > 0 {
+                    if self.is_responsible(&status, "RUNNING") {
                         self.act(Method::PUT, name, "/pause").await;
                     }
                 }
-                Ok(()) if failures > 0 => {
+                Ok(()) if self.is_responsible(&status, "FAILED") => {
                     let restarts = self.shared.restarts_as_written(&connector.config);
                     if schedule.is_due(Instant::now(), name, restarts) {
                         self.act(
@@ -89,13 +89,21 @@ impl Supervisor {
         Ok(report)
     }
 
-    /// Sends a request if this worker leads. A later round repeats one that fails.
+    /// Whether this worker looks after a part of a connector in this state. The leader does, but
+    /// its own Java can be down. So each worker also looks after what runs in its child.
+    fn is_responsible(&self, status: &Value, state: &str) -> bool {
+        parts_in(status, state).any(|part| {
+            self.group.as_ref().is_none_or(|group| {
+                let runs_here =
+                    self.java.is_child() && part["worker_id"] == group.config.worker_id();
+                runs_here || group.group_view.borrow().is_leader
+            })
+        })
+    }
+
+    /// A later round repeats a request that fails.
     async fn act(&self, method: Method, connector: &str, action: &str) {
-        let leads = self
-            .group
-            .as_ref()
-            .is_none_or(|group| group.group_view.borrow().is_leader);
-        let (true, Ok(path)) = (leads, connector_path(connector, action)) else {
+        let Ok(path) = connector_path(connector, action) else {
             return;
         };
         let result = match self.java.send(method, &path, &Value::Null).await {
@@ -106,13 +114,12 @@ impl Supervisor {
     }
 }
 
-/// Counts the connector and its tasks in one state.
-fn count(status: &Value, state: &str) -> u64 {
+/// Returns those of the connector and its tasks that are in one state.
+fn parts_in<'a>(status: &'a Value, state: &'a str) -> impl Iterator<Item = &'a Value> {
     items(&status["tasks"])
         .iter()
         .chain([&status["connector"]])
-        .map(|part| u64::from(part["state"] == state))
-        .sum()
+        .filter(move |part| part["state"] == state)
 }
 
 /// When each connector with a failure is restarted.

@@ -286,7 +286,8 @@ async fn report_missing_plugins(shared: Arc<WorkerContext>, group: Arc<GroupLink
     if topics.iter().any(|topic| *topic.name == *name) && !shared.java.is_used() {
         let reason = format!(
             "this worker has no Java plug-ins, but its group keeps Java connectors in the topic \
-             {name}; run `mainstem connect install` again, or set `{ENABLE}=false`"
+             {name}; run `mainstem connect install` again for each plug-in, or set \
+             `{ENABLE}=false`"
         );
         tracing::warn!("{reason}");
         shared.java.set_link(Link::Down(reason));
