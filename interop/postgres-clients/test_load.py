@@ -348,6 +348,24 @@ class Load(Case):
         self.assertIn("line 2:", output)
         self.assertEqual(dev().query("SELECT count(*), sum(boss) FROM posts"), [(3, 3)])
 
+    def test_a_stream_merges_no_codes_silently(self) -> None:
+        load(write("parts.csv", "item,n\n1.25,1\n"))
+        append = ["--name=parts", "--existing=append", "--odd-cells=null"]
+        padded = write("padded.csv", "item,n\n007,1\n2,1\n")
+        self.assertIn("line 2:", load(padded, *append))
+
+        book = openpyxl.Workbook()
+        for row in [["item", "n"], ["1.1", 1], ["1.10", 2]]:
+            book.active.append(row)
+        path = padded.with_name("mixed_parts.xlsx")
+        book.save(path)
+        self.assertIn("needs STRING", load(path, *append, code=2))
+
+        book.active.append([5, 7])
+        book.save(path)
+        self.assertIn("equal as numbers", load(path, "--dry-run"))
+        self.assertIn("only in case", load(write("ticks.json", '{"t":1,"T":2}'), "--dry-run"))
+
     def test_a_topic_that_deletes_rows_is_named(self) -> None:
         dev().command("topic", "create", "fleeting")
         path = write("fleeting.csv", "n\n1\n")

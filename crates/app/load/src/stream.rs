@@ -82,7 +82,10 @@ impl Plan {
         &self,
         description: &Value,
     ) -> Vec<(String, NamedType)> {
-        let guessed = self.columns.iter().filter(|it| {
+        let without_codes = (0..self.columns.len())
+            .filter(|it| !self.source.code_columns.contains(it))
+            .map(|it| &self.columns[it]);
+        let guessed = without_codes.filter(|it| {
             it.kind == SqlType::String && it.has_values && !it.is_named && !it.is_declared
         });
         let named = |column: &Column| {

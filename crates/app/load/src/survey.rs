@@ -198,6 +198,10 @@ impl Survey {
         for ((field, cells), named) in self.fields.iter().zip(named) {
             let mut column = Column::new(field, &columns);
             column.has_namesake = self.has_namesake(field);
+            if column.has_namesake && options.table.is_none() {
+                column.notes.push(format!("is the file's {field}; in another order, names that differ only in case swap (--table)"));
+            }
+
             let existing = options.table.as_ref().and_then(|table| table.find(&column));
             let declared = self
                 .declared

@@ -82,8 +82,13 @@ impl Target<'_> {
 
         let types = plan.types_hidden_by_odd_cells(&description);
         if plan.options.keeps_odd_rows() && !types.is_empty() {
-            plan.options.types.extend(types);
+            plan.options.types.extend(types.iter().cloned());
             plan.columns = Plan::new(&plan.source, &plan.options, observer)?.columns;
+
+            // No person has named these types, so `007` is an odd cell, and does not become 7.
+            for column in &mut plan.columns {
+                column.is_named &= types.iter().all(|(field, _)| *field != column.field);
+            }
         }
         plan.adopt_text_columns(&description);
         Ok(())

@@ -103,6 +103,12 @@ pub(crate) fn to_csv(mut file: File, options: &Options) -> Result<Sheet> {
         )
     }));
     notes.extend(has_durations.then(|| "durations are numbers of days".to_owned()));
+    if let (Some(index), None) = (codes.first_merged_column(), &options.table) {
+        notes.push(format!(
+            "column {} has texts such as 1.1 and 1.10, which are equal as numbers (--type)",
+            index + 1
+        ));
+    }
     Ok(Sheet {
         csv,
         notes,

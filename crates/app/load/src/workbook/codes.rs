@@ -58,6 +58,14 @@ impl CodeFinder {
             .collect()
     }
 
+    /// Returns the first column in which different texts become one number, beside real numbers.
+    pub(super) fn first_merged_column(&self) -> Option<usize> {
+        self.with_merged_texts
+            .intersection(&self.with_real_numbers)
+            .next()
+            .copied()
+    }
+
     /// Returns the columns that have only texts, of which some would become the same number.
     pub(super) fn columns(&self) -> BTreeSet<usize> {
         &self.with_merged_texts - &self.with_real_numbers
