@@ -297,6 +297,11 @@ def test_a_copy_follows_large_and_small_corrections(table: Table) -> None:
         assert table.sql("SELECT count(*), sum(length(note)) FROM $t") == [(count, count * length)]
 
 
+def test_the_last_of_repeated_members_counts(table: Table) -> None:
+    assert "twice" in table.load("a.json", '{"id":1,"n":2,"id":3}')
+    assert table.rows() == [(3, 2)]
+
+
 def test_statements_do_not_see_the_column_of_the_file(table: Table) -> None:
     table.load("a.csv", "id,n\n1,1\n")
     with pytest.raises(psycopg.errors.SyntaxError):

@@ -40,6 +40,8 @@ pub struct Column {
     pub(crate) is_declared: bool,
     /// Whether the name of another column differs from its own only in case.
     pub(crate) has_namesake: bool,
+    /// Whether some object of JSON has it twice.
+    pub(crate) is_repeated: bool,
     /// Set if the file goes into a table.
     pub(crate) stored: Option<StoredColumn>,
 }
@@ -69,6 +71,7 @@ impl Column {
             units: Vec::new(),
             is_declared: false,
             has_namesake: false,
+            is_repeated: false,
             stored: None,
         }
     }
@@ -117,6 +120,10 @@ impl Column {
             cells.numbers(DecimalMark::Point) != cells.numbers(DecimalMark::Comma);
         let notes = [
             (!self.has_values, "always empty"),
+            (
+                self.is_repeated,
+                "twice in some rows, where the last counts",
+            ),
             (
                 is_text && cells.placeholders > 0,
                 "cells such as N/A stay text (--null)",

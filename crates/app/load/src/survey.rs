@@ -27,6 +27,10 @@ pub(crate) struct Survey {
     pub rows: u64,
     pub notes: Vec<String>,
     pub fields: Vec<(String, ColumnSurvey)>,
+    /// For each field, the last row that has it.
+    last_rows: Vec<u64>,
+    /// The fields that some object of JSON has twice.
+    repeated: BTreeSet<usize>,
     first_total: Option<u64>,
     /// The last line whose first cell would suit a total.
     possible_total: Option<u64>,
@@ -146,6 +150,10 @@ impl Survey {
             } else if index == known {
                 self.fields
                     .push((name.to_string(), ColumnSurvey::default()));
+                self.last_rows.push(0);
+            }
+            if std::mem::replace(&mut self.last_rows[index], self.rows) == self.rows {
+                self.repeated.insert(index);
             }
 
             if let Some(cell) = content.cell() {
@@ -197,6 +205,7 @@ impl Survey {
         let mut columns = Vec::new();
         for ((field, cells), named) in self.fields.iter().zip(named) {
             let mut column = Column::new(field, &columns);
+            column.is_repeated = self.repeated.contains(&columns.len());
             column.has_namesake = self.has_namesake(field);
             if column.has_namesake && options.table.is_none() {
                 column.notes.push(format!("is the file's {field}; in another order, names that differ only in case swap (--table)"));

@@ -67,7 +67,8 @@ impl Plan {
 
 /// In CSV, a cell has the index of its column. Members of JSON can be anywhere.
 fn cell_of<'a>(row: &'a Row, index: usize, column: &Column) -> Option<Cell<'a>> {
-    let mut candidates = row.fields.get(index).into_iter().chain(&row.fields);
+    let expected = row.fields.get(index).filter(|_| !column.is_repeated);
+    let mut candidates = expected.into_iter().chain(row.fields.iter().rev());
     let (_, content) = candidates.find(|(name, _)| name.as_utf8() == column.field.as_bytes())?;
     content.cell()
 }
