@@ -1,7 +1,8 @@
 //! Restarts the failed tasks of the Java worker, and pauses a connector there whose owner has lost
 //! a right.
 //!
-//! Each worker of a group watches, for its statuses and metrics. Only the leader acts.
+//! Each worker of a group watches, for its statuses and metrics. The leader acts, and so does
+//! the worker whose child runs the connector.
 
 use crate::{
     Result,
