@@ -506,13 +506,37 @@ impl Mask {
             "unknown"
         };
         let Value::Object(fields) = state else { return };
-        fields
-            .get_mut("trace")
-            .into_iter()
-            .for_each(|trace| self.hide(trace));
+        if let Some(trace) = fields.get_mut("trace") {
+            self.hide(trace);
+            if let Some(explained) = trace.as_str().and_then(with_version_advice) {
+                *trace = explained.into();
+            }
+        }
         fields.insert("health".to_owned(), health.into());
         fields.insert("runtime".to_owned(), "java".into());
     }
+}
+
+/// Explains a trace in which a plug-in misses a class or a method of Kafka itself. The advice goes
+/// into the first line, because lists show only that.
+fn with_version_advice(trace: &str) -> Option<String> {
+    const LINKAGE_ERRORS: [&str; 3] = [
+        "IllegalAccessError",
+        "NoClassDefFoundError",
+        "NoSuchMethodError",
+    ];
+    let is_mismatch = |line: &str| {
+        LINKAGE_ERRORS.iter().any(|error| line.contains(error))
+            && line.replace('/', ".").contains("org.apache.kafka.")
+    };
+
+    let (first, rest) = trace.split_once('\n')?;
+    trace.lines().any(is_mismatch).then(|| {
+        format!(
+            "{first}; the plug-in seems to be built for another release of Kafka, so upgrade it, \
+             or run that release's worker and name it in `mainstem.java.worker.url`\n{rest}"
+        )
+    })
 }
 
 fn items_mut<'a>(object: &'a mut Value, field: &str) -> &'a mut [Value] {

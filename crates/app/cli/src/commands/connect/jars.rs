@@ -144,6 +144,11 @@ impl Jars {
     }
 
     fn add_jar(&mut self, name: &str, path: PathBuf) -> io::Result<()> {
+        if is_old_json_converter(name) {
+            note!("{name} does not work with Kafka 4, so the worker's own version replaces it");
+            return Ok(());
+        }
+
         self.bytes += path.metadata()?.len();
         if self.bytes > MAX_BYTES || self.files.len() == MAX_JARS {
             return Err(io::Error::other(format!(
@@ -188,6 +193,16 @@ pub(super) fn plugin_name(source: &Path) -> String {
         .match_indices('-')
         .find(|(at, _)| is_version(&stem[at + 1..]));
     safe_name(version.map_or(stem, |(at, _)| &stem[..at]))
+}
+
+/// Many plug-ins include Kafka's `JsonConverter`. Java prefers such a copy to its own, but cannot
+/// load one from before Kafka 4, which is version 8 of Confluent's builds.
+fn is_old_json_converter(jar: &str) -> bool {
+    let is_confluents = jar.contains("-ccs.") || jar.contains("-ce.");
+    let first_usable = if is_confluents { 8 } else { 4 };
+    jar.strip_prefix("connect-json-")
+        .and_then(|version| version.split_once('.')?.0.parse::<u32>().ok())
+        .is_some_and(|major| major < first_usable)
 }
 
 fn safe_name(name: &str) -> String {
