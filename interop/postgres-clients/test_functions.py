@@ -125,6 +125,10 @@ def test_a_function_of_both_dialects_keeps_the_calls_of_ksqldb(dev: Dev) -> None
     assert dev.query("SELECT same_twice((random() * 1000)::int)") == [(1,)]
     assert dev.query("SELECT " + "same_twice(" * 30 + "1" + ")" * 30 + " + 1") == [(2,)]
 
+    create = "CREATE FUNCTION quoted(n int) RETURNS int RETURN `N`"
+    assert "only ksqlDB's dialect" in with_warnings(dev, create)[1]
+    assert dev.query("SELECT quoted(7)") == [(7,)]
+
 
 def test_a_function_of_both_dialects_stays_while_it_is_needed(dev: Dev) -> None:
     dev.query("CREATE FUNCTION small(n int) RETURNS boolean RETURN n < 9")

@@ -41,6 +41,8 @@ impl Editor<'_> {
             if let Some(views) = self.views_calling(name) {
                 self.warnings.push(format!("these materialized views keep the earlier definition until they are replaced: {views}"));
             }
+        } else {
+            self.check_body_alone(function)?;
         }
 
         let stored = StoredFunction {
@@ -147,6 +149,24 @@ impl Editor<'_> {
             ))),
             None => Ok(()),
         }
+    }
+
+    /// Plans a body under another name, because a call of its own would fall back to ksqlDB's dialect.
+    fn check_body_alone(&self, function: &SqlFunction) -> Result<()> {
+        let renamed = SqlFunction {
+            name: "new function".to_owned(),
+            ..function.clone()
+        };
+        let stored = StoredFunction {
+            function: renamed.clone(),
+            in_ksql: None,
+        };
+
+        let mut objects = self.objects.clone();
+        objects
+            .functions
+            .insert(signature(&renamed), Arc::new(stored));
+        try_call(&self.scope.with(&objects)?, &renamed)
     }
 
     fn check_replacement(&self, create: &CreateFunction) -> Result<()> {
