@@ -13,7 +13,7 @@ use crate::{
     settings::defaults::Generation,
 };
 use base::ColdSort;
-use client::TopicPartition;
+use client::{TopicId, TopicPartition};
 use connect_api::{resets::OffsetResets, status::loss_trace};
 use std::{
     collections::{BTreeMap, HashMap},
@@ -41,7 +41,7 @@ pub(crate) struct Losses<'a> {
 /// How far a source task has written a partition.
 #[derive(Clone)]
 pub(crate) struct Tail {
-    pub(crate) topic_id: String,
+    pub(crate) topic_id: TopicId,
     /// An epoch in which the log had all these records.
     pub(crate) leader_epoch: i32,
     pub(crate) end: i64,
@@ -358,7 +358,7 @@ impl<'a> Losses<'a> {
 impl Tail {
     fn read(value: &Document) -> Option<Self> {
         Some(Self {
-            topic_id: text(value, "topic_id")?,
+            topic_id: text(value, "topic_id")?.parse().ok()?,
             leader_epoch: integer(value, "leader_epoch")?.try_into().ok()?,
             end: integer(value, "end")?,
         })
@@ -366,7 +366,7 @@ impl Tail {
 
     fn value(&self) -> Document {
         document([
-            ("topic_id", self.topic_id.as_str().into()),
+            ("topic_id", self.topic_id.to_string().into()),
             ("leader_epoch", self.leader_epoch.into()),
             ("end", self.end.into()),
         ])

@@ -3,6 +3,7 @@
 //! After a power cut on all brokers or an unclean election, the positions can be ahead of the topics.
 //! So a task stores how far it has written each partition, and in which leader epoch. A later leader
 //! tells where that epoch has ended (KIP-320), also when the log has grown again.
+mod holes;
 
 use crate::{
     Error, Result,
@@ -17,7 +18,7 @@ use crate::{
 };
 use base::{CollectOrdered, NodeId};
 use client::{
-    Admin, Cluster, TopicPartition,
+    Admin, Cluster, TopicId, TopicPartition,
     admin::{DescribeTopicsOptions, TopicRef},
     producer::RecordMetadata,
     protocol::{
@@ -65,7 +66,7 @@ struct RecentRecords {
 
 struct Leader {
     node: NodeId,
-    topic_id: String,
+    topic_id: TopicId,
     epoch: i32,
 }
 
@@ -129,7 +130,7 @@ impl TailCheck {
         {
             let recent = RecentRecords {
                 tail: Tail {
-                    topic_id: topic.id.to_string(),
+                    topic_id: topic.id,
                     leader_epoch: partition.leader_epoch,
                     end: offset + 1,
                 },
@@ -166,7 +167,7 @@ impl TailCheck {
         let mut leaders = self.find_leaders().await;
         self.forget_replaced_logs(&leaders).await;
 
-        let lost = find_lost(self.admin.cluster(), &mut self.committed, &mut leaders).await;
+        let lost = find_lost(&self.admin, &mut self.committed, &mut leaders).await;
         // One decision covers all partitions.
         let is_accepted = lost
             .iter()
@@ -176,7 +177,7 @@ impl TailCheck {
         }
         self.forget(&lost).await;
 
-        let lost = find_lost(self.admin.cluster(), &mut self.uncommitted, &mut leaders).await;
+        let lost = find_lost(&self.admin, &mut self.uncommitted, &mut leaders).await;
         if let Some(at) = lost.keys().next() {
             return Err(must_rewind(at));
         }
@@ -190,7 +191,14 @@ impl TailCheck {
             .keys()
             .filter_map(|at| Some((at, leaders.get(at)?.epoch)))
             .collect();
-        let ends = epoch_ends(self.admin.cluster(), epochs, leaders).await;
+        let mut ends = epoch_ends(self.admin.cluster(), epochs, leaders).await;
+        ends.retain(|_, end| *end >= 0);
+        let tails = self
+            .recent
+            .iter()
+            .map(|(at, recent)| (at.clone(), recent.tail.clone()))
+            .collect_map();
+        holes::correct_ends(&self.admin, &tails, leaders, &mut ends).await;
 
         let mut committed = Tails::new();
         for (at, end) in ends {
@@ -285,7 +293,7 @@ impl TailCheck {
                 if let Some(node) = partition.leader.filter(|_| partition.leader_epoch >= 0) {
                     let leader = Leader {
                         node,
-                        topic_id: topic.id.to_string(),
+                        topic_id: topic.id,
                         epoch: partition.leader_epoch,
                     };
                     leaders.insert(
@@ -301,7 +309,7 @@ impl TailCheck {
 
 /// Returns the tails that a new leader lacks. A leader that does not respond is taken out of
 /// `leaders`, so that no newer tail replaces one that is not checked.
-async fn find_lost(cluster: &Cluster, tails: &mut Tails, leaders: &mut Leaders) -> Tails {
+async fn find_lost(admin: &Admin, tails: &mut Tails, leaders: &mut Leaders) -> Tails {
     let mut doubtful = tails.clone();
     doubtful.retain(|at, tail| {
         leaders
@@ -312,7 +320,16 @@ async fn find_lost(cluster: &Cluster, tails: &mut Tails, leaders: &mut Leaders) 
         .iter()
         .map(|(at, tail)| (at, tail.leader_epoch))
         .collect();
-    let ends = epoch_ends(cluster, epochs, leaders).await;
+    let mut ends = epoch_ends(admin.cluster(), epochs, leaders).await;
+
+    // A log that has nothing from that epoch or a later one does not know it. Then its end counts.
+    let unknown = doubtful
+        .keys()
+        .filter(|at| ends.get(*at).is_some_and(|end| *end < 0));
+    let present = unknown.map(|at| (at, leaders[at].epoch)).collect();
+    ends.extend(epoch_ends(admin.cluster(), present, leaders).await);
+    ends.retain(|_, end| *end >= 0);
+    holes::correct_ends(admin, &doubtful, leaders, &mut ends).await;
 
     let mut lost = Tails::new();
     for (at, mut tail) in doubtful {
@@ -364,13 +381,10 @@ async fn epoch_ends(
 
         for topic in &response.topics {
             for found in topic.partitions.iter().filter(|it| it.error_code == 0) {
-                // An epoch that the leader does not know proves no loss.
-                let end = if found.end_offset < 0 {
-                    i64::MAX
-                } else {
-                    found.end_offset
-                };
-                ends.insert(TopicPartition::new(&*topic.topic, found.partition), end);
+                ends.insert(
+                    TopicPartition::new(&*topic.topic, found.partition),
+                    found.end_offset,
+                );
             }
         }
     }
