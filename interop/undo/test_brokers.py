@@ -67,6 +67,7 @@ def test_a_topic_that_was_created_again_gives_way_and_is_kept(cluster: Cluster) 
     cluster.take_shared("again", 6)
     cluster.produce("again", range(6, 10))
     delete(cluster, "again")
+    assert "mainstem undo topic" in cluster.output("undo", "records", "again")
     assert "deleted" not in cluster.output("group", "describe", "billing")
 
     cluster.produce("again", ["new"])
@@ -132,9 +133,19 @@ def test_expired_records_come_back_before_newer_ones(cluster: Cluster) -> None:
 
     # The undo is not carried out again.
     cluster.run("topic", "empty", "low")
-    until("the followers' checkpoints", lambda: all("move" in it.read_text() for it in notes))
     cluster.restart()
     expect_from_each_leader(cluster, "low", [])
+
+
+def test_deleted_records_stay_deleted_and_kept_after_a_kill_of_all_nodes(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 3, UNDO) as cluster:
+        cluster.produce("t", range(10))
+        cluster.run("topic", "empty", "t")
+        cluster.restart()
+        expect_from_each_leader(cluster, "t", [])
+
+        cluster.run("undo", "records", "t")
+        assert cluster.read("t") == numbered(0, 10)
 
 
 def test_an_earlier_deletion_of_records_can_stay(cluster: Cluster) -> None:

@@ -13,7 +13,7 @@ from nodes import UNDO, Cluster, with_backups
 from pipeline import Pipeline
 
 from suitekit.ports import free_port
-from suitekit.processes import kill, run, start, stop
+from suitekit.processes import CommandError, kill, run, start, stop
 from suitekit.servers import MAINSTEM
 from suitekit.waiting import eventually, until, until_matches
 from suitekit.web import fetch
@@ -150,6 +150,39 @@ def test_offsets_from_a_backup_are_reported(tmp_path: Path) -> None:
         pipeline.expect_problem("TOTALS", "position")
         cluster.produce("orders", ['{"k":"a","v":1}'])
         pipeline.expect(101, "group", "sink")
+
+
+def test_no_sink_writes_a_topic_that_was_restored_as_a_copy(tmp_path: Path) -> None:
+    tier = {"mainstem.remote.url": f"file://{tmp_path}/tier"}
+    tiered = "--topic-config=remote.storage.enable=true"
+    settings = with_backups(tmp_path) | tier | {"auto.create.topics.enable": "false"}
+    with Cluster(tmp_path, 1, settings) as cluster:
+        pipeline = Pipeline(cluster)
+        pipeline.write(60)
+        pipeline.settle(60)
+        cluster.run("topic", "empty", "orders")
+        del pipeline.totals["source"]
+        pipeline.write(40)
+        pipeline.settle(100)
+        point = cluster.make_point()
+
+        cluster.run("topic", "delete", "orders")
+        with pytest.raises(CommandError, match="`connect-sink` runs"):
+            cluster.restore("orders", point, tiered)
+        with at("stopped", pipeline):
+            cluster.restore("orders", point, tiered)
+
+        pipeline.write(10)
+        pipeline.expect_problem("sink", "with new offsets")
+        pipeline.expect_problem("live")
+        for query in ("TOTALS", "COPIED"):
+            pipeline.expect_problem(query, "position")
+        status = f"{pipeline.connect}/connectors/source/status"
+        until("the source's warning", lambda: "was created again" in fetch(status))
+
+        pipeline.expect(100, "sink")
+        accept_loss(pipeline, "sink")
+        pipeline.expect(110, "sink")
 
 
 @at_both_moments
@@ -307,3 +340,53 @@ def test_exactly_once_work_outlasts_a_power_cut(tmp_path: Path, written_back: li
 
         # These promise each record at least once.
         until("the others", lambda: min(pipeline.totals[it]() for it in ("sink", "group")) >= 160)
+
+
+@at_both_moments
+def test_a_source_reports_the_records_that_a_power_cut_took(tmp_path: Path, moment: str) -> None:
+    with Cluster(tmp_path, 3, {}, disk_mib=400) as cluster:
+        pipeline = Pipeline(cluster)
+        pipeline.sql.stop()
+        pipeline.totals = {"source": pipeline.totals["source"]}
+        pipeline.write(60)
+        pipeline.settle(60)
+
+        # A cut that takes no record is no loss.
+        run("sync", "-f", *(node.disk for node in cluster.nodes))
+        cluster.cut_power(POSITIONS)
+        cluster.start(cluster.nodes)
+        pipeline.write(40)
+        pipeline.settle(100)
+
+        if moment == "stopped":
+            stop(pipeline.worker)
+            # The brokers write down their high watermarks meanwhile.
+            time.sleep(6)
+        cluster.cut_power(POSITIONS)
+        cluster.start(cluster.nodes)
+        survivors = len(cluster.read("orders"))
+        if survivors == 100:
+            pytest.skip("the kernel had written the records")
+        # Both partitions grow beyond the lost offsets.
+        for partition in (0, 1):
+            cluster.run("produce", "orders", "-p", partition, stdin="other\n" * 100)
+        if moment == "stopped":
+            pipeline.start_worker()
+
+        pipeline.expect_problem("accept-loss source", "has lost its end")
+        accept_loss(pipeline, "source")
+        pipeline.write(10)
+        pipeline.expect(survivors + 210)
+
+
+def test_a_source_repeats_lost_records_that_it_had_not_committed(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 3, {}, disk_mib=400) as cluster:
+        pipeline = Pipeline(cluster, {"offset.flush.interval.ms": 3_600_000})
+        pipeline.sql.stop()
+        run("sync", "-f", *(node.disk for node in cluster.nodes))
+        pipeline.write(50)
+        pipeline.expect(50, "source")
+
+        cluster.cut_power(POSITIONS)
+        cluster.start(cluster.nodes)
+        until("all records", lambda: len(cluster.read("orders")) >= 50)
