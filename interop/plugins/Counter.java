@@ -30,6 +30,9 @@ public class Counter extends SourceConnector {
         public void stop() {}
 
         public void start(Map<String, String> settings) {
+            if (settings.containsKey("outdated")) {
+                throw new NoSuchMethodError("org.apache.kafka.common.utils.Utils.mkSet");
+            }
             topic = settings.get("name");
             Map<String, Object> offset = context.offsetStorageReader().offset(PARTITION);
             next = offset == null ? 0 : (Long) offset.get("next");

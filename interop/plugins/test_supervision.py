@@ -90,15 +90,13 @@ def test_a_task_is_restarted_although_the_leader_has_no_plugins(dev: Dev, counte
     kafka = dev.addresses["kafka"]
     settings = group("uneven") | JAVA
     plugins = {"plugin.path": str(counter.parent), "mainstem.java.enable": "true"}
-    failing = COUNTER | {
-        "value.converter": "org.apache.kafka.connect.converters.IntegerConverter",
-        "errors.restart.delay.ms": "1000",
-    }
+    failing = COUNTER | {"outdated": "true", "errors.restart.delay.ms": "1000"}
 
     first = Worker(kafka, settings | plugins, {"KAFKA_HOME": str(PUBLISHED)})
     with first:
         until("Java", lambda: http("GET", f"{first.url}/connectors")[0] == 200)
         first.create("failing", failing)
+        until("advice", lambda: "another release of Kafka" in first.command("status"))
 
     with Worker(kafka, settings) as leader, first:
         waiting.until_matches(lambda: http("GET", f"{leader.url}/connectors"), "no Java plug-ins")

@@ -72,6 +72,8 @@ def test_each_form_of_a_plugin_gives_its_jars(jar: Path, form: str) -> None:
     plugin = source = jar.parent.parent
     (plugin / "README").write_text("no jar")
     (plugin / "._attributes.jar").write_text("no jar")
+    for outdated in ("connect-json-3.9.2.jar", "connect-json-7.6.0-ccs.jar"):
+        shutil.copy(jar, plugin / outdated)
     if form == "zip":
         source = Path(shutil.make_archive(str(plugin), "zip", plugin))
     elif form != "folder":
