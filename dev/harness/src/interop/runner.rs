@@ -54,6 +54,10 @@ pub(super) fn run(options: &Options) -> Result<()> {
     let mut rows: Vec<Row> = options.suites().into_iter().map(stored_row).collect();
 
     if options.action == Action::RecordCosts {
+        ensure!(
+            rows.iter().any(Row::has_passed),
+            "none of these suites has passed on these files; run them first"
+        );
         return Costs::read()?.record(&rows);
     }
     if options.action != Action::Status {

@@ -16,10 +16,27 @@ use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
     env, fs,
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
 };
+
+const EXECUTABLE: u32 = 0o111;
+/// How the variables begin that choose checks, their seeds or their sizes.
+const STEERING_PREFIXES: [&str; 11] = [
+    "INDEX_QUERIES",
+    "KAFKA",
+    "MAINSTEM_",
+    "PROPTEST_",
+    "PYTEST_",
+    "PYTHONOPTIMIZE",
+    "QUERIES",
+    "ROWS",
+    "TPCH_",
+    "TRANSACTIONS",
+    "VIEWS",
+];
 
 /// The outcome of one suite. [`Session`] explains the counts.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -165,7 +182,7 @@ fn hash_inputs(checkout: &Path, binary: &Path) -> Result<String> {
     .map(u8::from));
 
     for (name, value) in BTreeSet::from_iter(env::vars_os()) {
-        if name.to_string_lossy().starts_with("MAINSTEM_") && name != "MAINSTEM_BINARY" {
+        if steers_suites(&name.to_string_lossy()) {
             add(name.as_encoded_bytes());
             add(value.as_encoded_bytes());
         }
@@ -188,9 +205,19 @@ fn hash_inputs(checkout: &Path, binary: &Path) -> Result<String> {
         {
             add(name.as_bytes());
             add(&content);
+            let mode = fs::metadata(checkout.join(name))?.permissions().mode();
+            add(&(mode & EXECUTABLE).to_le_bytes());
         }
     }
     Ok(URL_SAFE_NO_PAD.encode(hash.finish()))
+}
+
+/// The binary counts by its content, and not by its path.
+fn steers_suites(variable: &str) -> bool {
+    variable != "MAINSTEM_BINARY"
+        && STEERING_PREFIXES
+            .iter()
+            .any(|prefix| variable.starts_with(prefix))
 }
 
 #[cfg(test)]
@@ -225,5 +252,8 @@ mod tests {
             fs::write(changed, "first").unwrap();
             assert_eq!(open().read("kcat", Duration::ZERO), Some(verdict.clone()));
         }
+
+        fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
+        assert_eq!(open().read("kcat", Duration::ZERO), None);
     }
 }
