@@ -98,6 +98,7 @@ def test_rows_arrive_once_although_a_token_is_revoked(dev: Dev) -> None:
     dev.produce("orders", ['{"id": 2}'])
     until_matches(lambda: channel.ids, [1, 2])
     connect.command("delete", "orders")
+    assert channel.ids == [1, 2]
 
 
 def test_a_refresh_token_is_exchanged_and_replaced(dev: Dev) -> None:

@@ -167,7 +167,7 @@ def test_an_outage_of_the_registry_costs_no_record(
     for read in [subscriber.next_state, lambda: server.query("TABLE s")]:
         with pytest.raises(errors.SystemError, match="schema registry"):
             read()
-    assert "registry" in str(server.query("SHOW MATERIALIZED VIEWS"))
+    until(lambda: "registry" in str(server.query("SHOW MATERIALIZED VIEWS")))
 
     is_down.clear()
     subscriber.resume(server)
