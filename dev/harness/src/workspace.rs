@@ -19,7 +19,17 @@ pub fn root() -> &'static Path {
 /// Returns cargo as whoever runs us would start it. `cargo xtask` names the one that it is;
 /// otherwise it is on the path, where it may be a proxy that chooses the toolchain.
 pub fn cargo() -> Command {
-    Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+
+    // `cargo run` describes our own package in these. The build script of ring watches them, so
+    // nearly every crate would be compiled again, and once more by the next plain `cargo build`.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(&name);
+        }
+    }
+    cargo
 }
 
 /// Returns cargo's target directory.
