@@ -26,8 +26,9 @@ use tracing_subscriber::{
 pub const ROOT_LOGGER: &str = "root";
 
 /// The parts of a server that write log lines. `interop/tools/answers/configs.txt` lists them, too.
-pub(crate) const LOGGERS: [&str; 18] = [
+pub(crate) const LOGGERS: [&str; 19] = [
     "mainstem_broker",
+    "mainstem_bucket",
     "mainstem_client",
     "mainstem_connect",
     "mainstem_connect_sql",
