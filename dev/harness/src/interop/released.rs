@@ -20,29 +20,30 @@ use std::{
     time::{Duration, Instant},
 };
 
-const TIMEOUT: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_mins(20);
 
 /// How many parts run at a time. They mostly wait.
 const PARALLEL_PARTS: usize = 4;
 
-/// The commit of each release, and what it has stored.
+/// The commit of each release, and what it has stored. The parts with views stand apart,
+/// because together they would use up the suite's share of the processor.
 const RELEASES: [(&str, &[&str]); 4] = [
     (
         "6fbd5372",
         &[
             "views",
-            "views-killed",
-            "views-moved",
             "secrets",
             "restored",
             "zookeeper",
             "dev",
+            "views-killed",
             "operators",
             "teams",
             "tiered",
             "cluster",
             "single",
             "single-killed",
+            "views-moved",
         ],
     ),
     (
