@@ -110,6 +110,11 @@ impl SavedTopic {
             .unwrap_or(0)
     }
 
+    /// Whether share groups had been used in its cluster.
+    pub fn may_have_share_groups(&self) -> bool {
+        self.image.topic_named("__share_group_state").is_some()
+    }
+
     /// Returns a reader of what a `read_committed` consumer would get from a partition.
     pub fn read(&self, partition: i32) -> Result<CommittedBatches<'_>, Error> {
         CommittedBatches::new(self, (self.id, partition))

@@ -131,6 +131,18 @@ pub fn keeps_records(image: &MetadataImage, id: TopicId) -> bool {
         || Reservation::of(image, id).is_some()
 }
 
+/// Whether coordinators keep the state of share groups for this deleted topic.
+///
+/// They do not if a backup with fewer partitions takes its place, because a partition that is added
+/// later would get the state of the lost one.
+pub fn keeps_share_state(image: &MetadataImage, id: TopicId) -> bool {
+    KeptTopic::of(image, id).is_some_and(|topic| {
+        let has_all_partitions =
+            Layout::of(image, id).is_none_or(|layout| layout.partitions.len() >= topic.partitions);
+        topic.positions_until_ms.is_some() && has_all_partitions
+    })
+}
+
 /// Returns the earlier start offset that a partition has last got, with the leader epoch of that.
 pub fn lowered_start(
     image: &MetadataImage,

@@ -241,6 +241,9 @@ pub struct Placement {
     pub leader_epoch: i32,
     /// Whether the coordinators have the positions from the time of the deletion.
     pub has_positions: bool,
+    /// The same for the state of share groups.
+    #[serde(default)]
+    pub has_share_state: bool,
 }
 
 /// A broker's log of a deleted topic.

@@ -84,7 +84,9 @@ pub(super) fn reserve_for_restore(
         let kept = KeptTopic {
             id: attempt.id,
             name: attempt.name.clone(),
-            partitions: layout.partitions.len(),
+            partitions: earlier
+                .as_ref()
+                .map_or(layout.partitions.len(), |topic| topic.partitions),
             deleted_ms: earlier.as_ref().map_or(0, |topic| topic.deleted_ms),
             records_until_ms: None,
             positions_until_ms: earlier.and_then(|topic| topic.positions_until_ms),
@@ -106,6 +108,7 @@ pub(super) fn reserve_for_restore(
         leader_epoch: layout.leader_epoch,
         has_positions: KeptTopic::of(&draft.image, id)
             .is_some_and(|topic| topic.positions_until_ms.is_some()),
+        has_share_state: catalog::keeps_share_state(&draft.image, id),
     })
 }
 

@@ -180,6 +180,15 @@ impl Restore<'_> {
         }
     }
 
+    fn warn_of_share_groups(&self) {
+        if self.saved.may_have_share_groups() {
+            note!(
+                "warning: share groups begin anew in `{}`, by default after the restored records; choose their start with `mainstem kafka-share-groups --reset-offsets`",
+                self.name
+            );
+        }
+    }
+
     fn report(&self, records: u64) -> Result<(), Failure> {
         output::say(&format!(
             "restored `{}`: {}",

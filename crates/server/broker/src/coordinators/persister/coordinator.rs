@@ -19,6 +19,7 @@ use group::{
 use protocol::ErrorCode;
 use records::Compression;
 use std::{collections::BTreeSet, pin::Pin, sync::Arc};
+use undo::catalog::keeps_share_state;
 
 type Results = Pin<Box<dyn Future<Output = Vec<StateResult>> + Send>>;
 
@@ -178,7 +179,7 @@ impl ShareCoordinator {
     }
 }
 
-/// Deletes the records that newer ones replace, and the state of topics that no longer exist.
+/// Deletes the records that newer ones replace, and the state of topics that cannot come back.
 async fn prune(node: Arc<NodeContext>, shard: Arc<CoordinatorShard<StateShard>>, effect: Prune) {
     let Prune {
         before,
@@ -187,7 +188,9 @@ async fn prune(node: Arc<NodeContext>, shard: Arc<CoordinatorShard<StateShard>>,
         ..
     } = effect;
     let image = node.image();
-    topics.retain(|id| node.is_running() && image.topic(*id).is_none());
+    topics.retain(|id| {
+        node.is_running() && image.topic(*id).is_none() && !keeps_share_state(&image, *id)
+    });
     if !topics.is_empty() {
         shard.notify(Request::ForgetTopics(topics));
     }

@@ -16,6 +16,7 @@ use std::{
     collections::BTreeSet,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
+use undo::catalog::{Fact, RestoreEpoch};
 
 /// A state that may reach beyond the end of an epoch.
 pub(super) struct Check {
@@ -65,6 +66,7 @@ impl ShareCoordinator {
         // Kafka and earlier releases can store an outdated epoch. So without a cause for a loss,
         // only the end of the log counts.
         let has_cause = had_unclean_election(&image, &key, extent)
+            || was_restored(&image, &key, extent)
             || partition.replicas.len() == 1 && extent.is_epoch_current;
         let bound = if has_cause {
             extent.leader_epoch
@@ -157,4 +159,9 @@ impl ShareCoordinator {
 fn had_unclean_election(image: &MetadataImage, key: &ShareKey, since: Extent) -> bool {
     let last = image.unclean_elections(key.topic_id, key.partition).last();
     last.is_some_and(|election| election.leader_epoch > since.leader_epoch)
+}
+
+/// A topic from a backup ends at its restore point.
+fn was_restored(image: &MetadataImage, key: &ShareKey, since: Extent) -> bool {
+    RestoreEpoch::of(image, key.topic_id).is_some_and(|epoch| epoch.0 > since.leader_epoch.0)
 }

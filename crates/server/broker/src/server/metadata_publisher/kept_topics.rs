@@ -53,27 +53,25 @@ impl MetadataPublisher {
             self.groups.forget_topics(&ForgetTopics { topics });
         }
 
-        // The state of share groups fits only the kept logs, and not a backup.
-        let lacks_records = |id: &TopicId| {
-            image.topic(*id).is_none()
-                && KeptTopic::of(image, *id).is_none_or(|topic| topic.records_until_ms.is_none())
-        };
-        let in_catalog: BTreeSet<_> = changes
+        let in_catalog = changes
             .configs
             .iter()
             .filter_map(ConfigResource::undo_topic_id)
-            .filter(lacks_records)
-            .collect();
-        let ids: BTreeSet<_> = deleted
+            .filter(|id| image.topic(*id).is_none());
+        let without_share_state: BTreeSet<_> = deleted
             .map(|topic| topic.id)
-            .filter(lacks_records)
-            .chain(in_catalog.iter().copied())
+            .chain(in_catalog.clone())
+            .filter(|id| !catalog::keeps_share_state(image, *id))
             .collect();
-        if !ids.is_empty() {
-            self.groups.forget_share_state(&ids);
+        if !without_share_state.is_empty() {
+            self.groups.forget_share_state(&without_share_state);
         }
-        if !in_catalog.is_empty() {
-            self.remove_unfinished_restores(&in_catalog);
+
+        let without_records: BTreeSet<_> = in_catalog
+            .filter(|id| KeptTopic::of(image, *id).is_none_or(|it| it.records_until_ms.is_none()))
+            .collect();
+        if !without_records.is_empty() {
+            self.remove_unfinished_restores(&without_records);
         }
     }
 

@@ -28,6 +28,7 @@ impl Restore<'_> {
         let mut offsets = self.group_offsets().await?;
         if name == self.arguments.topic {
             Box::pin(self.hold_sinks(&mut offsets)).await?;
+            self.warn_of_share_groups();
         }
         self.create().await?;
         self.announce().await;

@@ -96,6 +96,9 @@ impl Restore<'_> {
             return Err(failure.next_step("remove the cause, and run the command again"));
         }
 
+        if !placement.has_share_state {
+            self.warn_of_share_groups();
+        }
         if placement.has_positions {
             output::say("its groups have the offsets from its deletion")?;
         } else {
