@@ -388,8 +388,8 @@ def one_topic_comes_back_with_its_groups(folder: Path, s3: S3) -> None:
         cluster.run("topic", "delete", "t", "--yes")
         mainstem(*restore)
 
-        for topic in ("copy", "t"):
-            assert read(cluster, topic) == [(0, b"a"), (1, b"b")]
+        for topic, offset in [("copy", 1), ("t", 4)]:
+            assert read(cluster, topic) == [(0, b"a"), (offset, b"b")]
             with contextlib.closing(Consumer(client | {"group.id": "billing"})) as consumer:
                 consumer.assign([TopicPartition(topic, 0)])
                 record = consumer.poll(60)

@@ -123,7 +123,9 @@ impl RemoteTier {
             current => current?,
         };
 
-        if current.is_some_and(|current| current.leader_epoch > epoch) {
+        // A restore of this topic alone raises its epochs too, and does not count here.
+        let in_cluster = |epoch: i32| epoch % undo::TOPIC_RESTORE_STEP;
+        if current.is_some_and(|current| in_cluster(current.leader_epoch.0) > in_cluster(epoch.0)) {
             return Err(Error::Refused(format!(
                 "a restored cluster has led {} in the timeline `{}` already; choose another \
                  --name, and start no node before all are restored",

@@ -9,7 +9,12 @@ pub use groups::GroupOffset;
 pub use history::TopicState;
 pub use plain::PlainLog;
 
-use crate::{Error, Point, Repository, copy::Index, retention, tiered::remote_store};
+use crate::{
+    Error, Point, Repository,
+    copy::Index,
+    retention,
+    tiered::{self, remote_store},
+};
 use base::TopicId;
 use bucket::Store;
 use config::{Properties, ServerConfig};
@@ -108,6 +113,45 @@ impl SavedTopic {
             .map(|partition| partition.leader_epoch.0)
             .max()
             .unwrap_or(0)
+    }
+
+    /// Returns the bytes of each partition, with its tiered records.
+    pub fn partition_bytes(&self) -> Result<Vec<u64>, Error> {
+        let mut sizes = Vec::new();
+        for copy in (0..self.partitions).filter_map(|index| self.logs.get(&(self.id, index))) {
+            let in_tier = tiered::manifest(copy)?.map_or(0, |manifest| manifest.size());
+            sizes.push(in_tier + copy.bytes());
+        }
+        Ok(sizes)
+    }
+
+    /// Returns the same topic in the newest point that has it, if that is later than `point`.
+    pub async fn latest(
+        &self,
+        host: &Host,
+        config: &ServerConfig,
+        point: &Point,
+    ) -> Result<Option<Self>, Error> {
+        let repository = &self.repository;
+        let mut numbers = repository.numbers().await?;
+        numbers.retain(|number| *number > point.number);
+
+        // The points with the topic come first, so few of a long history are downloaded.
+        let mut latest = None;
+        let mut rest = numbers.as_slice();
+        while let (earlier, [middle, later @ ..]) = rest.split_at(rest.len() / 2) {
+            let point = repository.point(*middle).await?;
+            if repository.image(&point).await?.topic_id(&self.name) == Some(self.id) {
+                latest = Some(point);
+                rest = later;
+            } else {
+                rest = earlier;
+            }
+        }
+
+        let Some(point) = latest else { return Ok(None) };
+        let topic = Self::open(host, config, (repository, &point), &self.name).await?;
+        Ok(Some(topic))
     }
 
     /// Whether share groups had been used in its cluster.

@@ -17,6 +17,7 @@ pub(crate) mod problems;
 mod read_ahead;
 mod reader;
 mod remote_log;
+mod restores;
 mod role;
 mod startup;
 mod trim;

@@ -70,6 +70,8 @@ struct Restore<'a> {
     repository: Repository,
     point: Point,
     saved: SavedTopic,
+    /// The topic in the last point before its deletion, if that is another one.
+    latest: Option<SavedTopic>,
     /// The saved ones, with those of the command line.
     settings: Properties,
     replication_factor: i16,
@@ -93,6 +95,14 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
     )
     .await?;
 
+    let mut latest = None;
+    if *name == arguments.topic {
+        match Box::pin(saved.latest(&Host::default(), &config, &point)).await {
+            Ok(found) => latest = found,
+            Err(error) => note!("warning: later points cannot be compared with this one: {error}"),
+        }
+    }
+
     let admin = Admin::new(&arguments.cluster.connect().await?);
     let brokers = count_brokers(&admin).await;
     if brokers < saved.replication_factor {
@@ -115,6 +125,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
         repository,
         point,
         saved,
+        latest,
         settings,
         replication_factor,
         admin,

@@ -251,7 +251,7 @@ impl Round<'_> {
     /// it.
     async fn load(&mut self) -> Result<Option<Manifest>, Error> {
         let leader_epoch = self.partition.leader_epoch();
-        let Some(manifest) = self.remote.load_manifest().await? else {
+        let Some(mut manifest) = self.remote.load_manifest().await? else {
             let seed = self.remote.load_seed().await;
             return Ok(seed.map(|seed| Manifest {
                 leader_epoch,
@@ -267,6 +267,15 @@ impl Round<'_> {
                     .await;
             }
             return Err(Error::Fenced(manifest.leader_epoch));
+        }
+
+        let remote = self.remote;
+        if remote
+            .tiering
+            .predates_restore(remote.key, leader_epoch, &manifest)?
+        {
+            remote.archive.keep_fallbacks(&manifest, &[]).await?;
+            manifest.clear(remote.log.log_start_offset());
         }
 
         let delay_ms = if manifest.entries.iter().any(tier::Entry::is_page) {

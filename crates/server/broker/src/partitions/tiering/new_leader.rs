@@ -130,6 +130,9 @@ impl Tiering {
         let Some(manifest) = self.load_manifest(&archive).await? else {
             return Ok(None);
         };
+        if self.predates_restore(key, leader_epoch, &manifest)? {
+            return Ok(None);
+        }
 
         if self.guard.had_old_disk() && manifest.leader_epoch >= leader_epoch {
             if self.overtake_epoch(key, manifest.leader_epoch).await {

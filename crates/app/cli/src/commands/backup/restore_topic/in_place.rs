@@ -6,11 +6,12 @@ use crate::{
     failure::{Exit, Failure},
     output,
 };
-use base::NodeId;
+use base::{ColdSort, NodeId};
 use client::{
     Cluster, ErrorCode,
     restores::{TOPIC_RESTORE_STEP, topic_restores},
 };
+use config::Properties;
 use inspect::undo::{
     self, Attempt, Bounds, Command, Error, Id, ItemKind, Placement, Refusal, Reply, SavedTopic,
 };
@@ -23,15 +24,20 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why a topic can only be copied.
 pub(super) enum Obstacle {
-    /// The tier has objects of this id from after the point.
-    Tiered,
+    /// A copy moves its records to the tier while it is written, so it needs less room.
+    NoRoom,
+    /// A partition that is added again would find the tier of the lost one.
+    LostTieredPartitions,
     Refused(Refusal),
 }
 
 impl std::fmt::Display for Obstacle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Tiered => f.write_str("it is tiered"),
+            Self::NoRoom => f.write_str("the brokers' disks lack the room for its tiered records"),
+            Self::LostTieredPartitions => {
+                f.write_str("it has got further tiered partitions after this point")
+            }
             Self::Refused(Refusal::Unsupported) => f.write_str("not all brokers can do that"),
             Self::Refused(refusal) => write!(f, "{refusal}"),
         }
@@ -48,12 +54,8 @@ struct Progress {
 impl Restore<'_> {
     /// Nothing has changed if this returns an obstacle.
     pub(super) async fn in_place(&self) -> Result<Option<Obstacle>, Failure> {
-        let is_tiered = [&self.saved.settings, &self.settings]
-            .iter()
-            .filter_map(|settings| settings.get("remote.storage.enable"))
-            .any(|value| value.trim().eq_ignore_ascii_case("true"));
-        if is_tiered {
-            return Ok(Some(Obstacle::Tiered));
+        if let Some(obstacle) = Box::pin(self.obstacle_of_tier()).await? {
+            return Ok(Some(obstacle));
         }
         self.confirm_loss_of_kept_records().await?;
 
@@ -108,6 +110,33 @@ impl Restore<'_> {
                 .await?;
         }
         Ok(None)
+    }
+
+    async fn obstacle_of_tier(&self) -> Result<Option<Obstacle>, Failure> {
+        if let Some(latest) = &self.latest
+            && is_tiered(&latest.settings)
+            && latest.partitions > self.saved.partitions
+        {
+            return Ok(Some(Obstacle::LostTieredPartitions));
+        }
+        if !is_tiered(&self.settings) {
+            return Ok(None);
+        }
+
+        let brokers = Vec::from_iter(self.admin.cluster().metadata().brokers.keys().copied());
+        let described = self.admin.describe_log_dirs(&brokers, Some(&[])).await;
+        let least_room = described
+            .into_iter()
+            .flat_map(|(_, directories)| directories.unwrap_or_default())
+            .filter_map(|directory| Some(directory.usable?.0))
+            .min();
+
+        let replicas = self.replication_factor.unsigned_abs().into();
+        let needed = bytes_per_broker(self.saved.partition_bytes()?, replicas, brokers.len());
+        // The other topics go on growing meanwhile.
+        Ok(least_room
+            .filter(|room| needed > room / 2)
+            .map(|_| Obstacle::NoRoom))
     }
 
     /// The restored records take the place of the kept ones, which can be newer.
@@ -211,6 +240,19 @@ impl Restore<'_> {
         }
         Ok(progress)
     }
+}
+
+fn is_tiered(settings: &Properties) -> bool {
+    settings
+        .get("remote.storage.enable")
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+}
+
+/// Returns what a broker needs that gets its share of the replicas, and the largest of them.
+fn bytes_per_broker(mut partitions: Vec<u64>, replicas: usize, brokers: usize) -> u64 {
+    let share = (partitions.len() * replicas).div_ceil(brokers.max(1));
+    partitions.cold_sort_by(|a, b| b.cmp(a));
+    partitions.iter().take(share).sum()
 }
 
 /// Keeps the name reserved. Returns only if another topic has taken it.
