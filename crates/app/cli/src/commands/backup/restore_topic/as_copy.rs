@@ -27,6 +27,7 @@ impl Restore<'_> {
         let name = self.name;
         let mut offsets = self.group_offsets().await?;
         if name == self.arguments.topic {
+            Box::pin(self.add_other_sinks(&mut offsets)).await;
             Box::pin(self.hold_sinks(&mut offsets)).await?;
             self.warn_of_share_groups();
         }
@@ -48,15 +49,30 @@ impl Restore<'_> {
         self.commit_offsets(offsets, -1).await
     }
 
+    /// Adds the sinks that get no offsets from the point, so that they are held at the beginning:
+    /// those that are newer, or all with `--skip-groups`.
+    async fn add_other_sinks(&self, offsets: &mut Vec<GroupOffset>) {
+        let latest = self.latest.as_ref().unwrap_or(&self.saved);
+        let last_offsets = latest.group_offsets().await.unwrap_or_else(|error| {
+            note!(
+                "warning: sinks without offsets write the whole topic again, and can overwrite what their targets keep by offset; they cannot be listed: {error}"
+            );
+            Vec::new()
+        });
+
+        let key = |offset: &GroupOffset| (offset.group.clone(), offset.partition);
+        let mut known = offsets.iter().map(key).collect_set();
+        for mut offset in last_offsets.into_iter().filter(is_of_sink) {
+            if offset.partition < self.saved.partitions && known.insert(key(&offset)) {
+                offset.offset = 0;
+                offsets.push(offset);
+            }
+        }
+    }
+
     /// A sink reads a new topic from its beginning, and its target can name rows or files by offset.
     /// So it must not run during the copy, and its commits get a loss that a person must accept.
     async fn hold_sinks(&self, offsets: &mut [GroupOffset]) -> Result<(), Failure> {
-        if self.arguments.skip_groups {
-            note!(
-                "warning: without their offsets, sinks write the whole topic again, and can overwrite what their targets keep by offset"
-            );
-        }
-
         let mut of_sinks: Vec<_> = offsets
             .iter_mut()
             .filter(|offset| is_of_sink(offset))
