@@ -38,6 +38,15 @@ pub(crate) struct Losses<'a> {
     connector: &'a str,
 }
 
+/// Which history of a topic has the records of a source.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct OutputTopic {
+    /// Old brokers tell none.
+    pub(crate) id: Option<TopicId>,
+    /// How often the topic was restored from a backup.
+    pub(crate) restores: i64,
+}
+
 /// How far a source task has written a partition.
 #[derive(Clone)]
 pub(crate) struct Tail {
@@ -252,20 +261,28 @@ impl<'a> Losses<'a> {
         self.change(vec![(key.into(), Some(value))]).await
     }
 
-    /// Returns all topics that a source has written to, each with the number of its restores.
-    pub(crate) async fn topic_restores(&self) -> Result<HashMap<String, i64>> {
-        let mut counts = HashMap::new();
+    /// Returns all topics that a source has written to.
+    pub(crate) async fn output_topics(&self) -> Result<HashMap<String, OutputTopic>> {
+        let mut topics = HashMap::new();
         for (key, value) in self.entries().await? {
-            counts.extend(text(&key, OUTPUT).zip(integer(&value, "restores")));
+            let topic = integer(&value, "restores").map(|restores| OutputTopic {
+                id: text(&value, "topic_id").and_then(|id| id.parse().ok()),
+                restores,
+            });
+            topics.extend(text(&key, OUTPUT).zip(topic));
         }
-        Ok(counts)
+        Ok(topics)
     }
 
-    pub(crate) async fn store_topic_restores(&self, counts: &[(String, i64)]) -> Result<()> {
+    pub(crate) async fn store_output_topics(&self, topics: &[(String, OutputTopic)]) -> Result<()> {
         let mut changes = Changes::new();
-        for (topic, count) in counts {
-            let key = document([(OUTPUT, topic.as_str().into())]);
-            changes.push((key.into(), Some(document([("restores", (*count).into())]))));
+        for (name, topic) in topics {
+            let key = document([(OUTPUT, name.as_str().into())]);
+            let value = document([
+                ("restores", topic.restores.into()),
+                ("topic_id", topic.id.map(|id| id.to_string()).into()),
+            ]);
+            changes.push((key.into(), Some(value)));
         }
         self.change(changes).await
     }

@@ -11,7 +11,6 @@ use crate::{
     loss::AcceptedLosses,
     runtime::{
         losses::{Losses, Tail},
-        metrics::TaskMetrics,
         offsets::OffsetStore,
         task::Context,
     },
@@ -33,15 +32,12 @@ use tokio::time::{Instant, timeout};
 const INTERVAL: Duration = Duration::from_secs(5);
 /// An outage must not hold up a commit. A later check tries again.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a topic that was created again needs attention.
-const WARNING_TIME: Duration = Duration::from_secs(300);
 
 type Tails = BTreeMap<TopicPartition, Tail>;
 type Leaders = BTreeMap<TopicPartition, Leader>;
 
 pub(crate) struct TailCheck {
     id: TaskId,
-    metrics: Arc<TaskMetrics>,
     admin: Admin,
     /// The worker's own store, also for a connector with another topic for its offsets.
     store: Arc<dyn OffsetStore>,
@@ -86,7 +82,6 @@ impl TailCheck {
     ) -> Self {
         Self {
             id: context.id.clone(),
-            metrics: context.metrics.clone(),
             admin: Admin::new(cluster),
             store,
             accepted,
@@ -230,7 +225,7 @@ impl TailCheck {
         Ok(())
     }
 
-    /// People delete topics on purpose, so that is only worth a warning.
+    /// The module `restored_topics` reports those.
     async fn forget_replaced_logs(&mut self, leaders: &Leaders) {
         let is_current = |at: &TopicPartition, tail: &Tail| {
             leaders.get(at).is_none_or(|leader| leader.has_log_of(tail))
@@ -240,18 +235,6 @@ impl TailCheck {
         self.uncommitted.retain(|at, tail| is_current(at, tail));
         let mut replaced = self.committed.clone();
         replaced.retain(|at, tail| !is_current(at, tail));
-
-        let recreated = replaced
-            .iter()
-            .filter(|(at, tail)| leaders[*at].topic_id != tail.topic_id);
-        for topic in recreated.map(|(at, _)| &at.topic).collect_set() {
-            let message = format!(
-                "the topic {topic} was created again, so it can lack records that the source wrote before"
-            );
-            tracing::warn!(task = %self.id, "{message}");
-            let expiry = Instant::now() + WARNING_TIME;
-            self.metrics.health().warn(message, Some(expiry.into_std()));
-        }
         self.forget(&replaced).await;
     }
 

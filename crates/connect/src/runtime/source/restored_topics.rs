@@ -1,9 +1,19 @@
-//! Stops a source whose topic was restored from a backup, while its positions went on.
+//! Stops a source whose topic was restored from a backup, while its positions went on, and
+//! warns if the topic was created again.
 //!
 //! The leader epochs of a topic count its restores. That count is stored for each topic that the
 //! connector writes to. The watch runs beside the task, so it also stops one that is idle.
 
-use crate::{Error, Result, connector::Step, loss::AcceptedLosses, runtime::losses::Losses};
+use crate::{
+    Error, Result,
+    connector::Step,
+    herder::TaskId,
+    loss::AcceptedLosses,
+    runtime::{
+        losses::{Losses, OutputTopic},
+        metrics::TaskMetrics,
+    },
+};
 use client::{
     Admin, Cluster,
     admin::{DescribeTopicsOptions, TopicRef},
@@ -12,7 +22,7 @@ use client::{
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc::UnboundedReceiver,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -20,28 +30,35 @@ const INTERVAL: Duration = Duration::from_secs(10);
 const NEW_TOPIC_INTERVAL: Duration = Duration::from_secs(1);
 /// An outage must not hold up the start of a task. A later check tries again.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a topic that was created again needs attention.
+const WARNING_TIME: Duration = Duration::from_secs(300);
 
 pub(crate) struct TopicWatch<'a> {
+    id: TaskId,
+    metrics: Arc<TaskMetrics>,
     admin: Admin,
     losses: Losses<'a>,
     accepted: AcceptedLosses,
-    /// The stored count of each topic, if it has one.
-    restores: HashMap<String, Option<i64>>,
+    /// What is stored of each topic, if anything is.
+    topics: HashMap<String, Option<OutputTopic>>,
 }
 
 impl<'a> TopicWatch<'a> {
     /// Fails if a topic was restored while the connector was stopped.
     pub(crate) async fn start(
+        (id, metrics): (TaskId, Arc<TaskMetrics>),
         cluster: &Cluster,
         losses: Losses<'a>,
         accepted: AcceptedLosses,
     ) -> Result<Self> {
-        let stored = losses.topic_restores().await?.into_iter();
+        let stored = losses.output_topics().await?.into_iter();
         let mut watch = Self {
+            id,
+            metrics,
             admin: Admin::new(cluster),
             losses,
             accepted,
-            restores: stored.map(|(topic, count)| (topic, Some(count))).collect(),
+            topics: stored.map(|(name, topic)| (name, Some(topic))).collect(),
         };
         watch.check().await?;
         Ok(watch)
@@ -61,7 +78,7 @@ impl<'a> TopicWatch<'a> {
 
     async fn next_loss(mut self, mut written: UnboundedReceiver<Arc<str>>) -> Error {
         loop {
-            let has_new_topic = self.restores.values().any(Option::is_none);
+            let has_new_topic = self.topics.values().any(Option::is_none);
             let mut topics = Vec::new();
             tokio::select! {
                 1.. = written.recv_many(&mut topics, usize::MAX) => {}
@@ -69,7 +86,7 @@ impl<'a> TopicWatch<'a> {
             }
 
             for topic in topics {
-                self.restores.entry(topic.to_string()).or_default();
+                self.topics.entry(topic.to_string()).or_default();
             }
             if let Err(loss) = self.check().await {
                 return loss;
@@ -82,13 +99,19 @@ impl<'a> TopicWatch<'a> {
     async fn check(&mut self) -> Result<()> {
         let mut changed = Vec::new();
         for (topic, present) in self.look_up().await {
-            let stored = self.restores.get(&topic).copied().flatten();
-            if stored.is_some_and(|stored| stored < present) {
+            let stored = self.topics.get(&topic).copied().flatten();
+            if stored.is_some_and(|stored| stored.restores < present.restores) {
                 let message = format!(
                     "`{topic}` was restored from a backup, so it lacks what the connector wrote after the restore point"
                 );
-                self.accepted
-                    .check(&format!("restored topic:{topic}:{present}"), &message)?;
+                self.accepted.check(
+                    &format!("restored topic:{topic}:{}", present.restores),
+                    &message,
+                )?;
+            }
+            let ids = stored.and_then(|stored| stored.id).zip(present.id);
+            if ids.is_some_and(|(stored, present)| stored != present) {
+                self.warn_of_new_topic(&topic);
             }
             if stored != Some(present) {
                 changed.push((topic, present));
@@ -96,19 +119,26 @@ impl<'a> TopicWatch<'a> {
         }
 
         // The commit of the positions reports a store that fails.
-        if self.losses.store_topic_restores(&changed).await.is_ok() {
-            self.restores.extend(
-                changed
-                    .into_iter()
-                    .map(|(topic, count)| (topic, Some(count))),
-            );
+        if self.losses.store_output_topics(&changed).await.is_ok() {
+            self.topics
+                .extend(changed.into_iter().map(|(name, topic)| (name, Some(topic))));
         }
         Ok(())
     }
 
-    /// Returns the present counts, as far as the cluster tells them.
-    async fn look_up(&self) -> Vec<(String, i64)> {
-        let names: Vec<_> = self.restores.keys().cloned().map(TopicRef::Name).collect();
+    /// People delete topics on purpose, so that is only worth a warning.
+    fn warn_of_new_topic(&self, topic: &str) {
+        let message = format!(
+            "the topic {topic} was created again, so it can lack records that the source wrote before"
+        );
+        tracing::warn!(task = %self.id, "{message}");
+        let expiry = Instant::now() + WARNING_TIME;
+        self.metrics.health().warn(message, Some(expiry.into_std()));
+    }
+
+    /// Returns the present topics, as far as the cluster tells them.
+    async fn look_up(&self) -> Vec<(String, OutputTopic)> {
+        let names: Vec<_> = self.topics.keys().cloned().map(TopicRef::Name).collect();
         if names.is_empty() {
             return Vec::new();
         }
@@ -117,7 +147,7 @@ impl<'a> TopicWatch<'a> {
                 .describe_topics(&names, DescribeTopicsOptions::default()),
         );
 
-        let mut counts = Vec::new();
+        let mut found = Vec::new();
         for (_, described) in timeout(LOOKUP_TIMEOUT, lookup).await.into_iter().flatten() {
             if let Ok(topic) = described
                 && let Some(epoch @ 0..) = topic
@@ -126,9 +156,13 @@ impl<'a> TopicWatch<'a> {
                     .map(|partition| partition.leader_epoch)
                     .max()
             {
-                counts.push((topic.name, topic_restores(epoch).into()));
+                let present = OutputTopic {
+                    id: Some(topic.id).filter(|id| !id.is_none()),
+                    restores: topic_restores(epoch).into(),
+                };
+                found.push((topic.name, present));
             }
         }
-        counts
+        found
     }
 }

@@ -167,7 +167,13 @@ impl TaskRun {
                 let cluster = shared.clients.producer_cluster(&settings).await?;
 
                 let losses = Losses::new(&*shared.offsets, &self.id.connector);
-                let watch = Box::pin(TopicWatch::start(&cluster, losses, accepted.clone())).await?;
+                let watch = Box::pin(TopicWatch::start(
+                    &context,
+                    &cluster,
+                    losses,
+                    accepted.clone(),
+                ))
+                .await?;
                 let tails =
                     TailCheck::new(&context, &cluster, shared.offsets.clone(), accepted.clone());
                 let source = Source {
