@@ -75,6 +75,7 @@ pub(crate) struct Source {
 /// A record on its way to Kafka, with the memory of its batch.
 struct InFlightRecord {
     delivery: Delivery,
+    timestamp: i64,
     /// What becomes a dead letter if the record is refused. `None` if the connector has no topic
     /// for them.
     record: Option<Box<RetainedRecord>>,
@@ -397,7 +398,10 @@ impl Sender {
             self.restores.note_topic(&record.topic);
         }
         let headers: Vec<_> = record.encoded.headers.iter().map(header).collect();
-        let sent = self.producer.send(record.for_producer(&headers)).await;
+        let mut outgoing = record.for_producer(&headers);
+        // The producer would set it too, but the check for lost tails must know it.
+        let timestamp = *outgoing.timestamp.get_or_insert_with(host::clock::now_ms);
+        let sent = self.producer.send(outgoing).await;
         let has_letters = self.dead_letters.is_some();
         let unsent = has_letters.then(|| record.retain((partition, offset)));
 
@@ -406,6 +410,7 @@ impl Sender {
                 self.context.sent(offset.is_some());
                 Ok(Some(InFlightRecord {
                     delivery,
+                    timestamp,
                     record: unsent.map(Box::new),
                     _memory: memory.clone(),
                 }))
@@ -450,7 +455,7 @@ impl Sender {
         let advanced =
             deliveries.advance(|sent, partition, offset| match sent.delivery.outcome()? {
                 Ok(metadata) => {
-                    tails.note_delivery(&metadata);
+                    tails.note_delivery(&metadata, sent.timestamp);
                     context.note_processed();
                     if let Some(written) = written {
                         written.push(WrittenRecord::new(

@@ -3,7 +3,9 @@
 //! After a power cut on all brokers or an unclean election, the positions can be ahead of the topics.
 //! So a task stores how far it has written each partition, and in which leader epoch. A later leader
 //! tells where that epoch has ended (KIP-320), also when the log has grown again.
+mod fetch;
 mod holes;
+mod recent;
 
 use crate::{
     Error, Result,
@@ -26,8 +28,13 @@ use client::{
     },
     restores::restores_between,
 };
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::time::{Instant, timeout};
+use recent::{Presence, RecentRecords, Sample};
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::time::{Instant, timeout, timeout_at};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// An outage must not hold up a commit. A later check tries again.
@@ -49,15 +56,6 @@ pub(crate) struct TailCheck {
     committed: Tails,
     next_check: Instant,
     has_failed: bool,
-}
-
-struct RecentRecords {
-    /// Its epoch is from the client's metadata, so it can be too low.
-    tail: Tail,
-    first_offset: i64,
-    count: i64,
-    /// Whether positions were committed while the leader did not respond.
-    is_committed: bool,
 }
 
 struct Leader {
@@ -108,33 +106,23 @@ impl TailCheck {
         self.has_failed
     }
 
-    pub(super) fn note_delivery(&mut self, record: &RecordMetadata) {
+    pub(super) fn note_delivery(&mut self, record: &RecordMetadata, timestamp: i64) {
         let Some(offset) = record.offset else { return };
-        let at = TopicPartition::new(record.topic.clone(), record.partition);
-        if let Some(recent) = self.recent.get_mut(&at) {
-            recent.tail.end = recent.tail.end.max(offset + 1);
-            recent.first_offset = recent.first_offset.min(offset);
-            recent.count += 1;
-            return;
-        }
+        let known_tail = || known_tail(self.admin.cluster(), record);
 
-        // Without ids, a topic that was created again would look like one that has lost its end.
-        let metadata = self.admin.cluster().metadata();
-        if let Some(topic) = metadata.topics.get(&at.topic).filter(|it| !it.id.is_none())
-            && let Some(partition) = topic.partitions.iter().find(|it| it.index == at.partition)
-        {
-            let recent = RecentRecords {
-                tail: Tail {
-                    topic_id: topic.id,
-                    leader_epoch: partition.leader_epoch,
-                    end: offset + 1,
-                },
-                first_offset: offset,
-                count: 1,
-                is_committed: false,
-            };
-            self.recent.insert(at, recent);
-        }
+        let at = TopicPartition::new(record.topic.clone(), record.partition);
+        let recent = match self.recent.entry(at) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                let Some(tail) = known_tail() else { return };
+                entry.insert(RecentRecords::new(tail))
+            }
+        };
+        let sample = Sample {
+            offset,
+            timestamp: record.log_append_time.unwrap_or(timestamp),
+        };
+        recent.push(sample, || Some(known_tail()?.leader_epoch));
     }
 
     /// Checks the delivered records, and stores where they end. Their positions must follow.
@@ -179,7 +167,7 @@ impl TailCheck {
         self.confirm_recent(&leaders).await
     }
 
-    /// Gives the recent records the present epoch, if the log still reaches that far.
+    /// Gives the recent records the present epoch, if the log still has them.
     async fn confirm_recent(&mut self, leaders: &Leaders) -> Result<()> {
         let epochs = self
             .recent
@@ -188,21 +176,19 @@ impl TailCheck {
             .collect();
         let mut ends = epoch_ends(self.admin.cluster(), epochs, leaders).await;
         ends.retain(|_, end| *end >= 0);
-        let tails = self
-            .recent
-            .iter()
-            .map(|(at, recent)| (at.clone(), recent.tail.clone()))
-            .collect_map();
-        holes::correct_ends(&self.admin, &tails, leaders, &mut ends).await;
 
+        let deadline = Instant::now() + LOOKUP_TIMEOUT;
         let mut committed = Tails::new();
         for (at, end) in ends {
             let Some((mut recent, leader)) = self.recent.remove(&at).zip(leaders.get(&at)) else {
                 continue;
             };
-            let has_reused_offsets = recent.count > recent.tail.end - recent.first_offset;
-            let has_new_leader = recent.tail.leader_epoch < leader.epoch;
-            if has_new_leader && (end < recent.tail.end || has_reused_offsets) {
+            let lookup = lacks_recent(self.admin.cluster(), (&at, end), &mut recent, leaders);
+            let Ok(Some(is_lost)) = timeout_at(deadline, Box::pin(lookup)).await else {
+                self.recent.insert(at, recent);
+                continue;
+            };
+            if is_lost {
                 return Err(if recent.is_committed {
                     loss(&at, &recent.tail)
                 } else {
@@ -287,6 +273,50 @@ impl TailCheck {
             }
         }
         leaders
+    }
+}
+
+/// Returns the tail before a record, as the client's metadata has it.
+fn known_tail(cluster: &Cluster, record: &RecordMetadata) -> Option<Tail> {
+    // Without ids, a topic that was created again would look like one that has lost its end.
+    let metadata = cluster.metadata();
+    let topic = metadata
+        .topics
+        .get(&record.topic)
+        .filter(|it| !it.id.is_none())?;
+    let partition = topic
+        .partitions
+        .get(usize::try_from(record.partition).ok()?)?;
+    Some(Tail {
+        topic_id: topic.id,
+        leader_epoch: partition.leader_epoch,
+        end: record.offset?,
+    })
+}
+
+/// Whether an election has cost recent records. `None` if the leader cannot tell yet.
+async fn lacks_recent(
+    cluster: &Cluster,
+    (at, log_end): (&TopicPartition, i64),
+    recent: &mut RecentRecords,
+    leaders: &Leaders,
+) -> Option<bool> {
+    let first_epoch = recent.tail.leader_epoch;
+    if leaders[at].epoch <= first_epoch {
+        return Some(false);
+    }
+    if recent.exceed(log_end) {
+        return Some(true);
+    }
+
+    match recent.read_back(cluster, at, &leaders[at]).await? {
+        Presence::Complete => Some(false),
+        Presence::Incomplete => Some(true),
+        // If the client's metadata was outdated, this repeats records that are not lost.
+        Presence::Unreadable => {
+            let ends = epoch_ends(cluster, vec![(at, first_epoch)], leaders).await;
+            Some((0..recent.end_in_first_epoch).contains(ends.get(at)?))
+        }
     }
 }
 

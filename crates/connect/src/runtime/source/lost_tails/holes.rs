@@ -1,14 +1,14 @@
 //! Finds a tail that is lost although its log goes on after it. Mainstem's brokers skip lost offsets
-//! if they know that those were given out.
+//! if they know that those were given out. They report such a loss themselves too, which
+//! covers the topics that are compacted, or that the source may not read.
 
-use super::{LOOKUP_TIMEOUT, Leader, Leaders, Tails};
+use super::{
+    LOOKUP_TIMEOUT, Leader, Leaders, Tails,
+    fetch::{Fetched, fetch},
+};
 use client::{
     Admin, ErrorCode, TopicPartition,
     admin::{DescribeConfigsOptions, Resource},
-    protocol::{
-        FetchRequest,
-        fetch::request::{FetchPartition, FetchTopic},
-    },
 };
 use records::BatchHeader;
 use std::collections::BTreeMap;
@@ -58,39 +58,11 @@ async fn is_missing(
         return Some(false);
     }
 
-    let partition = FetchPartition {
-        partition: at.partition,
-        current_leader_epoch: leader.epoch,
-        fetch_offset: offset,
-        // The first batch comes whole.
-        partition_max_bytes: 1,
-        ..FetchPartition::default()
-    };
-    let request = FetchRequest {
-        topics: vec![FetchTopic {
-            topic: at.topic.as_ref().into(),
-            topic_id: leader.topic_id.0,
-            partitions: vec![partition],
-        }],
-        ..FetchRequest::default()
-    };
-    let broker = admin.cluster().node(leader.node).await.ok()?;
-    let data = broker
-        .request(&request)
-        .await
-        .ok()?
-        .responses
-        .pop()?
-        .partitions
-        .pop()?;
-
-    if matches!(
-        ErrorCode(data.error_code),
-        ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::TOPIC_AUTHORIZATION_FAILED
-    ) {
+    // The first batch comes whole.
+    let Fetched::Batches(bytes) = fetch(admin.cluster(), at, leader, offset, 1).await? else {
         return Some(false);
-    }
-    let batch = BatchHeader::read(&data.records?.into_bytes()).ok()?;
+    };
+    let batch = BatchHeader::read(&bytes).ok()?;
     Some(batch.record_count == 0 || batch.base_offset.0 > offset)
 }
 
