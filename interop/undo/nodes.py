@@ -21,6 +21,11 @@ from suitekit.web import http
 
 Settings = dict[str, object]
 UNDO: Settings = {"mainstem.undo.retention.ms": 3_600_000}
+AUTHORIZER: Settings = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found": "true",
+}
+POSITIONS = ["__consumer_offsets-*", "__transaction_state-*", "*offset*", "__share*"]
 # The request to ext4 that drops all that is not on the disk yet.
 SHUTDOWN_WITHOUT_FLUSH = (0x8004587D, struct.pack("I", 2))
 
@@ -129,6 +134,29 @@ class Cluster(contextlib.ExitStack):
             node.kill()
             run("umount", node.disk)
             node.mount()
+
+    def flush(self, topic: str) -> dict[Path, int]:
+        """Puts everything on the disks, and returns the sizes of a topic's segments."""
+        run("sync", "-f", *(node.disk for node in self.nodes))
+        segments = [it for node in self.nodes for it in node.data.glob(f"{topic}-*/*.log")]
+        assert segments
+        return {it: it.stat().st_size for it in segments}
+
+    def lose_records_since(self, flushed: dict[Path, int]) -> None:
+        """Cuts the power so that positions stay, and these segments lose all that they may.
+
+        The kernel writes files in its own time, so the cut alone need not take any record.
+        """
+        self.cut_power(POSITIONS)
+        for segment, size in flushed.items():
+            os.truncate(segment, size)
+        self.start(self.nodes)
+
+    def deny(self, operation: str, *resource: str) -> None:
+        """Needs the settings in `AUTHORIZER`."""
+        tool = [MAINSTEM, "kafka-acls", "--bootstrap-server", self.address, "--add", *resource]
+        run(*tool, "--allow-principal", "User:*", "--operation", "All")
+        run(*tool, "--deny-principal", "User:*", "--operation", operation)
 
     def run(self, *words: object, stdin: str = "") -> str:
         return run(MAINSTEM, *words, "-b", self.address, stdin=stdin)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Producer
-from nodes import UNDO, Cluster, with_backups
+from nodes import AUTHORIZER, UNDO, Cluster, with_backups
 
 from suitekit.ports import is_listening
 from suitekit.processes import CommandError, kill, run, start, stop
@@ -283,11 +283,7 @@ def test_a_tiered_topic_comes_back_with_its_objects(tmp_path: Path) -> None:
 
 
 def test_kept_data_needs_the_rights_of_its_topic(tmp_path: Path) -> None:
-    settings = {
-        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        "allow.everyone.if.no.acl.found": "true",
-    }
-    with Cluster(tmp_path, 1, UNDO | settings) as cluster:
+    with Cluster(tmp_path, 1, UNDO | AUTHORIZER) as cluster:
 
         def allow(user: str, operation: str) -> None:
             acl = ["--allow-principal", f"User:{user}", "--operation", operation, "--topic", "pay"]

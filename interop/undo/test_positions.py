@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import signal
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -9,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from nodes import UNDO, Cluster, with_backups
+from nodes import AUTHORIZER, POSITIONS, UNDO, Cluster, with_backups
 from pipeline import Pipeline
 
 from suitekit.ports import free_port
@@ -152,11 +153,13 @@ def test_offsets_from_a_backup_are_reported(tmp_path: Path) -> None:
         pipeline.expect(101, "group", "sink")
 
 
+def copying_cluster(home: Path) -> Cluster:
+    settings = with_backups(home) | AUTHORIZER | {"auto.create.topics.enable": "false"}
+    return Cluster(home, 1, settings)
+
+
 def test_no_sink_writes_a_topic_that_was_restored_as_a_copy(tmp_path: Path) -> None:
-    tier = {"mainstem.remote.url": f"file://{tmp_path}/tier"}
-    tiered = "--topic-config=remote.storage.enable=true"
-    settings = with_backups(tmp_path) | tier | {"auto.create.topics.enable": "false"}
-    with Cluster(tmp_path, 1, settings) as cluster:
+    with copying_cluster(tmp_path) as cluster:
         pipeline = Pipeline(cluster)
         pipeline.write(60)
         pipeline.settle(60)
@@ -166,11 +169,12 @@ def test_no_sink_writes_a_topic_that_was_restored_as_a_copy(tmp_path: Path) -> N
         pipeline.settle(100)
         point = cluster.make_point()
 
+        cluster.deny("Alter", "--cluster")
         cluster.run("topic", "delete", "orders")
         with pytest.raises(CommandError, match="`connect-sink` runs"):
-            cluster.restore("orders", point, tiered)
+            cluster.restore("orders", point)
         with at("stopped", pipeline):
-            cluster.restore("orders", point, tiered)
+            cluster.restore("orders", point)
 
         pipeline.write(10)
         pipeline.expect_problem("sink", "with new offsets")
@@ -183,6 +187,31 @@ def test_no_sink_writes_a_topic_that_was_restored_as_a_copy(tmp_path: Path) -> N
         pipeline.expect(100, "sink")
         accept_loss(pipeline, "sink")
         pipeline.expect(110, "sink")
+
+
+@pytest.mark.parametrize("options", [[], ["--skip-groups"]], ids=["newer", "skipped"])
+def test_a_copy_holds_a_sink_that_gets_no_offsets(tmp_path: Path, options: list[str]) -> None:
+    with copying_cluster(tmp_path) as cluster:
+        pipeline = Pipeline(cluster, {"exactly.once.source.support": "enabled"})
+        pipeline.write(60)
+        pipeline.settle(60)
+        point = cluster.make_point()
+
+        target = tmp_path / "newer.txt"
+        pipeline.create_connector("newer", "FileStreamSink", topics="orders", file=str(target))
+        until("the sink's commit", lambda: not cluster.read("orders", "connect-newer"))
+        cluster.make_point()
+        with at("stopped", pipeline):
+            cluster.run("topic", "delete", "orders")
+            cluster.make_point()
+            cluster.deny("Alter", "--cluster")
+            cluster.restore("orders", point, *options)
+
+        for sink in ("sink", "newer"):
+            pipeline.expect_problem(f"accept-loss {sink}", "with new offsets")
+        assert len(target.read_text().splitlines()) == 60
+        status = f"{pipeline.connect}/connectors/source/status"
+        until("the source's warning", lambda: "was created again" in fetch(status))
 
 
 @at_both_moments
@@ -303,7 +332,6 @@ def test_every_part_outlasts_the_retention_of_offsets(tmp_path: Path) -> None:
         assert cluster.take_shared("remote", 10) == list(range(10, 20))
 
 
-POSITIONS = ["__consumer_offsets-*", "__transaction_state-*", "*offset*", "__share*"]
 RESULTS = ["orders-*", "copied-*", "TOTALS-*", "live-*", "remote-*", "_confluent-ksql-*"]
 
 
@@ -355,6 +383,8 @@ def test_a_source_reports_the_records_that_a_power_cut_took(tmp_path: Path, mome
         run("sync", "-f", *(node.disk for node in cluster.nodes))
         cluster.cut_power(POSITIONS)
         cluster.start(cluster.nodes)
+        cluster.wait_until_in_sync("orders")
+        flushed = cluster.flush("orders")
         pipeline.write(40)
         pipeline.settle(100)
 
@@ -362,11 +392,8 @@ def test_a_source_reports_the_records_that_a_power_cut_took(tmp_path: Path, mome
             stop(pipeline.worker)
             # The brokers write down their high watermarks meanwhile.
             time.sleep(6)
-        cluster.cut_power(POSITIONS)
-        cluster.start(cluster.nodes)
-        survivors = len(cluster.read("orders"))
-        if survivors == 100:
-            pytest.skip("the kernel had written the records")
+        cluster.lose_records_since(flushed)
+        assert len(cluster.read("orders")) == 60
         # Both partitions grow beyond the lost offsets.
         for partition in (0, 1):
             cluster.run("produce", "orders", "-p", partition, stdin="other\n" * 100)
@@ -376,17 +403,77 @@ def test_a_source_reports_the_records_that_a_power_cut_took(tmp_path: Path, mome
         pipeline.expect_problem("accept-loss source", "has lost its end")
         accept_loss(pipeline, "source")
         pipeline.write(10)
-        pipeline.expect(survivors + 210)
+        pipeline.expect(270)
 
 
-def test_a_source_repeats_lost_records_that_it_had_not_committed(tmp_path: Path) -> None:
-    with Cluster(tmp_path, 3, {}, disk_mib=400) as cluster:
+@pytest.mark.parametrize("kind", ["readable", "unreadable"])
+def test_a_source_repeats_lost_records_whose_offsets_others_took(tmp_path: Path, kind: str) -> None:
+    # Without stored high watermarks, the brokers do not know that they lack records.
+    settings = AUTHORIZER | {"replica.high.watermark.checkpoint.interval.ms": 3_600_000}
+    with Cluster(tmp_path, 1, settings | {"mainstem.durability": "os"}, disk_mib=400) as cluster:
         pipeline = Pipeline(cluster, {"offset.flush.interval.ms": 3_600_000})
         pipeline.sql.stop()
-        run("sync", "-f", *(node.disk for node in cluster.nodes))
-        pipeline.write(50)
-        pipeline.expect(50, "source")
+        if kind == "unreadable":
+            cluster.deny("Read", "--topic", "orders")
 
-        cluster.cut_power(POSITIONS)
-        cluster.start(cluster.nodes)
-        until("all records", lambda: len(cluster.read("orders")) >= 50)
+        def on_disk() -> int:
+            segments = cluster.nodes[0].data.glob("orders-*/*.log")
+            return sum(it.read_bytes().count(b'{"k":"a"') for it in segments)
+
+        flushed = cluster.flush("orders")
+        pipeline.write(50)
+        until_matches(on_disk, 50)
+        # The source gets its acknowledgement, and seldom has a check in so short a time.
+        time.sleep(0.3)
+        pipeline.worker.send_signal(signal.SIGSTOP)
+
+        cluster.lose_records_since(flushed)
+        for partition in (0, 1):
+            cluster.run("produce", "orders", "-p", partition, stdin="other\n" * 100)
+        assert on_disk() == 0
+        pipeline.worker.send_signal(signal.SIGCONT)
+        until("the repeated records", lambda: on_disk() >= 50)
+
+
+def test_an_election_makes_no_source_start_again(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 3, {}) as cluster, ThreadPoolExecutor() as pool:
+        pipeline = Pipeline(cluster)
+        pipeline.sql.stop()
+
+        def restart_each() -> None:
+            for node in cluster.nodes:
+                stop(node.process)
+                cluster.start([node])
+                cluster.wait_until_in_sync("orders")
+
+        restarts = pool.submit(restart_each)
+        total = 0
+        while not restarts.done():
+            pipeline.write(1)
+            total += 1
+            time.sleep(0.02)
+        restarts.result()
+
+        pipeline.totals = {"source": pipeline.totals["source"]}
+        pipeline.settle(total)
+        assert "has lost its end" not in (tmp_path / "worker.log").read_text()
+
+
+def test_the_brokers_report_the_hole_that_a_source_cannot_see(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 3, {}, disk_mib=400) as cluster:
+        cluster.run("topic", "create", "t", "--config=cleanup.policy=compact")
+        cluster.run("produce", "t", "--key", "a", "1")
+        cluster.read("t", "billing", commits=True)
+        flushed = cluster.flush("t")
+        cluster.run("produce", "t", "--key", "b", "2")
+        marks = [node.data / "replication-offset-checkpoint" for node in cluster.nodes]
+        until(
+            "stored high watermarks",
+            lambda: all(it.exists() and "t 0 2" in it.read_text() for it in marks),
+        )
+        cluster.flush("t")
+
+        cluster.lose_records_since(flushed)
+        cluster.run("produce", "t", "--key", "c", "3")
+        assert cluster.read("t") == [(0, "1"), (2, "3")]
+        until_matches(lambda: cluster.output("doctor"), "missing")

@@ -498,7 +498,7 @@ pub(super) const SUITES: &[Suite] = &[
             Need::PythonClient,
             Need::Kafka,
         ],
-        minutes: 12,
+        minutes: 20,
         placement: Placement::Shared,
         run: undo::run_faults,
     },

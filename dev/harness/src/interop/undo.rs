@@ -10,7 +10,12 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
-    for tests in ["test_brokers.py", "test_positions.py"] {
+    for tests in [
+        "test_brokers.py",
+        "test_positions.py",
+        "test_share_groups.py",
+        "test_tiers.py",
+    ] {
         check(session, tests);
     }
     Ok(())
