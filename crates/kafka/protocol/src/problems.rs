@@ -12,6 +12,9 @@ pub const CLEANER_PROBLEMS: &str = "mainstem.cleaner.problems";
 pub const BROKER_PROBLEMS: &str = "mainstem.broker.problems";
 /// The setting whose value is the broker's version of Mainstem.
 pub const BROKER_VERSION: &str = "mainstem.broker.version";
+/// The setting that is `true` if the broker's controllers run Mainstem, `false` if they run other
+/// software, and empty while the broker cannot tell.
+pub const OWN_CONTROLLERS: &str = "mainstem.broker.own.controllers";
 
 /// Something that a broker knows to be wrong. Its [`Display`](fmt::Display) is its line.
 #[derive(Clone, Debug, PartialEq, Eq)]

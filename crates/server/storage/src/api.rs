@@ -11,6 +11,9 @@ pub enum AppendOrigin {
     Client,
     /// A coordinator of this broker, for instance a transaction marker: only the epoch is checked.
     Coordinator,
+    /// The writer of a copy of another log. The batch keeps its offsets and timestamps, and is
+    /// refused unless it begins at the log end offset.
+    Copy,
 }
 
 /// Which sequence a producer may begin with that this log does not know.

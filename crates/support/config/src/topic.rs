@@ -261,9 +261,12 @@ config! {
 }
 
 config! {
-    /// Limits of a topic for single records.
+    /// Limits of a topic for the records that it takes.
     #[non_exhaustive]
     pub struct RecordLimits: Scope::Topic {
+        /// Makes the topic a copy with the offsets of another, which is named as `CLUSTER-ID:TOPIC-ID`. Producers get
+        /// POLICY_VIOLATION. `mainstem mirror --keep-offsets` sets it, and `mainstem mirror finish` removes it.
+        "mainstem.copy.of" => mainstem_copy_of: Option<String> = None, NO_DEFAULT, INTERNAL;
         /// Maximum size of one record of a compressed batch, after decompression. A producer that sends a larger one gets
         /// INVALID_RECORD. Records that are stored already stay readable, and are still compacted.
         "max.decompressed.message.bytes" => max_decompressed_message_bytes: ByteCount = ByteCount(2_147_483_639),

@@ -45,6 +45,7 @@ const PLACES: &[Place] = &[
     place("protocol", 3, Kind::Foundation),
     place("security", 3, Kind::PureCore),
     place("balance", 4, Kind::PureCore),
+    place("copies", 4, Kind::PureCore),
     place("replication", 4, Kind::PureCore),
     place("metadata", 4, Kind::PureCore),
     place("coordinator", 4, Kind::PureCore),

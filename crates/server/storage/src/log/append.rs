@@ -187,7 +187,7 @@ impl Log {
             return true;
         }
 
-        let header = with_stored_timestamp(header, config, append.now_ms);
+        let header = with_stored_timestamp(header, config, append);
         let base = group.end(self.log_end_offset());
         self.needs_roll(config, group, &header, base, append.now_ms)
     }
@@ -251,9 +251,18 @@ impl Log {
             return Ok(self.duplicate_info(config, &header, &first_copy));
         }
 
-        header.base_offset = group.end(self.log_end_offset());
+        let end = group.end(self.log_end_offset());
+        if append.origin == AppendOrigin::Copy && header.base_offset != end {
+            return Err(Error::UnexpectedOffset {
+                base: header.base_offset,
+                last: header.last_offset(),
+                end,
+            });
+        }
+
+        header.base_offset = end;
         // A segment is as old as the times that are stored, whatever the producer said.
-        let timed = with_stored_timestamp(header, config, append.now_ms);
+        let timed = with_stored_timestamp(header, config, append);
         if group.staged.is_empty()
             && self.needs_roll(config, group, &timed, header.base_offset, append.now_ms)
         {
@@ -262,7 +271,7 @@ impl Log {
 
         header.partition_leader_epoch = append.leader_epoch;
         let mut log_append_time_ms = records::NO_TIMESTAMP;
-        if config.timestamp_type == TimestampType::LogAppendTime {
+        if gets_append_time(config, append) {
             header.set_log_append_time(append.now_ms, batch.body_slice());
             log_append_time_ms = append.now_ms;
         }
@@ -293,7 +302,7 @@ impl Log {
         }
 
         let check = match append.origin {
-            AppendOrigin::Client => Check::Client(append.first_sequence),
+            AppendOrigin::Client | AppendOrigin::Copy => Check::Client(append.first_sequence),
             AppendOrigin::Coordinator => Check::Coordinator {
                 transaction_version: append.transaction_version,
             },
@@ -621,14 +630,19 @@ impl crate::segment::Active {
 }
 
 /// Returns the header with the maximum timestamp that will be stored. Its CRC is not updated.
-fn with_stored_timestamp(header: BatchHeader, config: &LogConfig, now_ms: i64) -> BatchHeader {
-    match config.timestamp_type {
-        TimestampType::LogAppendTime => BatchHeader {
-            max_timestamp: now_ms,
-            ..header
-        },
-        TimestampType::CreateTime => header,
+fn with_stored_timestamp(
+    mut header: BatchHeader,
+    config: &LogConfig,
+    append: &Append,
+) -> BatchHeader {
+    if gets_append_time(config, append) {
+        header.max_timestamp = append.now_ms;
     }
+    header
+}
+
+fn gets_append_time(config: &LogConfig, append: &Append) -> bool {
+    config.timestamp_type == TimestampType::LogAppendTime && append.origin != AppendOrigin::Copy
 }
 
 /// Gives the error of a failed write to all batches of its group, and empties the list for the next
