@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Description {
     /// Its columns, in order.
     pub columns: Vec<TableColumn>,
-    /// The ids of the primary key's columns. Their names and types are the same in all versions.
+    /// The ids of the primary key's columns. They are the same in all versions.
     pub key: Vec<u32>,
     /// Its `CHECK` constraints.
     pub checks: Vec<Check>,
@@ -59,6 +59,21 @@ impl TableColumn {
         }
     }
 
+    /// Returns a column of a source. A type whose values mean something only there becomes text.
+    pub fn of_database(id: u32, name: &str, type_name: &str, modifier: i32) -> Self {
+        let text = Self::new(id, name, Type::Text);
+        let typed = Self {
+            type_name: type_name.to_owned(),
+            modifier,
+            ..text.clone()
+        };
+        if typed.is_storable() && !type_name.trim_start_matches('_').starts_with("reg") {
+            typed
+        } else {
+            text
+        }
+    }
+
     /// Whether another type reads all its stored values without a loss, so no row is rewritten.
     pub fn widens_to(&self, kind: Type) -> bool {
         matches!(
@@ -69,6 +84,13 @@ impl TableColumn {
         )
     }
 
+    /// Whether a reader that was planned for this column can take the values of a later version.
+    pub fn reads_like(&self, later: &Self) -> bool {
+        // A view's topic has the precision of a decimal.
+        self.kind() == later.kind()
+            && (self.modifier == later.modifier || self.kind() != Type::Numeric)
+    }
+
     /// Returns its type. One that this release does not know is read as text.
     pub fn kind(&self) -> Type {
         Type::from_name(&self.type_name).unwrap_or(Type::Text)
@@ -76,8 +98,9 @@ impl TableColumn {
 
     /// Returns it as a query sees it.
     pub fn column(&self) -> Column {
+        let is_known = Type::from_name(&self.type_name).is_some();
         Column {
-            modifier: self.modifier,
+            modifier: if is_known { self.modifier } else { -1 },
             is_hidden: self.is_hidden,
             ..Column::new(&self.name, self.kind())
         }
@@ -125,6 +148,27 @@ fn has_canonical_text(kind: Type) -> bool {
 }
 
 impl Description {
+    /// Returns the column with an id.
+    pub fn column(&self, id: u32) -> Option<&TableColumn> {
+        self.columns.iter().find(|it| it.id == id)
+    }
+
+    /// Whether the records of another version would have the same keys, so that one topic can
+    /// have both.
+    pub fn has_keys_of(&self, next: &Self) -> bool {
+        let is_same = |id: &u32| match [self, next].map(|it| it.column(*id).map(TableColumn::kind))
+        {
+            [Some(Type::Int2 | Type::Int4), Some(Type::Int4 | Type::Int8)]
+            | [
+                Some(Type::Text | Type::Varchar),
+                Some(Type::Text | Type::Varchar),
+            ] => true,
+            [Some(Type::Bpchar), _] => self.column(*id) == next.column(*id),
+            [old, new] => old == new,
+        };
+        self.key == next.key && self.key.iter().all(is_same)
+    }
+
     /// Returns the positions of the primary key's columns.
     pub fn key_positions(&self) -> Vec<usize> {
         let position = |id: &u32| self.columns.iter().position(|it| it.id == *id);

@@ -26,6 +26,18 @@ pub enum Error {
     /// The journal no longer lists the table.
     #[error("the table has been dropped")]
     Dropped,
+    /// The table's source no longer follows it, for this reason.
+    #[error("{0}")]
+    Stopped(String),
+    /// A migration has changed the column with this name since the reader has looked it up.
+    #[error("the column \"{0}\" was dropped, or has got another type")]
+    ChangedColumn(String),
+    /// A source's writer cannot read one table back. It goes on with the others.
+    #[error(transparent)]
+    DamagedTable(Loss),
+    /// A source's change does not fit the rows that were written before.
+    #[error("a change is of a row that the table does not have")]
+    UnknownRow,
     /// The response to a commit was lost, and so was the answer in the journal.
     #[error("it is not known whether the transaction was committed")]
     InDoubt(#[source] client::Error),
@@ -45,6 +57,16 @@ pub enum Error {
         /// The maximum size.
         limit: usize,
     },
+}
+
+impl Error {
+    /// Whether the writer of a source can go on with its other tables.
+    pub fn is_of_one_table(&self) -> bool {
+        matches!(
+            self,
+            Self::UnknownRow | Self::DamagedTable(_) | Self::TooLarge { .. } | Self::Host(_)
+        )
+    }
 }
 
 /// Damage that no retry repairs. Each variant with a text has the name of the topic.
@@ -70,12 +92,17 @@ impl From<Error> for query::Error {
             Error::Cluster(_) | Error::Disk(_) => {
                 ("58000", "Nothing was changed. Try again later.")
             }
-            Error::Loss(_) => (
+            Error::Loss(_) | Error::DamagedTable(_) => (
                 "55000",
-                "Drop the table and create it again. Until then, the schema topics shows the \
-                 records that are left.",
+                "Drop the table and create it again, or run REFRESH TABLE if a source writes it. \
+                 Until then, the schema topics shows the records that are left.",
             ),
-            Error::Conflict | Error::NewerVersion => ("40001", "Run the transaction again."),
+            Error::Stopped(_) | Error::UnknownRow => {
+                ("55000", "The other tables of its source go on.")
+            }
+            Error::Conflict | Error::NewerVersion | Error::ChangedColumn(_) => {
+                ("40001", "Run the transaction again.")
+            }
             Error::Dropped => ("42P01", "Another session has dropped it."),
             Error::InDoubt(_) => ("40003", "Read the table to find out."),
             Error::DuplicateKey(_) => ("23505", "Correct the row, or choose another key."),

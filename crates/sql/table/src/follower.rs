@@ -5,6 +5,9 @@
 //! counts too few records. The later row was committed with a moment, so the reader goes on to the
 //! latest moment, and repeats that until it has missed nothing on the way.
 //!
+//! A source can commit rows before their moment, and marks their table in the last one. After
+//! compaction, a reader waits for a moment without that mark.
+//!
 //! The journal is compacted too, so its listed end may no longer follow a moment. A moment is known
 //! to be recent enough if it lies beyond that end, or if the journal has not grown since.
 //!
@@ -100,7 +103,9 @@ impl Follower {
             let wanted = target.partition();
 
             // A reader that cannot look ahead has taken a record of a later moment.
-            if progress.next_offset > wanted.end {
+            let is_past_moment = progress.next_offset > wanted.end;
+            let may_lack_rows = self.has_met_compaction && target.has_later_rows;
+            if is_past_moment || may_lack_rows || target.error.is_some() {
                 return Ok(Step::ReadJournal {
                     until: journal_position + 1,
                 });

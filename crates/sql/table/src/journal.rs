@@ -4,8 +4,9 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | `moment` | the latest [`Moment`]; it is the last record of each transaction |
+//! | `moment` | the latest [`Moment`]; it follows the descriptions that it needs |
 //! | `description/TABLE/VERSION` | a [`Description`](crate::Description), until its table is dropped |
+//! | `position`, `origin/NAME` | what the writer of a [`source`](crate::source) needs to resume |
 //!
 //! Readers skip other keys and unknown fields. A change that they must not overlook raises
 //! [`Moment::format`].
@@ -50,6 +51,12 @@ pub struct Moment {
     pub number: u64,
     /// The tables that exist.
     pub tables: BTreeMap<TableId, TableState>,
+    /// When the database of a source has made its last commit, in milliseconds since 1970.
+    #[serde(rename = "timeMs", skip_serializing_if = "Option::is_none")]
+    pub time_ms: Option<i64>,
+    /// Why a source stays at this moment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 impl Default for Moment {
@@ -58,6 +65,8 @@ impl Default for Moment {
             format: FORMAT,
             number: 0,
             tables: BTreeMap::new(),
+            time_ms: None,
+            warning: None,
         }
     }
 }
@@ -78,6 +87,7 @@ impl Moment {
 
 /// One table at a moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct TableState {
     /// Where its rows are.
     pub topic: TopicIdentity,
@@ -87,6 +97,18 @@ pub struct TableState {
     pub partitions: [PartitionState; 1],
     /// The last value of each identity column, by its id. The id 0 stands for the row numbers.
     pub counters: BTreeMap<u32, i64>,
+    /// Its name in the schema of its source. Only SQL's catalog has the names of other tables.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    /// Why its source no longer follows it. Its rows are then of no moment, and nobody shows them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// Why it may differ from the table in the database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// Whether its topic has committed rows of a moment that is yet to come.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_later_rows: bool,
 }
 
 impl TableState {
@@ -109,6 +131,10 @@ pub struct PartitionState {
 
 pub(crate) fn description_key(table: &TableId, version: u32) -> String {
     format!("description/{table}/{version}")
+}
+
+pub(crate) fn from_json<T: serde::de::DeserializeOwned>(json: &[u8]) -> Result<T, Loss> {
+    serde_json::from_slice(json).map_err(|_| Loss::Unreadable)
 }
 
 pub(crate) fn to_json(value: &impl Serialize) -> Vec<u8> {

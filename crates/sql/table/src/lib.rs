@@ -10,6 +10,9 @@
 //! over a snapshot, and [`Writer`] commits them unless what they were computed from has changed.
 //! A [`Replacement`] finds the changes that turn a snapshot into any number of given rows.
 //!
+//! The tables of a database have the writer in [`source`], whose moments can span several
+//! transactions of Kafka. A [`Directory`] tells which tables such a journal has.
+//!
 //! Invariants:
 //!
 //! - What a reader shows is the state of all its tables at one moment, also after compaction.
@@ -17,12 +20,13 @@
 //! - Equal keys have equal bytes, so any consumer can keep a correct copy.
 //! - A topic that was replaced, shortened or written by somebody else is a [`Loss`].
 //!
-//! Not here: SQL, the names of tables, rights, and the creation of topics.
+//! Not here: SQL, rights, and the protocols of databases.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod commit;
 mod description;
+mod directory;
 mod draft;
 mod error;
 mod follower;
@@ -33,18 +37,23 @@ mod reader;
 mod replace;
 mod rows;
 mod snapshot;
+pub mod source;
 mod spool;
 mod writer;
 
 pub use commit::Commit;
 pub use description::{Description, TableColumn, Versions};
+pub use directory::Directory;
 pub use draft::{Changes, Draft, DraftWriter, Undo};
 pub use error::{Error, Loss, Result};
 pub use follower::{Follower, Step};
 pub use journal::{Moment, TableId, TableState, TopicIdentity};
 pub use reader::{CopySpace, OpenSpace, Reader};
 pub use replace::{Difference, Part, Replacement, RowCounts, Workspace};
-pub use rows::{EncodedRow, MAX_RECORD_BYTES, RowCodec, RowRecord, VERSION_HEADER, header_version};
+pub use rows::{
+    Cell, EncodedRow, MAX_RECORD_BYTES, PinnedCodec, RowCodec, RowRecord, VERSION_HEADER,
+    header_version,
+};
 pub use snapshot::Snapshot;
 pub use spool::Spool;
 pub use writer::Writer;

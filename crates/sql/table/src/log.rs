@@ -1,5 +1,9 @@
 //! Reads the only partition of a journal or a table.
-use crate::{Error, Loss, Moment, Result, TopicIdentity};
+use crate::{
+    Error, Loss, Moment, Result, TableId, TopicIdentity, Versions,
+    journal::{MOMENT_KEY, description_key, from_json},
+};
+use bytes::Bytes;
 use client::{
     Admin, Cluster, Consumer, ErrorCode, OnUnknownTopic, TopicPartition,
     admin::{
@@ -8,7 +12,7 @@ use client::{
     },
     consumer::{Config, ConsumedRecord, End, OnOutOfRange, Start},
 };
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 use tokio::time::{Instant, sleep};
 
 const FETCH_BYTES: usize = 4 << 20;
@@ -150,20 +154,50 @@ pub(crate) struct JournalTail {
     pub position: i64,
     pub moment: Moment,
     pub moment_offset: i64,
+    /// The last value of each other key.
+    pub entries: BTreeMap<Vec<u8>, Bytes>,
 }
 
 impl JournalTail {
     pub(crate) async fn read(&mut self, journal: &Log, end: i64) -> Result<()> {
         let apply = |records: &[ConsumedRecord]| {
+            // A source writes many large moments, of which only the last one counts.
+            let mut last_moment = None;
             for record in records {
-                if let Some(moment) = Moment::read(record.key.as_deref(), record.value.as_deref())?
-                {
-                    self.moment = moment;
-                    self.moment_offset = record.offset;
+                match (record.key.as_deref().unwrap_or_default(), &record.value) {
+                    (key, _) if key == MOMENT_KEY.as_bytes() => last_moment = Some(record),
+                    (key, Some(value)) => {
+                        self.entries
+                            .insert(key.to_vec(), Bytes::copy_from_slice(value));
+                    }
+                    (key, None) => drop(self.entries.remove(key)),
                 }
+            }
+
+            if let Some(record) = last_moment
+                && let Some(moment) = Moment::read(record.key.as_deref(), record.value.as_deref())?
+            {
+                self.moment = moment;
+                self.moment_offset = record.offset;
             }
             Ok(())
         };
         journal.read(&mut self.position, end, apply).await
+    }
+
+    /// Returns the descriptions of a table up to the one with this number.
+    pub(crate) fn versions(&self, table: &TableId, last: u32) -> Option<Versions> {
+        let description = |number| {
+            from_json(
+                self.entries
+                    .get(description_key(table, number).as_bytes())?,
+            )
+            .ok()
+        };
+        let mut versions = Versions::new(description(1)?);
+        for number in 2..=last {
+            versions.push(description(number)?);
+        }
+        Some(versions)
     }
 }

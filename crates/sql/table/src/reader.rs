@@ -124,6 +124,7 @@ impl Reader {
                     follower.take_journal_end(end, self.tail.position);
                 }
                 Step::ReadJournal { until } => {
+                    self.check_running(tables, until).await?;
                     self.tail.read(&self.journal, until).await?;
                     follower.take_moment(self.tail.moment_offset, &self.tail.moment);
                 }
@@ -139,6 +140,27 @@ impl Reader {
         // A copy must not hide that its topic is gone, which a restart would reveal.
         for id in tables.keys() {
             self.log_of(id).check_identity().await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the journal reaches an offset. Fails if only a repair would bring it there.
+    async fn check_running(&self, tables: &Tables, until: i64) -> Result<()> {
+        let states = || {
+            tables
+                .keys()
+                .filter_map(|id| self.tail.moment.tables.get(id))
+        };
+
+        // The follower asks for one more record when it has the latest moment, and cannot show it.
+        if until != self.tail.position + 1 {
+            return Ok(());
+        }
+        if let Some(error) = states().find_map(|it| it.error.clone()) {
+            return Err(Error::Stopped(error));
+        }
+        if states().any(|it| it.has_later_rows) {
+            self.journal.until_stable(until).await?;
         }
         Ok(())
     }
@@ -180,7 +202,11 @@ impl Reader {
             .copies
             .get_mut(id)
             .expect("each wanted table has a copy");
-        let snapshot = copy.entries.snapshot(state)?;
+        let snapshot = Snapshot {
+            versions: self.tail.versions(id, state.version).map(Arc::new),
+            source_warning: self.tail.moment.warning.clone(),
+            ..copy.entries.snapshot(state)?
+        };
 
         if copy.counted < wanted.records && snapshot.count_rows()? != wanted.rows {
             self.copies.remove(id);
@@ -259,6 +285,7 @@ impl Entries {
             entries: Some(self.space.state.backend().snapshot().into()),
             entry_codec: self.codec.clone(),
             state,
+            ..Snapshot::default()
         })
     }
 }

@@ -5,10 +5,15 @@
 //! deletion is a tombstone. Each record has the number of its version in a header.
 //!
 //! Without a primary key, the key is `{"_row":NUMBER}`. A row keeps that when it is updated.
+//! A key has the names that its columns had in the first version.
 mod cells;
 mod members;
+mod pinned;
+mod texts;
 
 pub use cells::EncodedRow;
+pub use pinned::PinnedCodec;
+pub use texts::{Cell, canonical_text};
 
 use crate::{Error, Loss, Result, Versions};
 use bytes::Bytes;
@@ -61,8 +66,11 @@ pub struct RowCodec {
     /// The JSON before the value of each field: its name and a colon.
     labels: Vec<Vec<u8>>,
     key: Vec<usize>,
+    key_names: Vec<String>,
     /// For each version, the name that each of the present columns had in it.
     names: Vec<Vec<Option<String>>>,
+    /// The indexes of the later versions and the columns that a [`PinnedCodec`] cannot read.
+    changed: Vec<(u32, usize)>,
     utc: Zone,
 }
 
@@ -76,6 +84,13 @@ impl RowCodec {
             key.push(fields.len());
             fields.push((ROW_NUMBER.to_owned(), Type::Int8));
         }
+
+        let first = versions.iter().next().unwrap_or(versions.current());
+        let first_name = |position: &usize| {
+            let column = columns.get(*position).and_then(|it| first.column(it.id));
+            column.map_or(&fields[*position].0, |it| &it.name).clone()
+        };
+        let key_names = key.iter().map(first_name).collect();
 
         let mut names = Vec::new();
         for version in versions.iter() {
@@ -93,7 +108,9 @@ impl RowCodec {
             labels: fields.iter().map(|(name, _)| label(name)).collect(),
             fields,
             key,
+            key_names,
             names,
+            changed: Vec::new(),
             utc: Zone::utc(),
         }
     }
@@ -115,12 +132,18 @@ impl RowCodec {
 
     /// Returns the record that deletes the row with this key.
     pub fn tombstone(&self, key: &[Value]) -> Result<RowRecord> {
-        let key = self.object(
-            self.key
-                .iter()
-                .copied()
-                .zip(key.iter().map(canonical_number)),
-        );
+        let mut json = Vec::new();
+        for (index, value) in key.iter().enumerate() {
+            self.begin_key_member(index, &mut json);
+            self.write_value(
+                &canonical_number(value),
+                self.fields[self.key[index]].1,
+                &mut json,
+            );
+        }
+        json.push(b'}');
+
+        let key = Bytes::from(json.into_boxed_slice());
         check_size("key", key.len(), MAX_KEY_BYTES)?;
         Ok(RowRecord {
             version: self.versions.number(),
@@ -140,10 +163,13 @@ impl RowCodec {
 
         let mut row = Vec::with_capacity(columns.len());
         for &column in columns {
+            if self.changed.contains(&(index, column)) {
+                return Err(Error::ChangedColumn(self.fields[column].0.clone()));
+            }
             row.push(match names.get(column) {
                 Some(Some(name)) => match self.member(&members, name, column) {
-                    // The column got its type when all rows had NULL, so a later record replaces this.
-                    Err(_) if self.was_untyped(column, index) => Value::Null,
+                    // The column has got another type since, so a later record replaces this one.
+                    Err(_) if self.had_other_type(column, index) => Value::Null,
                     value => value?,
                 },
                 Some(None) => self.missing_value(column)?,
@@ -157,7 +183,8 @@ impl RowCodec {
         let members = Members::read(key)?;
         self.key
             .iter()
-            .map(|&it| self.member(&members, &self.fields[it].0, it))
+            .zip(&self.key_names)
+            .map(|(&column, name)| self.key_member(&members, name, column))
             .collect()
     }
 
@@ -172,6 +199,12 @@ impl RowCodec {
     /// Returns the first column of the key, if its values can be looked up by their bytes.
     pub(crate) fn lookup_column(&self) -> Option<usize> {
         Some(self.key[0]).filter(|it| self.fields[*it].1 != Type::Bpchar)
+    }
+
+    fn begin_key_member(&self, index: usize, json: &mut Vec<u8>) {
+        json.push(if index == 0 { b'{' } else { b',' });
+        write_string(&self.key_names[index], json);
+        json.push(b':');
     }
 
     fn object(&self, values: impl Iterator<Item = (usize, Value)>) -> Bytes {
@@ -201,21 +234,44 @@ impl RowCodec {
     }
 
     fn member(&self, members: &Members<'_>, name: &str, column: usize) -> Result<Value> {
+        // A database has values that SQL lacks, such as the numeric NaN.
         self.parse_cell(members.get(name, column)?, column)
-            .map_err(|_| Loss::Unreadable.into())
+            .map_err(|error| {
+                let message =
+                    format!("the column \"{name}\" has a value that SQL cannot read: {error}");
+                Error::Host(query::Error::new(error.code(), message))
+            })
     }
 
-    fn was_untyped(&self, column: usize, version_index: u32) -> bool {
-        let id = self.versions.current().columns[column].id;
+    /// Reads an integer of any size, because a later version can have widened the key.
+    fn key_member(&self, members: &Members<'_>, name: &str, column: usize) -> Result<Value> {
+        let cell = members.get(name, column)?;
+        let value = match self.fields[column].1 {
+            Type::Int2 | Type::Int4 => Value::parse(cell.get(), Type::Int8, &self.utc),
+            _ => self.parse_cell(cell, column),
+        };
+        value.map_err(|_| Loss::Unreadable.into())
+    }
+
+    fn had_other_type(&self, column: usize, version_index: u32) -> bool {
+        let present = &self.versions.current().columns[column];
         let version = self.versions.iter().nth(version_index as usize);
-        version.is_some_and(|it| it.columns.iter().any(|old| old.id == id && old.is_untyped))
+        version
+            .and_then(|it| it.column(present.id))
+            .is_some_and(|old| old.is_untyped || old.kind() != present.kind())
     }
 
     fn missing_value(&self, column: usize) -> Result<Value> {
         let text = self.versions.current().columns[column]
             .missing_value
             .as_deref();
-        text.map_or(Ok(Value::Null), |text| self.parse(text, column))
+        match text.map_or(Ok(Value::Null), |text| self.parse(text, column)) {
+            // The migration to this type has replaced all rows that lack the column.
+            Err(_) if (0..self.versions.number()).any(|it| self.had_other_type(column, it)) => {
+                Ok(Value::Null)
+            }
+            value => value,
+        }
     }
 
     fn parse(&self, text: &str, column: usize) -> Result<Value> {

@@ -2,7 +2,7 @@
 //!
 //! The key of an entry sorts as the row's key does. Its value is the record: the version, the
 //! length of the key, the key, and the row, all compressed. No copy outlives its process.
-use crate::{Error, Loss, Result, RowCodec, RowRecord, TableState, rows::sort_key};
+use crate::{Error, Loss, Result, RowCodec, RowRecord, TableState, Versions, rows::sort_key};
 use bytes::{Buf, BufMut, Bytes};
 use lz4_flex::block::{compress_prepend_size_with_dict, decompress_size_prepended_with_dict};
 use std::{fmt, sync::Arc};
@@ -20,12 +20,29 @@ pub struct Snapshot {
     pub(crate) entries: Option<Arc<dyn backend::Snapshot>>,
     pub(crate) entry_codec: EntryCodec,
     pub(crate) state: TableState,
+    pub(crate) versions: Option<Arc<Versions>>,
+    pub(crate) source_warning: Option<String>,
 }
 
 impl Snapshot {
     /// Returns what the moment says about the table.
     pub fn state(&self) -> &TableState {
         &self.state
+    }
+
+    /// Returns the descriptions that the journal has for the table at this moment.
+    pub fn versions(&self) -> Option<&Versions> {
+        self.versions.as_deref()
+    }
+
+    /// Returns what its source has to say about the rows.
+    pub fn warnings(&self) -> Vec<String> {
+        self.state
+            .warning
+            .iter()
+            .chain(&self.source_warning)
+            .cloned()
+            .collect()
     }
 
     /// Returns its rows in the order of their keys.

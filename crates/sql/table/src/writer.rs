@@ -4,8 +4,8 @@
 //! its producer and then read the journal knows the last moment. If another one writes after that,
 //! it has fenced this one, whose commit then fails.
 use crate::{
-    Commit, Error, Moment, Result, TopicIdentity, VERSION_HEADER,
-    commit::{JournalEntries, TableWrite},
+    Commit, Error, Moment, Result, RowRecord, TopicIdentity, VERSION_HEADER,
+    commit::JournalEntries,
     journal::{MOMENT_KEY, to_json},
     log::{JournalTail, Log},
 };
@@ -13,7 +13,9 @@ use client::{
     Cluster, ErrorCode, Producer,
     admin::IsolationLevel::{ReadCommitted, ReadUncommitted},
     consumer::ConsumedRecord,
-    producer::{Codec, Compression, Config, Header, Record, Transaction, TransactionalProducer},
+    producer::{
+        Codec, Compression, Config, Delivery, Header, Record, Transaction, TransactionalProducer,
+    },
 };
 use std::{
     hash::{BuildHasher, RandomState},
@@ -119,11 +121,9 @@ impl Writer {
             }
         }
 
-        self.tail = JournalTail {
-            position: offset + 1,
-            moment: entries.moment,
-            moment_offset: offset,
-        };
+        self.tail.position = offset + 1;
+        self.tail.moment = entries.moment;
+        self.tail.moment_offset = offset;
         self.until_visible(commit).await;
         Ok(Attempt::Committed)
     }
@@ -173,7 +173,11 @@ impl Writer {
             let Some(state) = state.filter(|_| write.count > 0) else {
                 continue;
             };
-            let Some(last) = send_rows(transaction, &state.topic.name, &mut write).await? else {
+            let Some(last) = send_rows(transaction, &state.topic.name, &mut write.records).await?
+            else {
+                continue;
+            };
+            let Some(last) = last.wait().await?.offset else {
                 return Ok(None);
             };
 
@@ -263,14 +267,14 @@ fn bulk_timeout(commit: &Commit) -> Option<Duration> {
     (bytes >= BULK_BYTES).then_some(timeout.min(MAX_TIMEOUT))
 }
 
-/// Returns the offset of the last row.
-async fn send_rows(
+/// Returns the delivery of the last row.
+pub(crate) async fn send_rows(
     transaction: &Transaction<'_>,
     topic: &str,
-    write: &mut TableWrite<'_>,
-) -> Result<Option<i64>> {
+    rows: &mut (dyn Iterator<Item = Result<RowRecord>> + Send + '_),
+) -> Result<Option<Delivery>> {
     let mut last = None;
-    for row in &mut write.records {
+    for row in rows {
         let row = row?;
         let version = row.version.to_string();
         let headers = [Header {
@@ -284,13 +288,10 @@ async fn send_rows(
         last = Some(transaction.send(record).await?);
     }
 
-    match last {
-        Some(delivery) => Ok(delivery.wait().await?.offset),
-        None => Ok(None),
-    }
+    Ok(last)
 }
 
-fn record<'a>(topic: &'a str, key: &'a [u8], value: Option<&'a [u8]>) -> Record<'a> {
+pub(crate) fn record<'a>(topic: &'a str, key: &'a [u8], value: Option<&'a [u8]>) -> Record<'a> {
     Record {
         topic,
         partition: Some(0),

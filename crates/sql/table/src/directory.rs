@@ -1,0 +1,56 @@
+//! Follows which tables a journal has, without reading their rows.
+
+use crate::{
+    Moment, Result, TableId, TopicIdentity, Versions,
+    log::{JournalTail, Log},
+    source::topics,
+};
+use client::{Cluster, admin::IsolationLevel::ReadCommitted};
+
+/// The last moment of a journal, and the descriptions of its tables.
+#[derive(Debug)]
+pub struct Directory {
+    journal: Log,
+    tail: JournalTail,
+}
+
+impl Directory {
+    /// Reads the journal with this name. Returns `None` if there is none.
+    pub async fn open(cluster: &Cluster, journal: &str) -> Result<Option<Self>> {
+        let Some(identity) = topics::find(cluster, journal).await? else {
+            return Ok(None);
+        };
+        let mut directory = Self {
+            journal: Log::new(cluster, &identity),
+            tail: JournalTail::default(),
+        };
+        directory.refresh().await?;
+        Ok(Some(directory))
+    }
+
+    /// Reads what was committed since the last call. It can be dropped at any point.
+    pub async fn refresh(&mut self) -> Result<()> {
+        self.journal.check_identity().await?;
+        let end = self.journal.end(ReadCommitted).await?;
+        if end < self.tail.position {
+            self.journal.check_reaches(self.tail.position).await?;
+        }
+        Box::pin(self.tail.read(&self.journal, end)).await
+    }
+
+    /// Returns the topic that it reads.
+    pub fn journal(&self) -> &TopicIdentity {
+        &self.journal.topic
+    }
+
+    /// Returns the last moment. Before the first one, its number is 0.
+    pub fn moment(&self) -> &Moment {
+        &self.tail.moment
+    }
+
+    /// Returns the descriptions of a table at that moment.
+    pub fn versions(&self, table: &TableId) -> Option<Versions> {
+        self.tail
+            .versions(table, self.tail.moment.tables.get(table)?.version)
+    }
+}

@@ -1,0 +1,72 @@
+//! Pure: reads the rows of later versions with the columns that a reader was planned for.
+
+use super::{RowCodec, RowRecord};
+use crate::{Error, Result, Versions};
+use query::Value;
+use std::sync::{PoisonError, RwLock};
+
+impl RowCodec {
+    /// Returns a codec for the columns of `known` that also reads the further versions of `all`.
+    /// It finds a renamed column by its id, and fails for one that is gone or has another type.
+    pub fn pinned(known: &Versions, all: &Versions) -> Self {
+        let mut codec = Self::new(known);
+        for (index, later) in (0..).zip(all.iter()).skip(known.number() as usize) {
+            let mut names = Vec::new();
+            for (position, column) in known.current().columns.iter().enumerate() {
+                let found = later.column(column.id).filter(|it| column.reads_like(it));
+                if found.is_none() {
+                    codec.changed.push((index, position));
+                }
+                names.push(found.map(|it| it.name.clone()));
+            }
+            codec.names.push(names);
+        }
+        codec
+    }
+}
+
+/// Returns the descriptions of a table, at least up to the one with this number.
+type LookUp = Box<dyn Fn(u32) -> Result<Versions> + Send + Sync>;
+
+/// The codec of a reader that outlives migrations, such as a materialized view.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct PinnedCodec {
+    codec: RwLock<RowCodec>,
+    look_up: Option<LookUp>,
+}
+
+impl PinnedCodec {
+    /// Without `look_up`, the columns that are read must keep their names and types.
+    pub fn new(known: &Versions, look_up: Option<LookUp>) -> Self {
+        Self {
+            codec: RwLock::new(RowCodec::new(known)),
+            look_up,
+        }
+    }
+
+    /// Returns some columns of a record's row, or `None` for a deletion.
+    pub fn decode(&self, record: &RowRecord, columns: &[usize]) -> Result<Option<Vec<Value>>> {
+        let codec = self.codec.read().unwrap_or_else(PoisonError::into_inner);
+        match (codec.decode(record, columns), &self.look_up) {
+            (Err(Error::NewerVersion), Some(look_up)) => {
+                let extended = RowCodec::pinned(codec.versions(), &look_up(record.version)?);
+                drop(codec);
+
+                let row = extended.decode(record, columns);
+                *self.codec.write().unwrap_or_else(PoisonError::into_inner) = extended;
+                row
+            }
+            (Err(Error::NewerVersion), None) => {
+                let version = codec.versions().number();
+                codec.decode(
+                    &RowRecord {
+                        version,
+                        ..record.clone()
+                    },
+                    columns,
+                )
+            }
+            (row, _) => row,
+        }
+    }
+}

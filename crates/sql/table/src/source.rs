@@ -1,0 +1,34 @@
+//! Writes the tables of a database, whose transactions and snapshots can have any size.
+//!
+//! [`SourceWriter`] collects rows in bounded memory, and commits them to Kafka whenever that is
+//! full. Only [`SourceWriter::publish`] adds a moment, with the position in the database's log. A
+//! new writer resumes at that position. It names the tables that have got rows since, and its
+//! caller replaces these from a snapshot. So no change is ever applied twice.
+//!
+//! Most changes are written without a look at the old row. The others need a local copy of the
+//! table, which is read from its topic at first need: an update that leaves out a large value, an
+//! update or a deletion without a key, and a replacement.
+
+mod copy;
+mod scratch;
+mod table;
+pub(crate) mod topics;
+mod writer;
+
+pub use self::table::{Mismatch, RowChange, SourceTable};
+pub use writer::{Comparison, SourceWriter};
+
+/// The maximum size of a row with its key.
+const MAX_ROW_BYTES: usize = 8_000_000;
+/// The maximum size of a batch, which has room for such a row.
+const MAX_BATCH_BYTES: usize = 8 << 20;
+
+/// Returns how the names of all topics of a source begin.
+pub fn topic_prefix(schema: &str) -> String {
+    format!("{schema}-")
+}
+
+/// Returns the name of a source's journal. No topic of a table has a dot.
+pub fn journal_name(schema: &str, id: u64) -> String {
+    format!("{}journal.{id:016x}", topic_prefix(schema))
+}

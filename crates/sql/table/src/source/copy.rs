@@ -1,0 +1,140 @@
+//! The writer's copy of one table. Unlike a reader's, it has the rows after the last moment too.
+
+use super::scratch::Scratch;
+use crate::{Loss, Result, RowCodec, RowRecord, VERSION_HEADER, header_version, log::Log};
+use bytes::{Buf, Bytes};
+use client::consumer::ConsumedRecord;
+use xxhash_rust::xxh3::xxh3_128;
+
+/// Precedes the hash of a content, in the entry with the number of such rows.
+const COUNT: u8 = 0;
+/// Precedes a hash and an index, in the entry with the key of one such row.
+const DUPLICATE: u8 = 1;
+
+/// Finds the rows of a table by their primary keys, or else by their content.
+#[derive(Debug)]
+pub(super) struct TableCopy {
+    entries: Scratch,
+    /// The entry at which [`next_keys`](Self::next_keys) goes on.
+    cursor: Bytes,
+}
+
+impl Default for TableCopy {
+    fn default() -> Self {
+        Self {
+            entries: Scratch::default(),
+            cursor: Bytes::from_static(&[DUPLICATE]),
+        }
+    }
+}
+
+impl TableCopy {
+    /// Reads a topic up to an offset.
+    pub(super) async fn load(log: &Log, end: i64, codec: &RowCodec) -> Result<Self> {
+        let mut by_key = Self::default();
+        let apply = |records: &[ConsumedRecord]| {
+            for record in records {
+                let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
+                let version = header.and_then(|it| header_version(it.value.as_deref()?));
+                let (Some(version), Some(key)) = (version, &record.key) else {
+                    return Err(Loss::ForeignRecords(log.topic.name.clone()).into());
+                };
+                by_key.set(key, version, record.value.as_deref())?;
+            }
+            Ok(())
+        };
+        log.read(&mut 0, end, apply).await?;
+        if !codec.versions().current().key.is_empty() {
+            return Ok(by_key);
+        }
+
+        let mut by_content = Self::default();
+        loop {
+            let page = by_key.entries.next_page(&mut by_key.cursor)?;
+            if page.is_empty() {
+                return Ok(by_content);
+            }
+            for (key, entry) in page {
+                by_content.push(&codec.latest_json(&record_of(&key, entry))?, &key)?;
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    pub(super) fn set(&mut self, key: &[u8], version: u32, row: Option<&[u8]>) -> Result<()> {
+        let entry = row.map(|row| [&version.to_be_bytes(), row].concat().into());
+        self.entries.set(key, entry)
+    }
+
+    /// Removes the row with a primary key, and returns it.
+    pub(super) fn take(&mut self, key: &Bytes) -> Result<Option<RowRecord>> {
+        let Some(entry) = self.entries.get(key)? else {
+            return Ok(None);
+        };
+        self.entries.set(key, None)?;
+        Ok(Some(record_of(key, entry)))
+    }
+
+    /// Adds a row of a table without a primary key.
+    pub(super) fn push(&mut self, content: &[u8], key: &[u8]) -> Result<()> {
+        let hash = xxh3_128(content);
+        let count = self.count(hash)?;
+        self.set_count(hash, count + 1)?;
+        self.entries.set(
+            &place(DUPLICATE, hash, count),
+            Some(Bytes::copy_from_slice(key)),
+        )
+    }
+
+    /// Removes one row with this content, and returns its key.
+    pub(super) fn pop(&mut self, content: &[u8]) -> Result<Option<Bytes>> {
+        let hash = xxh3_128(content);
+        let Some(last) = self.count(hash)?.checked_sub(1) else {
+            return Ok(None);
+        };
+        self.set_count(hash, last)?;
+
+        let place = place(DUPLICATE, hash, last);
+        let key = self.entries.get(&place)?;
+        self.entries.set(&place, None)?;
+        Ok(key)
+    }
+
+    /// Returns the keys of some rows that no earlier call has returned.
+    pub(super) fn next_keys(&mut self) -> Result<Vec<Bytes>> {
+        // A slice would keep the whole block of its row in memory.
+        let key_of = |(place, value): &(Bytes, Bytes)| {
+            Bytes::copy_from_slice(if place[0] == DUPLICATE { value } else { place })
+        };
+        Ok(self
+            .entries
+            .next_page(&mut self.cursor)?
+            .iter()
+            .map(key_of)
+            .collect())
+    }
+
+    fn count(&self, hash: u128) -> Result<u64> {
+        Ok(self
+            .entries
+            .get(&place(COUNT, hash, 0))?
+            .map_or(0, |mut it| it.get_u64()))
+    }
+
+    fn set_count(&mut self, hash: u128, count: u64) -> Result<()> {
+        let entry = (count > 0).then(|| Bytes::copy_from_slice(&count.to_be_bytes()));
+        self.entries.set(&place(COUNT, hash, 0), entry)
+    }
+}
+
+fn place(kind: u8, hash: u128, index: u64) -> Vec<u8> {
+    [&[kind][..], &hash.to_be_bytes(), &index.to_be_bytes()].concat()
+}
+
+fn record_of(key: &Bytes, mut entry: Bytes) -> RowRecord {
+    RowRecord {
+        version: entry.get_u32(),
+        key: key.clone(),
+        value: Some(entry),
+    }
+}

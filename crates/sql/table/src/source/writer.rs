@@ -1,0 +1,257 @@
+//! The tables of one source, and their topics.
+
+mod commit;
+mod rows;
+
+pub use rows::Comparison;
+
+use super::{MAX_BATCH_BYTES, SourceTable, topics};
+use crate::{
+    Description, Loss, Moment, Result, TableId, TableState, Versions,
+    journal::from_json,
+    log::{JournalTail, Log},
+};
+use client::{
+    Cluster, Producer,
+    admin::IsolationLevel::ReadUncommitted,
+    producer::{Codec, Compression, Config, TransactionalProducer},
+};
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::{BuildHasher, RandomState},
+    time::Duration,
+};
+
+const POSITION_KEY: &str = "position";
+const ORIGIN_PREFIX: &str = "origin/";
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// What the next writer must know besides the last moment. This is a stored format.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Position {
+    /// Where the last moment is in the database's log.
+    resume: Json,
+    /// The tables that have changed since that moment.
+    ahead: BTreeMap<TableId, TableState>,
+    /// The topics that are being created. They were missing, so they are the source's own.
+    reserved: BTreeSet<String>,
+    /// The tables whose topics are deleted once no moment has them.
+    retired: BTreeMap<TableId, TableState>,
+}
+
+/// The only writer of a source's journal. After an error of Kafka or of the disk, and after a call
+/// that was dropped, a new one must take its place.
+#[derive(Debug)]
+pub struct SourceWriter {
+    journal: Log,
+    topic_prefix: String,
+    producer: TransactionalProducer,
+    /// What readers see.
+    shown: Moment,
+    position: Position,
+    /// By their names.
+    tables: BTreeMap<String, SourceTable>,
+    /// What the caller has stored about each table.
+    origins: BTreeMap<String, Json>,
+    changed_origins: BTreeSet<String>,
+    pending_bytes: usize,
+}
+
+impl SourceWriter {
+    /// Creates the journal if it is missing, fences its earlier writers, and reads it.
+    pub async fn open(cluster: &Cluster, schema: &str, id: u64) -> Result<Self> {
+        let name = super::journal_name(schema, id);
+        let journal = Log::new(
+            cluster,
+            &topics::provide(cluster, &name, topics::JOURNAL_SETTINGS).await?,
+        );
+        let producer = Producer::new(cluster, producer_config(name))
+            .init_transactions()
+            .await?;
+
+        let mut tail = JournalTail::default();
+        Box::pin(tail.read(&journal, journal.end(ReadUncommitted).await?)).await?;
+        let mut position: Position = match tail.entries.get(POSITION_KEY.as_bytes()) {
+            Some(json) => from_json(json)?,
+            None => Position::default(),
+        };
+
+        let mut tables = BTreeMap::new();
+        for (id, state) in tail.moment.tables.iter().chain(&position.ahead) {
+            let versions = tail
+                .versions(id, state.version)
+                .ok_or_else(|| Loss::Shortened(journal.topic.name.clone()))?;
+            tables.insert(
+                state.name.clone(),
+                SourceTable::new(id.clone(), state.clone(), &versions),
+            );
+        }
+        for table in tables.values() {
+            position.retired.remove(&table.id);
+        }
+
+        let mut origins = BTreeMap::new();
+        for (key, json) in &tail.entries {
+            if let Some(name) = String::from_utf8_lossy(key).strip_prefix(ORIGIN_PREFIX) {
+                origins.insert(name.to_owned(), from_json(json)?);
+            }
+        }
+
+        Ok(Self {
+            journal,
+            topic_prefix: super::topic_prefix(schema),
+            producer,
+            shown: tail.moment,
+            position,
+            tables,
+            origins,
+            changed_origins: BTreeSet::new(),
+            pending_bytes: 0,
+        })
+    }
+
+    /// Returns the moment that readers see.
+    pub fn moment(&self) -> &Moment {
+        &self.shown
+    }
+
+    /// Returns what [`publish`](Self::publish) was given last, or null.
+    pub fn position(&self) -> &Json {
+        &self.position.resume
+    }
+
+    /// Returns all tables by their names.
+    pub fn tables(&self) -> &BTreeMap<String, SourceTable> {
+        &self.tables
+    }
+
+    /// Returns a table that was described.
+    pub fn table_mut(&mut self, name: &str) -> &mut SourceTable {
+        self.tables
+            .get_mut(name)
+            .expect("a table is described before it is written")
+    }
+
+    /// Whether a table has committed changes after the last moment.
+    pub fn is_ahead(&self, table: &SourceTable) -> bool {
+        self.position.ahead.contains_key(&table.id)
+    }
+
+    /// Returns what was stored for each table.
+    pub fn origins(&self) -> &BTreeMap<String, Json> {
+        &self.origins
+    }
+
+    /// Stores what the database says about a table, with the next moment.
+    pub fn set_origin(&mut self, name: &str, origin: Json) {
+        if self.origins.get(name) != Some(&origin) {
+            self.origins.insert(name.to_owned(), origin);
+            self.changed_origins.insert(name.to_owned());
+        }
+    }
+
+    /// Gives a table its columns. It begins empty in a new topic if it is new, if it has other
+    /// keys now, or if its topic is damaged.
+    pub async fn describe(&mut self, name: &str, description: Description) -> Result<()> {
+        if let Some(table) = self.tables.get_mut(name)
+            && !table.is_damaged
+            && table.versions().current().has_keys_of(&description)
+        {
+            table.describe(description);
+            return Ok(());
+        }
+
+        let topic = self.reserve_topic(name).await?;
+        let topic = topics::provide(&self.journal.cluster, &topic, topics::ROW_SETTINGS).await?;
+        self.position.reserved.remove(&topic.name);
+        self.retire(name);
+
+        let id = RandomState::new().hash_one(&topic.id).into();
+        let state = TableState {
+            topic,
+            name: name.to_owned(),
+            ..TableState::default()
+        };
+        self.tables.insert(
+            name.to_owned(),
+            SourceTable::new(id, state, &Versions::new(description)),
+        );
+        Ok(())
+    }
+
+    /// Takes a table out of the next moment, and then deletes its topic.
+    pub fn remove(&mut self, name: &str) {
+        self.retire(name);
+        self.origins.remove(name);
+        self.changed_origins.insert(name.to_owned());
+    }
+
+    /// Returns the tables whose topics have lost records. They must be described and replaced.
+    pub async fn find_damage(&mut self) -> Result<Vec<String>> {
+        self.journal.check_identity().await?;
+        let states = Vec::from_iter(self.tables.values().map(SourceTable::state));
+        let damaged = topics::damaged(&self.journal.cluster, &states).await?;
+
+        let mut names = Vec::new();
+        for (name, table) in &mut self.tables {
+            if !table.is_damaged && damaged.contains(&table.state.topic.name) {
+                table.is_damaged = true;
+                table.pending.clear();
+                names.push(name.clone());
+            }
+        }
+        Ok(names)
+    }
+
+    /// Deletes all topics of the source, and last its journal.
+    pub async fn delete_topics(self) -> Result<()> {
+        let cluster = &self.journal.cluster;
+        for table in self.tables.values() {
+            topics::delete(cluster, &table.state.topic).await?;
+        }
+        for state in self.position.retired.values() {
+            topics::delete(cluster, &state.topic).await?;
+        }
+        topics::delete(cluster, &self.journal.topic).await
+    }
+
+    fn retire(&mut self, name: &str) {
+        if let Some(table) = self.tables.remove(name) {
+            self.position.retired.insert(table.id, table.state);
+        }
+    }
+
+    /// Finds a free name. The journal gets it first, so that a crash leaves no unknown topic.
+    async fn reserve_topic(&mut self, table: &str) -> Result<String> {
+        for name in topics::names(&self.topic_prefix, table) {
+            // Readers of a deleted topic must not take its successor for it.
+            let is_shown = self.shown.tables.values().any(|it| it.topic.name == name);
+            if self.position.reserved.contains(&name)
+                || !is_shown && topics::find(&self.journal.cluster, &name).await?.is_none()
+            {
+                self.position.reserved.insert(name.clone());
+                self.commit_rows().await?;
+                return Ok(name);
+            }
+        }
+        unreachable!("the names of topics have no end")
+    }
+}
+
+fn producer_config(transactional_id: String) -> Config {
+    Config {
+        transactional_id: Some(transactional_id),
+        transaction_timeout: TIMEOUT,
+        max_block: TIMEOUT,
+        // Each row repeats the names of the columns.
+        compression: Codec::with_level(Compression::Zstd, 1),
+        batch_size: 256 << 10,
+        max_request_size: MAX_BATCH_BYTES,
+        // Each commit flushes.
+        linger: Duration::from_millis(100),
+        ..Config::default()
+    }
+}

@@ -1,0 +1,209 @@
+//! The transactions of a source's writer. Each is one call, so a slow database keeps none open.
+
+use super::{ORIGIN_PREFIX, POSITION_KEY, SourceWriter, topics};
+use crate::{
+    Error, Loss, Moment, Result, TableId, TableState,
+    journal::{MOMENT_KEY, description_key, to_json},
+    source::SourceTable,
+    writer::{record, send_rows},
+};
+use client::producer::Transaction;
+use serde_json::Value as Json;
+use std::{collections::BTreeMap, mem::take};
+
+type Tables = BTreeMap<String, SourceTable>;
+/// Keys and values for the journal.
+type Entries = Vec<(String, Option<Vec<u8>>)>;
+
+/// What readers see after a commit.
+enum Visibility {
+    /// All rows, which the database had at this time.
+    NewMoment(Option<i64>),
+    /// The rows of the last moment, with this warning.
+    SameRows(Option<String>),
+}
+
+impl SourceWriter {
+    /// Whether [`publish`](Self::publish) would store more than a position.
+    pub fn has_news(&self) -> bool {
+        self.pending_bytes > 0
+            || self.shown.number == 0
+            || self.shown.warning.is_some()
+            || !self.changed_origins.is_empty()
+            || self
+                .tables
+                .values()
+                .any(|it| self.shown.tables.get(&it.id) != Some(&it.state))
+    }
+
+    /// Commits all rows with a moment, which is at this position in the database's log.
+    pub async fn publish(&mut self, position: Json, time_ms: Option<i64>) -> Result<()> {
+        self.position.resume = position;
+        let visibility = if self.has_news() {
+            Visibility::NewMoment(time_ms)
+        } else {
+            Visibility::SameRows(None)
+        };
+        Box::pin(self.commit(visibility)).await?;
+
+        for state in take(&mut self.position.retired).values() {
+            topics::delete(&self.journal.cluster, &state.topic).await?;
+        }
+        Ok(())
+    }
+
+    /// Tells the readers why the last moment stays. The next one ends that.
+    pub async fn hold(&mut self, warning: String) -> Result<()> {
+        if self.shown.warning.as_ref() == Some(&warning) {
+            return Ok(());
+        }
+        Box::pin(self.commit(Visibility::SameRows(Some(warning)))).await
+    }
+
+    /// Changes the position of the last moment with the next commit.
+    pub fn amend_position(&mut self, position: Json) {
+        self.position.resume = position;
+    }
+
+    /// Waits until readers see the last moment. A commit returns before its markers are written.
+    pub async fn until_visible(&self) -> Result<()> {
+        let end = self.journal.end(super::ReadUncommitted).await?;
+        self.journal.until_stable(end).await
+    }
+
+    /// Commits the pending rows, which readers see with the next moment.
+    pub(super) async fn commit_rows(&mut self) -> Result<()> {
+        Box::pin(self.commit(Visibility::SameRows(self.shown.warning.clone()))).await
+    }
+
+    async fn commit(&mut self, visibility: Visibility) -> Result<()> {
+        // A producer would let the broker create a missing topic anew.
+        self.journal.check_identity().await?;
+        let mut entries = new_descriptions(&mut self.tables);
+        if matches!(visibility, Visibility::NewMoment(_)) {
+            entries.extend(self.entries_of_moment());
+        }
+
+        let transaction = self.producer.begin().await?;
+        send_pending(&transaction, &mut self.tables).await?;
+
+        let moment = next_moment(&self.shown, &self.tables, visibility);
+        self.position.ahead = tables_ahead(&moment, &self.tables);
+        entries.push((POSITION_KEY.to_owned(), Some(to_json(&self.position))));
+        if moment != self.shown {
+            entries.push((MOMENT_KEY.to_owned(), Some(to_json(&moment))));
+        }
+
+        for (key, value) in &entries {
+            transaction
+                .send(record(
+                    &self.journal.topic.name,
+                    key.as_bytes(),
+                    value.as_deref(),
+                ))
+                .await?;
+        }
+        transaction.commit().await?;
+
+        self.shown = moment;
+        self.pending_bytes = 0;
+        Ok(())
+    }
+
+    /// Returns the changed origins, and the tombstones of descriptions that nobody needs any more.
+    fn entries_of_moment(&mut self) -> Entries {
+        let mut entries = Entries::new();
+        for name in take(&mut self.changed_origins) {
+            entries.push((
+                format!("{ORIGIN_PREFIX}{name}"),
+                self.origins.get(&name).map(to_json),
+            ));
+        }
+        for (id, state) in &self.position.retired {
+            entries.extend((1..=state.version).map(|number| (description_key(id, number), None)));
+        }
+        entries
+    }
+}
+
+fn new_descriptions(tables: &mut Tables) -> Entries {
+    let mut entries = Entries::new();
+    for table in tables.values_mut() {
+        for (number, description) in (1..)
+            .zip(table.codec.versions().iter())
+            .skip(table.state.version as usize)
+        {
+            entries.push((
+                description_key(&table.id, number),
+                Some(to_json(description)),
+            ));
+            table.state.version = number;
+        }
+    }
+    entries
+}
+
+/// Sends the rows of all tables, and notes where each one ends.
+async fn send_pending(transaction: &Transaction<'_>, tables: &mut Tables) -> Result<()> {
+    let mut sent = Vec::new();
+    for table in tables.values_mut() {
+        let count = table.pending.len() as u64;
+        let mut rows = take(&mut table.pending).into_iter().map(Ok);
+        if let Some(last) = send_rows(transaction, &table.state.topic.name, &mut rows).await? {
+            sent.push((&mut table.state, count, last));
+        }
+    }
+    transaction.flush().await;
+
+    for (state, count, last) in sent {
+        // A broker that had to be asked twice may no longer know the offset.
+        let end = last.wait().await?.offset.ok_or(Error::Conflict)? + 1;
+        let partition = &mut state.partitions[0];
+        if end < partition.end + count.cast_signed() {
+            return Err(Loss::Shortened(state.topic.name.clone()).into());
+        }
+        partition.end = end;
+        partition.records += count;
+    }
+    Ok(())
+}
+
+fn next_moment(shown: &Moment, tables: &Tables, visibility: Visibility) -> Moment {
+    match visibility {
+        Visibility::NewMoment(time_ms) => Moment {
+            number: shown.number + 1,
+            tables: tables
+                .values()
+                .map(|it| (it.id.clone(), it.state.clone()))
+                .collect(),
+            time_ms,
+            ..Moment::default()
+        },
+        Visibility::SameRows(warning) => {
+            let mut moment = Moment {
+                warning,
+                ..shown.clone()
+            };
+            for table in tables.values() {
+                if let Some(state) = moment.tables.get_mut(&table.id) {
+                    state.has_later_rows = table.state.partition().end > state.partition().end;
+                }
+            }
+            moment
+        }
+    }
+}
+
+fn tables_ahead(moment: &Moment, tables: &Tables) -> BTreeMap<TableId, TableState> {
+    let is_ahead = |table: &&SourceTable| {
+        moment
+            .tables
+            .get(&table.id)
+            .is_none_or(|shown| shown.has_later_rows || shown.version != table.state.version)
+    };
+    tables
+        .values()
+        .filter(is_ahead)
+        .map(|it| (it.id.clone(), it.state.clone()))
+        .collect()
+}
