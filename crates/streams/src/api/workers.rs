@@ -21,6 +21,21 @@ impl Topology {
         count: u32,
         make: MakeWorker,
     ) -> Result<Self, Error> {
+        Self::of_versioned_workers(sources, count, 0, make)
+    }
+
+    /// Like [`Self::of_workers`], whose version is 0. Workers learn the
+    /// [lowest version](crate::WorkerContext::common_version) in their group, so that they can keep an
+    /// old format during a rolling upgrade.
+    ///
+    /// Once that is above 0, an application with fewer workers than members runs them on instances
+    /// that are chosen at random. So many such applications spread over their instances.
+    pub fn of_versioned_workers(
+        sources: &BTreeSet<&str>,
+        count: u32,
+        version: u16,
+        make: MakeWorker,
+    ) -> Result<Self, Error> {
         let Ok(workers @ 1..) = i32::try_from(count) else {
             return Err(Error::Topology(vec![format!(
                 "it cannot have {count} workers"
@@ -52,6 +67,7 @@ impl Topology {
         let mut plan = builder.finish().map_err(Error::Topology)?;
         plan.workers = Some(Workers {
             count: workers,
+            version,
             make,
         });
         Ok(Self(Arc::new(plan)))

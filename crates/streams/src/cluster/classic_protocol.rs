@@ -105,10 +105,12 @@ impl Protocol for ClassicProtocol {
             ends.extend(state.insert(*task, RUNNING).map(|end| (*task, end)));
         }
 
+        let workers = self.shared.topology.0.workers.as_ref();
         let report = Report {
             ends,
             caught_up: self.caught_up.clone(),
             reads_backlog: self.reads_backlog.clone(),
+            worker_version: workers.map_or(0, |it| it.version.into()),
         };
         let info = MemberInfo {
             process: self.shared.process,

@@ -306,6 +306,7 @@ fn given(tasks: &StreamsTasks) -> TaskAssignment {
         .map(|id| (id, BTreeSet::new()))
         .collect_map();
     TaskAssignment {
+        worker_version: 0,
         tasks,
         standbys,
         hosts: None,

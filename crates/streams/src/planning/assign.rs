@@ -22,7 +22,7 @@ use client::{
     group::JoinedMember,
 };
 use messages::{Hosts, LeaderInfo, MemberInfo};
-use placement::{Rules, Share, place};
+use placement::{Rules, Share, common_worker_version, place};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -203,6 +203,7 @@ pub(crate) fn lead(
             hosts: hosts.clone(),
             error: 0,
             next_rebalance,
+            worker_version: common_worker_version(&candidates),
         };
         responses.push((
             member.id.to_owned(),
@@ -304,6 +305,8 @@ pub(crate) struct TaskAssignment {
     pub(crate) error: i32,
     /// When to ask for another rebalance. 0 is at once, and `i64::MAX` never.
     pub(crate) next_rebalance: i64,
+    /// The version of workers that all members can run.
+    pub(crate) worker_version: i32,
 }
 
 /// Reads what the leader has given to a member.
@@ -329,6 +332,7 @@ pub(crate) fn given(member: &str, assignment: Bytes) -> Result<TaskAssignment, S
         hosts,
         error,
         next_rebalance,
+        worker_version,
         ..
     } = info;
     Ok(TaskAssignment {
@@ -337,6 +341,7 @@ pub(crate) fn given(member: &str, assignment: Bytes) -> Result<TaskAssignment, S
         hosts: Some(hosts),
         error,
         next_rebalance,
+        worker_version,
     })
 }
 

@@ -56,6 +56,7 @@ pub type MakeWorker =
 #[derive(Clone)]
 pub(crate) struct Workers {
     pub(crate) count: i32,
+    pub(crate) version: u16,
     pub(crate) make: MakeWorker,
 }
 
@@ -84,6 +85,11 @@ impl WorkerInput<'_> {
         *self.position
     }
 
+    /// Returns the offset after the last record that is fetched and not taken, if there is one.
+    pub fn waiting_end(&self) -> Option<i64> {
+        Some(self.waiting.back()?.offset + 1)
+    }
+
     /// Takes the next record. It counts as processed in the next commit.
     pub fn take(&mut self) -> Option<InputRecord> {
         let record = self.waiting.pop_front()?;
@@ -104,6 +110,7 @@ pub struct WorkerContext<'a> {
     pub(super) engine: &'a mut Engine,
     pub(super) store: StoreId,
     pub(super) deadline: Option<Instant>,
+    pub(super) common_version: u16,
     /// The last key that was read since a write, and its value. Most writes follow a read of their
     /// key, and the store would ask its backend for the old value again.
     pub(super) last_read: Cell<Option<(CompactKey, Option<Bytes>)>>,
@@ -124,6 +131,12 @@ impl WorkerContext<'_> {
     /// Returns when the step began, in milliseconds since 1970.
     pub fn wall_time(&self) -> i64 {
         self.engine.clocks.wall_time
+    }
+
+    /// Returns the lowest [version](crate::Topology::of_versioned_workers) among the members of the
+    /// group, or 0 before the first step. Any of them may have to take this worker's state over.
+    pub fn common_version(&self) -> u16 {
+        self.common_version
     }
 
     /// Whether the step should end.

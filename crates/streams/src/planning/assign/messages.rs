@@ -66,12 +66,15 @@ pub(crate) struct Report {
     pub(crate) caught_up: BTreeSet<TaskId>,
     /// Sub-topologies whose tasks stay together here, because they read a backlog.
     pub(crate) reads_backlog: BTreeSet<i32>,
+    /// The version of its workers, or 0.
+    pub(crate) worker_version: i32,
 }
 
 impl Report {
     const ENDS: &str = "mainstem.ends";
     const CAUGHT_UP: &str = "mainstem.caught.up";
     const READS_BACKLOG: &str = "mainstem.reads.history";
+    const WORKER_VERSION: &str = "mainstem.worker.version";
 
     fn tags(&self) -> Vec<(&'static str, String)> {
         let list = |items: Vec<String>| items.join(",");
@@ -93,6 +96,7 @@ impl Report {
                 Self::READS_BACKLOG,
                 list(self.reads_backlog.iter().map(ToString::to_string).collect()),
             ),
+            (Self::WORKER_VERSION, self.worker_version.to_string()),
         ]
     }
 
@@ -119,6 +123,9 @@ impl Report {
             reads_backlog: list(Self::READS_BACKLOG)?
                 .map(|id| id.parse().ok())
                 .collect::<Option<_>>()?,
+            worker_version: list(Self::WORKER_VERSION)
+                .and_then(|mut items| items.next()?.parse().ok())
+                .unwrap_or(0),
         })
     }
 }
@@ -234,6 +241,8 @@ pub(crate) struct LeaderInfo {
     /// When the member asks for another rebalance, in milliseconds since 1970. 0 is at once, and
     /// `i64::MAX` never.
     pub(crate) next_rebalance: i64,
+    /// The lowest [`Report::worker_version`] of all members. Unless it is 0, it follows Java's fields.
+    pub(crate) worker_version: i32,
 }
 
 impl Default for LeaderInfo {
@@ -245,6 +254,7 @@ impl Default for LeaderInfo {
             hosts,
             error: 0,
             next_rebalance: i64::MAX,
+            worker_version: 0,
         }
     }
 }
@@ -294,6 +304,9 @@ impl LeaderInfo {
 
         out.put_i32(self.error);
         out.put_i64(self.next_rebalance);
+        if self.worker_version > 0 {
+            out.put_i32(self.worker_version);
+        }
         out.freeze()
     }
 
@@ -324,6 +337,7 @@ impl LeaderInfo {
             hosts,
             error: bytes.read_i32()?,
             next_rebalance: bytes.read_i64()?,
+            worker_version: bytes.read_i32().unwrap_or(0),
         })
     }
 }
@@ -424,6 +438,7 @@ mod tests {
                 ends: [(task(0, 1), 9), (task(0, 2), 0)].into(),
                 caught_up: [].into(),
                 reads_backlog: [0, 3].into(),
+                worker_version: 2,
             }),
         };
         assert_eq!(MemberInfo::decode(info.encode()).unwrap(), info);
@@ -466,6 +481,7 @@ mod tests {
     fn an_assignment_reads_as_it_was_written() {
         let partitions = [TopicPartition::new("a", 0), TopicPartition::new("b", 3)];
         let info = LeaderInfo {
+            worker_version: 2,
             tasks: vec![task(0, 0), task(1, 3)],
             standbys: [(task(2, 1), [TopicPartition::new("c", 1)].into())].into(),
             hosts: Hosts {

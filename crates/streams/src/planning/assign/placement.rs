@@ -72,7 +72,7 @@ pub(crate) fn place(tasks: &BTreeSet<TaskId>, members: &[Candidate], rules: &Rul
     }
 
     let mut postponed = Vec::new();
-    for (goal, share) in balance(&left, members).into_iter().enumerate() {
+    for (goal, share) in goals(&left, members) {
         for task in share {
             if placement.is_caught_up(goal, task) {
                 placement.shares[goal].active.insert(task);
@@ -95,6 +95,38 @@ pub(crate) fn place(tasks: &BTreeSet<TaskId>, members: &[Candidate], rules: &Rul
         placement.warm_up(task, goal);
     }
     placement.shares
+}
+
+/// Returns the version of workers that all members can run.
+pub(crate) fn common_worker_version(members: &[Candidate]) -> i32 {
+    let version = |member: &Candidate| member.report.as_ref().map_or(0, |it| it.worker_version);
+    members.iter().map(version).min().unwrap_or(0)
+}
+
+/// Returns the members that should have tasks in the end, each with those tasks.
+fn goals(tasks: &BTreeSet<TaskId>, members: &[Candidate]) -> Vec<(usize, BTreeSet<TaskId>)> {
+    let mut chosen: Vec<usize> = (0..members.len()).collect();
+
+    // Tasks stay where they are, so the first instance would keep the only worker of every
+    // application. The id of a process is random for each application, so the lowest ones are a
+    // fair choice, and a new instance takes over only its share.
+    if common_worker_version(members) > 0 {
+        let precedence = |member: usize| (members[member].running.is_empty(), member);
+        chosen.sort_by_cached_key(|&member| {
+            let process = members[member].process;
+            let earlier_threads = (0..members.len())
+                .filter(|other| members[*other].process == process)
+                .filter(|other| precedence(*other) < precedence(member));
+            (earlier_threads.count(), process)
+        });
+        chosen.truncate(tasks.len());
+    }
+
+    let candidates = Vec::from_iter(chosen.iter().map(|member| members[*member].clone()));
+    chosen
+        .into_iter()
+        .zip(balance(tasks, &candidates))
+        .collect()
 }
 
 /// How far each process has the state of each task.
@@ -350,6 +382,27 @@ mod tests {
             place(&all, members, rules),
             expected.iter().map(share).collect::<Vec<_>>()
         );
+    }
+
+    #[test]
+    fn few_workers_go_to_the_processes_with_the_lowest_ids() {
+        let active = |count: i32, versions: [i32; 3]| {
+            let all = Vec::from_iter(0..count);
+            let mut members = [
+                member(2, &all, &[]),
+                member(1, &[], &all),
+                member(1, &[], &[]),
+            ];
+            for (member, version) in members.iter_mut().zip(versions) {
+                member.report.as_mut().unwrap().worker_version = version;
+            }
+            let shares = place(&tasks(&all), &members, &rules(0));
+            Vec::from_iter(shares.iter().map(|share| share.active.len()))
+        };
+
+        assert_eq!(active(1, [1, 1, 1]), [0, 1, 0]);
+        assert_eq!(active(2, [1, 1, 1]), [1, 1, 0]);
+        assert_eq!(active(1, [1, 0, 0]), [1, 0, 0]);
     }
 
     #[test]

@@ -17,6 +17,7 @@ pub(super) struct WorkerSlot {
     pub(super) committed_reports: Vec<String>,
     /// That of the last checkpoint.
     pub(super) report: String,
+    common_version: u16,
 }
 
 impl WorkerSlot {
@@ -26,6 +27,7 @@ impl WorkerSlot {
             worker: None,
             committed_reports: Vec::new(),
             report: String::new(),
+            common_version: 0,
         }
     }
 }
@@ -54,7 +56,11 @@ impl Task {
         &mut self,
         wall_time: i64,
         deadline: Instant,
+        common_version: u16,
     ) -> Result<(WorkerStep, Vec<OutputRecord>), Error> {
+        if let Some(slot) = &mut self.worker {
+            slot.common_version = common_version;
+        }
         self.set_wall_time(wall_time);
         self.inputs.forget_order();
         let step = self.with_worker(Some(deadline), |worker, context| worker.step(context))?;
@@ -92,6 +98,7 @@ impl Task {
             store: self.engine.stores.find(STORE)?,
             engine: &mut self.engine,
             deadline,
+            common_version: slot.common_version,
             last_read: Cell::default(),
         };
 

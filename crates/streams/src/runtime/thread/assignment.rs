@@ -73,6 +73,7 @@ impl StreamThread {
             mut standbys,
             hosts,
             next_rebalance,
+            worker_version,
             ..
         } = given;
 
@@ -80,6 +81,7 @@ impl StreamThread {
             self.shared.set_hosts(hosts);
         }
         self.group.assign(tasks, generation);
+        self.group.worker_version = worker_version.try_into().unwrap_or(0);
 
         // A standby lets go of the state first, so that its task can open.
         standbys.retain(|id| {

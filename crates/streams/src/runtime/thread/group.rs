@@ -11,6 +11,8 @@ pub(super) struct GroupState {
     pub(super) phase: GroupPhase,
     pub(super) assigned: Tasks,
     pub(super) next_rebalance: NextRebalance,
+    /// The version of workers that all members can run.
+    pub(super) worker_version: u16,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +47,7 @@ impl GroupState {
             phase,
             assigned: Tasks::new(),
             next_rebalance: NextRebalance::Never,
+            worker_version: 0,
         }
     }
 

@@ -19,7 +19,10 @@ impl StreamThread {
         let began = Instant::now();
         let wall_time = now_ms();
         let waiting = running.task.waiting();
-        let (step, records) = running.task.step_worker(wall_time, began + STEP_TIME)?;
+        let (step, records) =
+            running
+                .task
+                .step_worker(wall_time, began + STEP_TIME, self.group.worker_version)?;
 
         let processed = waiting - running.task.waiting();
         self.shared.metrics.processed.add(processed as u64);
