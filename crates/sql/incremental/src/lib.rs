@@ -19,6 +19,7 @@
 #![warn(missing_docs)]
 
 mod change;
+mod chunks;
 mod front;
 mod host;
 mod index;
@@ -31,6 +32,7 @@ mod table;
 mod task;
 
 pub use change::decode_row;
+pub use chunks::{ChunkCache, ChunkState, ChunkStore};
 pub use host::{Error, Output, Progress, Sink, State};
 pub use plan::{PlanOptions, Plans, Stage, ViewPlan, compile};
 pub use query::algebra::{Source, encode_key, encode_row};

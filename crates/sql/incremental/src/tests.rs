@@ -1,7 +1,7 @@
 mod batches;
 mod clock;
-mod cluster;
-mod database;
+pub(crate) mod cluster;
+pub(crate) mod database;
 mod join_order;
 mod percentile;
 mod source_filter;

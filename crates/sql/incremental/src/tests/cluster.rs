@@ -8,7 +8,7 @@ use crate::{
 use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Default)]
-pub(super) struct Store {
+pub(crate) struct Store {
     pub entries: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The number of entries that were read or written.
     pub accesses: usize,

@@ -20,10 +20,10 @@ const COLUMNS: [(&str, Type, &[&str]); 4] = [
     ("word", Type::Text, &["", "a", "ab", "é"]),
 ];
 
-pub(super) struct Random(pub u64);
+pub(crate) struct Random(pub u64);
 
 impl Random {
-    pub(super) fn below(&mut self, bound: usize) -> usize {
+    pub(crate) fn below(&mut self, bound: usize) -> usize {
         self.0 = xxh3_64(&self.0.to_be_bytes());
         (self.0 % bound as u64) as usize
     }

@@ -1,0 +1,89 @@
+//! Decides which runs to merge, and merges them one segment at a time.
+//!
+//! Fewer runs make reads cheaper, but all that a merge writes also goes to the changelog. So runs are
+//! merged by tiers: an entry is written again only when the data around it has grown severalfold.
+use super::{
+    DAMAGED,
+    cursor::{MergedRuns, Position},
+    manifest::{Manifest, Merge},
+    run::{Chunks, Run, SEGMENT_BYTES, SegmentWriter},
+};
+use crate::host::{Result, State};
+
+/// A run is merged with all newer ones when these are so many times as large.
+const GROWTH: usize = 4;
+/// It also takes so many runs, or each large one would be rewritten for a small one before it.
+const MIN_INPUTS: usize = 4;
+/// A smaller run counts as this large, because a read pays for it all the same.
+const MIN_RUN_BYTES: usize = SEGMENT_BYTES / 4;
+/// All runs are merged when they are so many times as large as what is current in them.
+const MAX_SPACE_AMPLIFICATION: usize = 2;
+
+/// Does one step of the newest merge, which is the smallest. Returns whether there was any.
+pub(super) fn advance(manifest: &mut Manifest, space: &mut dyn State) -> Result<bool> {
+    if let Some(first_input) = next_merge(manifest) {
+        let positions = vec![Position::default(); manifest.runs.len() - first_input];
+        let output = manifest.new_run();
+        manifest.merges.push(Merge {
+            first_input,
+            positions,
+            output,
+        });
+    }
+    let Some(mut merge) = manifest.merges.pop() else {
+        return Ok(false);
+    };
+
+    let inputs = merge.first_input..merge.first_input + merge.positions.len();
+    let runs = manifest.runs.get(inputs.clone()).ok_or(DAMAGED)?;
+    if write_segment(&mut merge, runs, space)? {
+        let output = Some(merge.output).filter(Run::has_segments);
+        manifest
+            .obsolete
+            .extend(manifest.runs.splice(inputs, output));
+    } else {
+        manifest.merges.push(merge);
+    }
+    Ok(true)
+}
+
+/// Returns the index of a run that should be merged with all newer ones.
+fn next_merge(manifest: &Manifest) -> Option<usize> {
+    let Manifest { runs, merges, .. } = manifest;
+    let total: usize = runs.iter().map(|run| run.bytes).sum();
+    let allowed = MAX_SPACE_AMPLIFICATION * manifest.live_run_bytes + SEGMENT_BYTES;
+    if merges.is_empty() && total > allowed {
+        return Some(0);
+    }
+
+    let size = |run: &Run| run.bytes.max(MIN_RUN_BYTES);
+    let first_free = merges
+        .last()
+        .map_or(0, |it| it.first_input + it.positions.len());
+    (first_free..=runs.len().checked_sub(MIN_INPUTS)?).find(|&first| {
+        let newer: usize = runs[first + 1..].iter().map(size).sum();
+        newer >= GROWTH * size(&runs[first])
+    })
+}
+
+/// Returns whether the inputs have ended.
+fn write_segment(merge: &mut Merge, runs: &[Run], space: &mut dyn State) -> Result<bool> {
+    let mut chunks = Chunks { space, cache: None };
+    let mut inputs = MergedRuns::resume(runs, &merge.positions, &mut chunks)?;
+    let mut writer = SegmentWriter::new(&mut merge.output);
+
+    // Versions that cancel out count too, so that each step is short.
+    let mut read_bytes = 0;
+    while read_bytes < SEGMENT_BYTES
+        && let Some(version) = inputs.current()
+    {
+        read_bytes += version.bytes();
+        writer.push(version, chunks.space)?;
+        inputs.advance(&mut chunks)?;
+    }
+
+    let next_key = inputs.current().map(|it| it.key);
+    writer.finish(next_key, chunks.space)?;
+    merge.positions = inputs.positions();
+    Ok(next_key.is_none())
+}
