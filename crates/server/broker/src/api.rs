@@ -5,6 +5,7 @@ mod audit;
 pub(crate) mod authorization;
 mod config_changes;
 pub(crate) mod controller_handlers;
+mod copying;
 pub(crate) mod dispatch;
 mod error_codes;
 mod grants;

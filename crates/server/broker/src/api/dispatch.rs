@@ -5,7 +5,7 @@
 //! step down (KIP-511).
 pub(crate) use super::routes::specs;
 use super::{
-    controller_handlers, handlers,
+    controller_handlers, copying, handlers,
     invocation::{Error, Invocation, Responder},
     request::{ConnectionContext, ReadBuffer, Reply, RequestContext},
     routes::route,
@@ -70,6 +70,9 @@ pub(crate) fn start(
     let started = match connection.is_for_controllers {
         _ if undo::UndoRequest::is_in(key, version, &reader) => undoing::start(context, reader)?,
         true => controller_handlers::route(context, key, reader)?,
+        false if copies::CopyRequest::is_in(key, version, &reader) => {
+            copying::start(context, reader)?
+        }
         false => route(context, key, reader)?,
     };
     Ok((key, started))

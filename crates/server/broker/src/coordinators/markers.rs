@@ -115,6 +115,16 @@ impl MarkerWriter {
         if !partition.leads() || self.node.is_isolated() && partition.has_followers() {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
+
+        // A copy has refused the transaction's records. The marker would take the offset of a
+        // record that is still to come.
+        let topics = self.topics.load();
+        let topic = topics.by_name(&partition.log.partition().topic);
+        let is_copy = topic.is_some_and(|topic| topic.copy_of().is_some());
+        if is_copy && partition.log.ongoing_epoch(marker.producer.id).is_none() {
+            return Ok(partition.committed(partition.high_watermark()));
+        }
+
         if *partition.log.partition().topic != *OFFSETS_TOPIC {
             return Ok(partition.committed(partition.append_marker(marker, self.node.now_ms())?));
         }

@@ -82,6 +82,9 @@ impl BatchWriter {
         partition: &Arc<Partition>,
         records: Bytes,
     ) -> Result<(), WriteError> {
+        if topic.copy_of().is_some() {
+            return Err(ErrorCode::POLICY_VIOLATION.into());
+        }
         if !partition.has_enough_replicas() {
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS.into());
         }

@@ -38,6 +38,12 @@ pub(crate) struct Topic {
 }
 
 impl Topic {
+    /// Returns the origin, if this is a copy, which only its mirror may write.
+    pub(crate) fn copy_of(&self) -> Option<&str> {
+        let origin = self.record_limits.mainstem_copy_of.as_deref();
+        origin.filter(|origin| !origin.is_empty() && !self.is_internal)
+    }
+
     /// Whether its logs have a remote tier, on a broker that has a store.
     pub(crate) fn is_tiered(&self) -> bool {
         self.config.remote_storage_enable && !self.is_internal

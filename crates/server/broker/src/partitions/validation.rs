@@ -53,6 +53,27 @@ impl DecompressionPool {
             permits: Arc::new(Semaphore::new(count)),
         }
     }
+
+    /// Runs a validation when a thread is free. Callers are served in order.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        validate: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let permit = self
+            .permits
+            .clone()
+            .acquire_owned()
+            .await
+            .expect("the semaphore is never closed");
+        let validated = self.threads.blocking(move || {
+            // The thread owns the permit, because it goes on if the caller is dropped.
+            let _permit = permit;
+            validate()
+        });
+        validated
+            .await
+            .expect("the validation of a batch does not panic")
+    }
 }
 
 /// Why a batch is not appended, in the form of the response.
@@ -176,23 +197,13 @@ impl ProducedBatch {
         self,
         decompression_pool: &DecompressionPool,
     ) -> Result<RecordBatch, BatchError> {
-        let permit = decompression_pool
-            .permits
-            .clone()
-            .acquire_owned()
-            .await
-            .expect("the semaphore is never closed");
-        let validated = decompression_pool.threads.blocking(move || {
-            // The thread owns the permit, because it goes on if the caller is dropped.
-            let _permit = permit;
+        let validated = decompression_pool.run(move || {
             let batch = self.one_batch()?;
             let limit = records::inflated_limit(self.topic.max_message_bytes.as_usize());
             let validated = self.check_records(&batch, limit);
             self.batch_to_store(&batch, validated, limit)
         });
-        validated
-            .await
-            .expect("the validation of a batch does not panic")
+        validated.await
     }
 
     /// Parses the single batch, and checks what needs no decompression.

@@ -165,7 +165,10 @@ fn delete(topic: &Topic, index: i32, before: Offset) -> Result<Arc<Partition>, E
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     let partition = topic.partition(index)?;
-    if topic.config.cleanup_policy.compact && !topic.config.cleanup_policy.delete {
+
+    // A copy starts where its source does, whatever its policy is.
+    let policy = topic.config.cleanup_policy;
+    if policy.compact && !policy.delete && topic.copy_of().is_none() {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
 

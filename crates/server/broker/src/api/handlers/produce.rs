@@ -51,6 +51,8 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::ByRequest(&[
         permission!(Write on Topic),
         permission!(Write on TransactionalId),
+        // Only for the writes of `crate::api::copying`.
+        permission!(AlterConfigs on Topic),
     ]),
 };
 

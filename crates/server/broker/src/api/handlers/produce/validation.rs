@@ -13,6 +13,8 @@ use wire::RecordBytes;
 const TOPIC_IDS_FROM_VERSION: i16 = 13;
 /// Clients by this name may write to internal topics: Kafka's own tools use it.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
+const READ_ONLY_COPY: &str =
+    "the topic is a read-only copy (mainstem.copy.of); promote it with `mainstem mirror finish`";
 
 /// The minimum timeout of a request. Clients that do not wait for replicas may send 0, but the
 /// response can still have to wait for this broker's disk.
@@ -173,7 +175,8 @@ impl Validator {
                 Err(code) => {
                     count_failure(context, topic);
                     note_refusal(context, named, sequences_of(records.as_ref()), code);
-                    refusal(index, code, None)
+                    let message = (code == ErrorCode::POLICY_VIOLATION).then_some(READ_ONLY_COPY);
+                    refusal(index, code, message.map(str::to_owned))
                 }
             });
         }
@@ -300,6 +303,9 @@ fn writable_partition<'t>(
     }
     if topic.is_internal && context.client_id() != ADMIN_CLIENT_ID {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
+    }
+    if topic.copy_of().is_some() {
+        return Err(ErrorCode::POLICY_VIOLATION);
     }
 
     // An isolated broker would not know if one of the followers had been elected.
