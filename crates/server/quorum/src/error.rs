@@ -55,8 +55,9 @@ pub enum Error {
     },
     /// The metadata log belongs to a quorum with other voters.
     #[error(
-        "{} is of a quorum of the controllers {voters}; a server here is its own and only \
-         controller (format its folders with --standalone)",
+        "{} is of a quorum of the controllers {voters}, and only the log of a single voter can be \
+         taken over; nothing was changed; start the node as before, and follow `mainstem cluster \
+         move-in`",
         .dir.display()
     )]
     OtherVoters {
@@ -155,6 +156,19 @@ pub enum Error {
 }
 
 impl Error {
+    pub(crate) fn other_voters(dir: &Path, ids: impl Iterator<Item = NodeId>) -> Self {
+        let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
+        let voters = if ids.is_empty() {
+            "in controller.quorum.bootstrap.servers".to_owned()
+        } else {
+            ids.join(", ")
+        };
+        Self::OtherVoters {
+            dir: dir.to_owned(),
+            voters,
+        }
+    }
+
     /// What a client sees. No `_` arm, so that a new variant asks for a decision.
     pub fn code(&self) -> ErrorCode {
         match self {

@@ -18,10 +18,11 @@ use crate::{
     raft_types::Voter,
     segments::{self, LogHints},
 };
-use base::{ColdSort, CollectOrdered, LeaderEpoch, Offset};
+use base::{ColdSort, CollectOrdered, LeaderEpoch, NodeId, Offset};
 use bytes::Bytes;
 use host::files::{self, Access, FileSystem};
 use metadata::{MetadataImage, Record};
+use protocol::{Message as _, control_records::LeaderChangeMessage};
 use records::{Batches, ControlType, DEFAULT_INFLATED_LIMIT, RecordBatch};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -122,6 +123,17 @@ pub(crate) fn read_image(
         })
 }
 
+/// Returns the last voters that a log names, or `None` if it has not begun.
+pub(crate) fn voters(fs: &dyn FileSystem, dir: &Path) -> io::Result<Option<BTreeSet<NodeId>>> {
+    let reading = read_all(fs, dir, false)?;
+    let voters = if reading.voters.is_empty() {
+        reading.electorate
+    } else {
+        reading.voters.iter().map(|voter| voter.id).collect_set()
+    };
+    Ok((reading.next_offset > Offset::ZERO).then_some(voters))
+}
+
 /// What Kafka's log says.
 pub(crate) struct ImportedLog {
     /// None where the log says nothing yet.
@@ -166,15 +178,10 @@ pub(crate) fn read(
     let has_others = voters.iter().any(|voter| voter.id != key.id);
     let is_new = next_offset == Offset::ZERO && voters.contains(&key);
     if has_others && !is_new {
-        let voters = voters
-            .iter()
-            .map(|voter| voter.id.to_string())
-            .collect::<Vec<_>>()
-            .join(", ");
-        return Err(Error::OtherVoters {
-            dir: source.to_owned(),
-            voters,
-        });
+        return Err(Error::other_voters(
+            source,
+            voters.iter().map(|voter| voter.id),
+        ));
     }
 
     let records = image.to_records();
@@ -300,6 +307,8 @@ struct ReadProgress {
     image: MetadataImage,
     /// The last that are named; none where Kafka's settings name them.
     voters: BTreeSet<VoterKey>,
+    /// The voters of the last election. A static quorum names them nowhere else.
+    electorate: BTreeSet<NodeId>,
     transaction: Transaction,
     /// Everybody who was ever named, and where they listened last.
     nodes: BTreeMap<VoterKey, Voter>,
@@ -316,10 +325,13 @@ impl ReadProgress {
             if batch.is_control() {
                 let record = record.map_err(invalid)?;
                 let value = records.share(record.value.unwrap_or_default());
-                if ControlType::from_key(record.key.unwrap_or_default()).ok()
-                    == Some(ControlType::KraftVoters)
-                {
-                    self.voters = entry::read_voters(&value, &mut self.nodes).map_err(invalid)?;
+                match ControlType::from_key(record.key.unwrap_or_default()) {
+                    Ok(ControlType::KraftVoters) => {
+                        self.voters =
+                            entry::read_voters(&value, &mut self.nodes).map_err(invalid)?;
+                    }
+                    Ok(ControlType::LeaderChange) => self.electorate = read_electorate(value)?,
+                    _ => {}
                 }
                 continue;
             }
@@ -334,4 +346,14 @@ impl ReadProgress {
         }
         Ok(())
     }
+}
+
+fn read_electorate(value: Bytes) -> io::Result<BTreeSet<NodeId>> {
+    let version = value.first_chunk().copied().map_or(0, i16::from_be_bytes);
+    let change = LeaderChangeMessage::from_bytes(value, version).map_err(invalid)?;
+    Ok(change
+        .voters
+        .iter()
+        .map(|voter| NodeId(voter.voter_id))
+        .collect_set())
 }

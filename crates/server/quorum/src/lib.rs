@@ -73,6 +73,7 @@ mod snapshot;
 mod snapshots;
 mod start;
 mod state_machine;
+mod takeover;
 #[cfg(test)]
 mod tests;
 mod timeouts;
@@ -94,6 +95,7 @@ pub use raft_types::{VoterEndpoint, VoterKey};
 pub use reading::{LogPart, LogPosition, LogRead, QuorumLeader, SnapshotBytes};
 pub use scrubbing::LogDamage;
 pub use start::{LogOwner, owner, read_image};
+pub use takeover::ControllerSettings;
 pub use timeouts::{QuorumTimeouts, transfer_time};
 
 /// The former name of [`CommittedDecision`].

@@ -13,6 +13,7 @@ use crate::{
     quorum_state,
     raft_types::{LogId, Membership, SnapshotMeta, StoredMembership, Vote, Voter, log_id},
     snapshot::{self, Snapshot},
+    takeover::{self, ControllerSettings, Takeover},
 };
 use base::Offset;
 use host::files::{self, FileSystem};
@@ -115,7 +116,11 @@ pub(crate) fn open(config: &QuorumConfig, key: VoterKey) -> Result<OpenedFolder,
     let is_clean = is_there(CLEAN_SHUTDOWN);
     let mut first = None;
     if import::is_kafkas(fs, &dir)? {
+        let verdict = controller_settings(config).judge_folder(fs, &dir)?;
         first = Some(self::first(config, Some(&dir), is_clean)?);
+        if verdict == Some(Takeover::Continue) && config.joins {
+            takeover::begin(fs, &dir).map_err(failed)?;
+        }
         import::put_aside(fs, &dir, &dir)?;
     }
     let aside = import::newest_aside(fs, &dir)?;
@@ -143,7 +148,8 @@ pub(crate) fn open(config: &QuorumConfig, key: VoterKey) -> Result<OpenedFolder,
     disk::make_folder(fs, &dir).map_err(failed)?;
     // Several voters would each begin at the end of their own copy. They begin an empty log, and
     // their leader writes its records.
-    let is_alone = !config.joins && config.voters.len() <= 1;
+    let unfinished = aside.filter(|aside| takeover::is_unfinished(fs, aside));
+    let is_alone = (!config.joins || unfinished.is_some()) && config.voters.len() <= 1;
     if let Some(InitialContent {
         records,
         end: Some(end),
@@ -153,6 +159,10 @@ pub(crate) fn open(config: &QuorumConfig, key: VoterKey) -> Result<OpenedFolder,
         continue_at(config, key, records, end)?;
         (loaded, recovered) = examine(fs, &dir, false).map_err(failed)?;
     }
+    if let Some(aside) = unfinished {
+        takeover::finish(fs, &aside).map_err(failed)?;
+    }
+
     let has_kraft_version = recovered.has_kraft_version || loaded.newest.is_some();
     let log = LogStore::open(
         &config.host,
@@ -217,6 +227,14 @@ pub(crate) fn open_empty(config: &QuorumConfig, key: VoterKey) -> Result<OpenedF
         voters: None,
         has_kraft_version: true,
     })
+}
+
+fn controller_settings(config: &QuorumConfig) -> ControllerSettings {
+    ControllerSettings {
+        id: config.node_id,
+        static_voters: config.voters.keys().map(|key| key.id).collect(),
+        joins: config.joins,
+    }
 }
 
 fn roll_at(config: &QuorumConfig) -> RollAt {
@@ -397,7 +415,13 @@ pub(crate) fn first(
     let mut found = None;
     let mut voters = None;
     let mut end = None;
-    if let Some(kafkas) = kafkas {
+
+    // A node that had no vote begins like a new one.
+    let had_no_vote = |dir: &Path| {
+        let verdict = controller_settings(config).judge_folder(&*config.host.files, dir);
+        matches!(verdict, Ok(Some(Takeover::Join)))
+    };
+    if let Some(kafkas) = kafkas.filter(|dir| !(config.joins && had_no_vote(dir))) {
         let key = VoterKey {
             id: config.node_id,
             directory: config.directory_id,

@@ -80,6 +80,23 @@ pub(crate) fn cluster_id(
     }
 }
 
+/// Refuses the folder of one among several controllers of Apache Kafka.
+pub(crate) fn check_takeover(host: &host::Host, config: &ServerConfig) -> Result<(), StartError> {
+    if !config.node.process_roles.controller {
+        return Ok(());
+    }
+
+    let voters = &config.quorum.controller_quorum_voters.0;
+    let settings = quorum::ControllerSettings {
+        id: config.node.node_id,
+        static_voters: voters.iter().map(|voter| voter.id).collect(),
+        joins: config
+            .other_controllers(|name| host.network.is_own_name(name))
+            .is_some(),
+    };
+    Ok(settings.check_folder(&*host.files, &config.metadata_log_dir())?)
+}
+
 pub(crate) fn differs_in_one_bit(one: &[u8], other: &[u8]) -> bool {
     one.len() == other.len()
         && one

@@ -711,6 +711,7 @@ async fn open_storage(
 ) -> Result<LogManager, StartError> {
     backup::check_finished(&*host.files, config)
         .map_err(|why| identity::unusable(&config.metadata_log_dir(), why))?;
+    identity::check_takeover(host, config)?;
     super::identity_copy::restore(host, config);
     empty_folders::check(&*host.files, config)?;
 
