@@ -205,9 +205,7 @@ impl Log {
             let stored = self.sound_txn_index(&writer, base)?;
             let (checked, newer) =
                 stored.split_at(stored.partition_point(|entry| entry.last_offset < end));
-            // Compaction and retention move the first offsets.
-            let marker = |entry: &AbortedTransaction| (entry.producer_id, entry.last_offset);
-            if !derived.iter().map(marker).eq(checked.iter().map(marker)) {
+            if !agrees(checked, &derived, self.config().compact) {
                 self.report_txn_index(base);
             }
             self.store_txn_index(base, &[&derived, newer].concat(), Trust::Proven)?;
@@ -329,4 +327,24 @@ impl Log {
             .change_txn_index(base, |digest| *digest = IndexDigest::of(&bytes, trust));
         Ok(())
     }
+}
+
+/// Whether an index has the transactions that the markers show. First offsets are not compared,
+/// because compaction and retention move them.
+fn agrees(
+    stored: &[AbortedTransaction],
+    derived: &[AbortedTransaction],
+    is_compacted: bool,
+) -> bool {
+    let marker = |entry: &AbortedTransaction| (entry.last_offset, entry.producer_id);
+    if !is_compacted {
+        return derived.iter().map(marker).eq(stored.iter().map(marker));
+    }
+
+    // Kafka's cleaner removes the records of a transaction, its entry and its marker in different
+    // rounds. So only a transaction that still has records needs an entry.
+    derived
+        .iter()
+        .filter(|entry| entry.first_offset < entry.last_offset)
+        .all(|entry| stored.binary_search_by_key(&marker(entry), marker).is_ok())
 }
