@@ -276,6 +276,18 @@ const SERIES: &[(&str, Value)] = &[
         Is(0.0),
     ),
     (
+        r#"kafka_cluster_partition_underreplicated{topic="t",partition="1"}"#,
+        Is(0.0),
+    ),
+    (
+        r#"kafka_cluster_partition_insyncreplicascount{topic="t",partition="1"}"#,
+        Is(1.0),
+    ),
+    (
+        "kafka_controller_controllerstats_uncleanleaderelectionspersec",
+        Is(0.0),
+    ),
+    (
         r#"kafka_cluster_partition_atminisr{topic="t",partition="1"}"#,
         Is(1.0),
     ),

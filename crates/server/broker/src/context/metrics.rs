@@ -70,6 +70,7 @@ impl Metrics {
         totals.flushes.add(&self.flushes.lock());
         self.shards.iter().for_each(|shard| totals.add(shard));
         totals.apis.values_mut().for_each(ApiTotals::fill);
+        totals.unclean_elections = self.metadata.unclean_leader_elections.get();
         totals
     }
 
@@ -326,6 +327,7 @@ pub(crate) type TopicShards = Box<[OnShard<TopicCounters>]>;
 /// The counters of all shards at one moment.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Totals {
+    pub unclean_elections: u64,
     pub bytes_read: u64,
     pub bytes_written: u64,
     /// How long it took to flush logs.

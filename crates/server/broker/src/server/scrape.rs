@@ -35,6 +35,7 @@ pub(crate) async fn text(services: &Services) -> String {
             elapsed,
         };
         requests::write(services, &lately, &mut encoder);
+        cluster::write_unclean_elections(&lately, &mut encoder);
         logs::write_flushes(&lately, &mut encoder);
     }
     health::write(services, &mut encoder);

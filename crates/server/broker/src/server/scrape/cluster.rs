@@ -1,7 +1,8 @@
 //! The broker as a replica of partitions, the controller, and the metadata that both go by.
+use super::MetricsWindow;
 use crate::{api::services::Services, context::contact::Contact};
 use ::metadata::{MetadataImage, Partition};
-use base::{CollectOrdered, Offset};
+use base::{CollectOrdered, NodeId, Offset};
 use quorum::{Quorum, QuorumDescription};
 use std::collections::BTreeSet;
 use telemetry::{Encoder, Kind};
@@ -15,6 +16,7 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
     controller(services, &image, encoder);
     quorum(services, encoder);
     cluster(&image, encoder);
+    partitions(&image, services.node.node_id, encoder);
 }
 
 /// A partition that this broker leads.
@@ -196,7 +198,13 @@ fn replica_manager(services: &Services, hosted: &HostedPartitions<'_>, encoder: 
 
 type LedGauge = (&'static str, &'static str, fn(&LedPartition<'_>) -> usize);
 
-const LED_GAUGES: [LedGauge; 3] = [
+const LED_GAUGES: [LedGauge; 5] = [
+    ("underreplicated", "1 if a replica is not in sync.", |led| {
+        led.is_under_replicated().into()
+    }),
+    ("insyncreplicascount", "Replicas in sync.", |led| {
+        led.partition.isr.len()
+    }),
     (
         "underminisr",
         "1 if fewer replicas are in sync than required.",
@@ -298,6 +306,19 @@ fn controller(services: &Services, image: &MetadataImage, encoder: &mut Encoder)
     let name = "kafka_controller_controllerstats_uncleanleaderelections_total";
     let help = "Leaders that may not have had all committed records.";
     encoder.counter(name, help, counters.unclean_leader_elections.get());
+}
+
+/// Writes the rate under the name that Confluent's rules for the JMX exporter give it.
+pub(super) fn write_unclean_elections(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
+    let count = lately
+        .totals
+        .unclean_elections
+        .saturating_sub(lately.earlier.unclean_elections);
+    encoder.gauge(
+        "kafka_controller_controllerstats_uncleanleaderelectionspersec",
+        "Recent unclean leader elections per second.",
+        count as f64 / lately.elapsed.as_secs_f64().max(1.0),
+    );
 }
 
 fn quorum(services: &Services, encoder: &mut Encoder) {
@@ -407,7 +428,7 @@ const PARTITION_GAUGES: [PartitionGauge; 5] = [
     ),
 ];
 
-/// What kafka_exporter tells of brokers and partitions.
+/// What kafka_exporter tells of brokers.
 fn cluster(image: &MetadataImage, encoder: &mut Encoder) {
     encoder.gauge(
         "kafka_brokers",
@@ -426,12 +447,33 @@ fn cluster(image: &MetadataImage, encoder: &mut Encoder) {
             family.sample(&[("id", &broker.id.to_string()), ("address", &address)], 1);
         }
     }
+}
+
+/// What kafka_exporter tells of partitions. Dashboards add these series up, so each comes from one
+/// broker: the leader, or else the live broker with the lowest id.
+fn partitions(image: &MetadataImage, this_node: NodeId, encoder: &mut Encoder) {
+    let substitute = image.live_brokers().map(|broker| broker.id).min();
+    let is_reported = |partition: &Partition| partition.leader.or(substitute) == Some(this_node);
+
+    let mut family = encoder.family(
+        "kafka_topic_partitions",
+        Kind::Gauge,
+        "Partitions of the topic.",
+    );
+    for topic in image.topics() {
+        if image
+            .partition(topic.id, 0)
+            .is_some_and(|first| is_reported(first))
+        {
+            family.sample(&[("topic", &*topic.name)], topic.partitions.len());
+        }
+    }
 
     for (short, help, gauge) in PARTITION_GAUGES {
         let mut family =
             encoder.family(&format!("kafka_topic_partition_{short}"), Kind::Gauge, help);
         for topic in image.topics() {
-            for (index, partition) in &topic.partitions {
+            for (index, partition) in topic.partitions.iter().filter(|(_, it)| is_reported(it)) {
                 let labels = [("topic", &*topic.name), ("partition", &*index.to_string())];
                 family.sample(&labels, gauge(partition));
             }

@@ -74,15 +74,6 @@ fn topics(services: &Services, table: &TopicTable, encoder: &mut Encoder) {
             family.sample(&[("topic", &*topic.name)], count);
         }
     }
-
-    let mut family = encoder.family(
-        "kafka_topic_partitions",
-        Kind::Gauge,
-        "Partitions of the topic.",
-    );
-    for topic in table.iter() {
-        family.sample(&[("topic", &*topic.name)], topic.partition_count);
-    }
 }
 
 type LogGauge = (&'static str, &'static str, fn(&Log) -> i64);
