@@ -38,7 +38,8 @@ impl fmt::Debug for Settings {
 
 impl Settings {
     /// Checks the settings of Kafka's `worker.properties`.
-    pub fn review(properties: Properties) -> Result<Self, Error> {
+    pub fn review(mut properties: Properties) -> Result<Self, Error> {
+        listener::fall_back_to_rest_port(&mut properties, DEFAULT_PORT);
         let notices = connect::review_settings(&catalogue(), &properties)?;
         // The worker's review has named the listeners that are not served.
         let address = listener::address(&properties, DEFAULT_PORT, &mut Vec::new())?;

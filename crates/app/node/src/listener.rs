@@ -68,6 +68,21 @@ pub(crate) fn address(
     Ok(first.resolve()?)
 }
 
+/// Turns `rest.port` into `listeners` if the default port is taken.
+///
+/// Files for Kafka 2 give a second worker its port that way. Later versions ignore the setting, so
+/// a worker that can have the default port keeps it.
+pub(crate) fn fall_back_to_rest_port(properties: &mut Properties, default_port: u16) {
+    let applies = properties.contains_key("rest.port") && !properties.contains_key("listeners");
+    if applies
+        && std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, default_port)).is_err()
+        && let Some(port) = properties.remove("rest.port")
+    {
+        let listener = format!("http://{}:{}", Ipv4Addr::LOCALHOST, port.trim());
+        properties.insert("listeners".to_owned(), listener);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -55,6 +55,7 @@ impl TopicCreator {
         if zookeeper::is_replaced(&self.node.config) {
             for topic in &mut request.topics {
                 self.apply_own_defaults(topic);
+                zookeeper::raise_segment_size(topic);
             }
         }
 

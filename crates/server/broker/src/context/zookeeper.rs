@@ -5,6 +5,11 @@
 use super::NodeContext;
 use base::NodeId;
 use config::ServerConfig;
+use protocol::create_topics::request::CreatableTopic;
+use std::ops::Range;
+
+/// The values of `segment.bytes` that Kafka took until version 4.
+const SMALL_SEGMENTS: Range<u32> = 14..1 << 20;
 
 /// Whether this node belongs to such a cluster.
 pub(crate) fn is_replaced(config: &ServerConfig) -> bool {
@@ -15,6 +20,24 @@ pub(crate) fn is_replaced(config: &ServerConfig) -> bool {
 /// because only the files of the brokers name one.
 pub(crate) fn stores_acls(config: &ServerConfig) -> bool {
     is_replaced(config) && !config.node.process_roles.broker
+}
+
+/// Rounds a `segment.bytes` from the time of ZooKeeper up to today's minimum.
+pub(crate) fn raise_segment_size(topic: &mut CreatableTopic) {
+    for setting in topic
+        .configs
+        .iter_mut()
+        .filter(|it| it.name == "segment.bytes")
+    {
+        let size = setting
+            .value
+            .as_deref()
+            .and_then(|text| text.trim().parse::<u32>().ok());
+        if let Some(requested) = size.filter(|size| SMALL_SEGMENTS.contains(size)) {
+            tracing::warn!(topic = %topic.name, requested, "segment.bytes is raised to its minimum of 1 MiB");
+            setting.value = Some(SMALL_SEGMENTS.end.to_string().into());
+        }
+    }
 }
 
 /// Returns the response to a word of four letters, which arrives as the length of a frame.
