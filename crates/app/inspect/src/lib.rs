@@ -17,6 +17,7 @@ pub mod groups;
 pub mod health;
 pub mod load;
 mod marks;
+pub mod move_in;
 pub mod moves;
 pub mod offset_reset;
 pub mod search;

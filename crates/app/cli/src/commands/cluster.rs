@@ -1,6 +1,7 @@
 //! `mainstem cluster` and `mainstem quorum`: show brokers, features and controllers, move data, and
 //! run a cluster on one machine.
 mod local;
+mod move_in;
 mod moves;
 mod nodes;
 
@@ -39,6 +40,7 @@ pub(crate) enum Command {
     Decommission(moves::Decommission),
     Maintenance(moves::Maintenance),
     Replicate(moves::Replicate),
+    MoveIn(move_in::Arguments),
     Local(local::Arguments),
 }
 
@@ -200,6 +202,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         Command::Decommission(arguments) => moves::decommission(arguments).await,
         Command::Maintenance(arguments) => moves::maintenance(arguments).await,
         Command::Replicate(arguments) => moves::replicate(arguments).await,
+        Command::MoveIn(arguments) => Box::pin(move_in::run(arguments)).await,
         Command::Local(arguments) => local::run(arguments).await,
     }
 }

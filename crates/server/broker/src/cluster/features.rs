@@ -165,15 +165,34 @@ struct Missing {
 }
 
 fn missing(image: &MetadataImage) -> Vec<Missing> {
-    let highest = |name: &str| supported(name).map_or(0, |range| range.max);
     let features = image.features().map(|(name, level)| Missing {
         name: name.clone(),
         level,
-        highest: highest(name),
+        highest: max_feature_level(name),
     });
     features
         .filter(|feature| feature.level > feature.highest)
         .collect()
+}
+
+/// Whether the leading controller runs Mainstem, if its registration is known.
+pub(crate) fn has_own_controllers(node: &NodeContext) -> Option<bool> {
+    if node.config.node.process_roles.controller {
+        return Some(true);
+    }
+    let leader = node.metadata.controller()?.id;
+    let image = node.image();
+    Some(
+        image
+            .controller(leader)?
+            .features
+            .contains_key(COORDINATORS_MARK),
+    )
+}
+
+/// Returns the highest level of a feature with which a broker can join a cluster.
+pub fn max_feature_level(name: &str) -> i16 {
+    supported(name).map_or(0, |range| range.max)
 }
 
 pub(crate) fn supported(name: &str) -> Option<VersionRange> {

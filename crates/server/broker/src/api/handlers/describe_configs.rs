@@ -14,6 +14,7 @@ use super::*;
 use crate::{
     api::{log_levels, progress_report, services::Services},
     backups::BACKUP_REQUEST,
+    cluster::features,
     context::{config_view, contact::Contact},
     coordinators::transactions::INQUIRY,
     partitions::cleaning::{Cleaning, Problem},
@@ -21,7 +22,7 @@ use crate::{
 use ::metadata::ConfigResourceType;
 use config::{Entry, Source};
 use protocol::problems::{
-    BROKER_PROBLEMS, BROKER_VERSION, BrokerProblem, CLEANER_PROBLEMS, LogProblem,
+    BROKER_PROBLEMS, BROKER_VERSION, BrokerProblem, CLEANER_PROBLEMS, LogProblem, OWN_CONTROLLERS,
 };
 use protocol::{
     DescribeConfigsRequest, DescribeConfigsResponse,
@@ -183,6 +184,11 @@ fn entries(
             }
             if is_named(BROKER_PROBLEMS) {
                 entries.push(broker_problems(context.services()));
+            }
+            if is_named(OWN_CONTROLLERS) {
+                let are_own = features::has_own_controllers(node);
+                let about = "Whether the controllers run Mainstem.";
+                entries.push(report(OWN_CONTROLLERS, are_own.as_slice(), about));
             }
             if is_named(BROKER_VERSION) {
                 let about = "The version of Mainstem that this broker runs.";
