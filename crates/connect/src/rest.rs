@@ -27,6 +27,7 @@ mod owners;
 mod plugins;
 mod redaction;
 mod rights;
+mod tables;
 
 use crate::{config_def::Config, control::Connect};
 use api::{Api, ApiResult, Call, ErrorResponse, endpoint, wrong_method};

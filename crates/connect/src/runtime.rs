@@ -21,6 +21,7 @@ pub(crate) mod metrics;
 mod oauth_allowlist;
 pub(crate) mod offsets;
 pub mod preview;
+pub(crate) mod requests;
 pub(crate) mod sink;
 pub(crate) mod source;
 pub(crate) mod task;

@@ -19,11 +19,13 @@ use crate::{
     Error, Result,
     config_def::Settings,
     loss::{AcceptedLosses, CommittedPosition, Fingerprint, TopicIdentity},
+    managed::Requests,
     payload::Parts,
     progress::Progress,
     record::{Document, Header, Record, SinkRecord, SourceOffsets, SourceRecord, WrittenRecord},
     resets::OffsetResets,
     status::WaitKind,
+    table_sink::TableTarget,
     tables::ServedTable,
     transactions::{ExactlyOnceSupport, TransactionContext},
 };
@@ -96,6 +98,12 @@ pub trait Connector: Send {
         Box::pin(async { Ok(Vec::new()) })
     }
 
+    /// Returns what keeps whole tables equal for SQL's `CREATE SINK`. Without it, the worker turns
+    /// their changes into records for a [`SinkTask`].
+    fn table_target(&mut self) -> Option<Box<dyn TableTarget>> {
+        None
+    }
+
     /// Is called once when the connector has been deleted and its tasks have ended. It removes what
     /// the connector made in the other system, and returns a sentence about each thing that stays.
     fn removed(&mut self) -> Step<'_, Vec<String>> {
@@ -133,6 +141,11 @@ pub trait SourceTask: Send {
     /// failed one, and must not block.
     fn progress(&self) -> Progress {
         Progress::default()
+    }
+
+    /// Offers the requests of SQL's statements before [`SourceTask::start`].
+    fn serve_requests(&mut self, requests: Requests) {
+        let _ = requests;
     }
 
     /// Offers a part of the committed positions before [`SourceTask::start`]. A source with very
@@ -335,6 +348,10 @@ pub trait SinkTask: Send {
     fn call_again_at(&self) -> Option<Instant> {
         None
     }
+
+    /// Says that the worker waits until all records are durable. The next `put` then closes what
+    /// the task would keep open for further records.
+    fn close_batches(&mut self) {}
 
     /// Writes what `put` took, as far as it must, and returns what is durable in the other system.
     /// Only that is committed.

@@ -17,6 +17,7 @@ pub mod conformance;
 pub mod connector;
 mod error;
 pub mod loss;
+pub mod managed;
 pub mod memory;
 pub mod partial;
 pub mod payload;
@@ -29,6 +30,7 @@ pub mod record;
 pub mod resets;
 pub mod resources;
 pub mod status;
+pub mod table_sink;
 pub mod tables;
 pub mod transactions;
 

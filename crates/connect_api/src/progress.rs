@@ -1,6 +1,6 @@
 //! Pure: what a task reports about its work, and when its connection counts as silent.
 
-use crate::{Error, Result};
+use crate::{Error, Result, managed::TableStatus};
 use std::time::{Duration, Instant};
 
 /// A task that has not heard from its other system for this long is not healthy.
@@ -28,6 +28,10 @@ pub struct Progress {
     pub warnings: Vec<String>,
     /// Further numbers, by names such as `snapshot_remaining_tables`.
     pub gauges: Vec<(&'static str, u64)>,
+    /// What somebody must act on at once, with the remedy. It makes the task unhealthy.
+    pub urgent: Vec<String>,
+    /// The tables of a source or a sink of SQL. One that has stopped makes the task unhealthy.
+    pub tables: Vec<TableStatus>,
 }
 
 impl Progress {

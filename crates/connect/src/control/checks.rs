@@ -21,6 +21,7 @@ use crate::{
         validation,
     },
 };
+use connect_api::managed;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -56,6 +57,23 @@ fn sql_findings(catalogue: &Catalogue, settings: &Settings) -> Vec<Finding> {
     settings.iter().filter_map(finding).collect()
 }
 
+/// A plain connector takes the reference to an unknown provider as text. SQL's `SECRET` is none.
+fn check_secrets(resolved: &Settings) -> Result<(), Problem> {
+    let provider = resolved.values().find_map(|value| {
+        let (provider, _) = value
+            .strip_prefix("${")?
+            .strip_suffix('}')?
+            .split_once(':')?;
+        Some(provider)
+    });
+    match provider.filter(|_| resolved.contains_key(managed::ID)) {
+        Some(name) => Err(Problem::Invalid(format!(
+            "the worker has no configuration provider {name}; add it to `config.providers`"
+        ))),
+        None => Ok(()),
+    }
+}
+
 impl Connect {
     /// Returns what is wrong with a configuration. If nothing is, the connector tries to reach its
     /// other system.
@@ -81,7 +99,7 @@ impl Connect {
             let findings = timeout(CHECK_TIMEOUT, connector.check())
                 .await
                 .map_err(late)?;
-            if findings.is_empty() {
+            if findings.is_empty() && !resolved.contains_key(managed::ID) {
                 preview::findings(&shared, &resolved).await
             } else {
                 Ok(findings)
@@ -157,6 +175,7 @@ impl Connect {
 
         let invalid = |error: Error| Problem::Invalid(error.to_string());
         let resolved = self.shared.resolve(settings).await.map_err(invalid)?;
+        check_secrets(&resolved)?;
         let definition = self.shared.definition(&resolved).ok();
         let secrets = Secrets::new(definition.as_ref(), settings, &resolved);
         let (mut infos, notices) =

@@ -59,27 +59,29 @@ impl GroupView {
             "" => Destination::Nobody,
             url => Destination::Other(url.to_owned()),
         };
+        let worker_of = |connector: &str, task: usize| {
+            let part = Part::Task(TaskId {
+                connector: connector.to_owned(),
+                task,
+            });
+            match self.owners.get(&part) {
+                _ if self.parts.contains(&part) => Destination::Here,
+                Some(url) if self.is_leader => other(url),
+                // It says that there is no such task.
+                None if self.is_leader => Destination::Here,
+                _ => other(&self.leader_url),
+            }
+        };
+
         match path {
+            ["connectors", connector, "tables"] => worker_of(connector, 0),
             _ if reads => Destination::Here,
             ["connectors", _, "pause" | "resume"] | ["connectors", _, "topics", "reset"] => {
                 Destination::Here
             }
-            ["connectors", connector, "tasks", task, "restart"] => {
-                let Ok(task) = task.parse() else {
-                    return Destination::Here;
-                };
-                let part = Part::Task(TaskId {
-                    connector: (*connector).to_owned(),
-                    task,
-                });
-                match self.owners.get(&part) {
-                    _ if self.parts.contains(&part) => Destination::Here,
-                    Some(url) if self.is_leader => other(url),
-                    // It says that there is no such task.
-                    None if self.is_leader => Destination::Here,
-                    _ => other(&self.leader_url),
-                }
-            }
+            ["connectors", connector, "tasks", task, "restart"] => task
+                .parse()
+                .map_or(Destination::Here, |task| worker_of(connector, task)),
             ["connectors", ..] if self.is_leader => Destination::Here,
             ["connectors", ..] => other(&self.leader_url),
             _ => Destination::Here,

@@ -5,6 +5,7 @@ use super::{
     java::relayed,
     owners::hand_over,
     rights::{DELETE, DESCRIBE, OPERATE, READ_CONFIG, on_connector},
+    tables,
 };
 use crate::{
     config_def::Settings,
@@ -35,6 +36,12 @@ pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
         .patch("/connectors/{name}/config", OPERATE, endpoint(patch_config))
         .put("/connectors/{name}/owner", OPERATE, endpoint(hand_over))
         .get("/connectors/{name}/status", DESCRIBE, relayed(status))
+        .get("/connectors/{name}/tables", DESCRIBE, endpoint(status))
+        .post(
+            "/connectors/{name}/tables",
+            Need::Login,
+            endpoint(tables::ask),
+        )
         .post("/connectors/{name}/restart", OPERATE, relayed(restart))
         .post(
             "/connectors/{name}/accept-loss",
@@ -133,6 +140,9 @@ impl Api {
             "tasks": connector.tasks.iter().enumerate().map(task).collect::<Vec<_>>(),
             "type": connector.kind,
         });
+        if let Some(name) = connector.config.get(connect_api::managed::NAME) {
+            status["sql_name"] = name.as_str().into();
+        }
         if let Some(owner) = owner_of(&connector.config) {
             status["owner"] = owner.principal().into();
         }
@@ -166,6 +176,14 @@ impl Api {
                 json!(Some(health.past_warnings(now)).filter(|past| !past.is_empty())),
             ),
             ("progress", numbers.collect()),
+            (
+                "urgent",
+                json!(Some(&health.progress.urgent).filter(|it| !it.is_empty())),
+            ),
+            (
+                "tables",
+                json!(Some(&health.progress.tables).filter(|it| !it.is_empty())),
+            ),
         ];
         state.extend(
             fields

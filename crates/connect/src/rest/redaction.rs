@@ -74,7 +74,8 @@ fn redact(response: &mut Value) {
         Value::Object(fields) => {
             for (name, value) in fields {
                 match name.as_str() {
-                    "trace" | "waits_for" | "warnings" | "accepted" => hide(value),
+                    "trace" | "waits_for" | "warnings" | "accepted" | "urgent" | "error"
+                    | "examples" => hide(value),
                     _ => redact(value),
                 }
             }

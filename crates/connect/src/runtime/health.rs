@@ -252,7 +252,27 @@ impl Health {
 
     /// `None` if the task is paused or does not run here.
     pub(crate) fn is_healthy(&self, now: Instant) -> Option<bool> {
-        self.activity.map(|_| self.problem(now).is_none())
+        self.activity
+            .map(|_| self.problem(now).is_none() && self.urgent().next().is_none())
+    }
+
+    /// Returns what the other workers of a group are told that the task waits for.
+    pub(crate) fn shared_problem(&self, now: Instant) -> Option<String> {
+        let repair = || Some(format!("a repair: {}", self.urgent().next()?));
+        self.problem(now).or_else(repair)
+    }
+
+    /// Returns what somebody must act on although the task works.
+    fn urgent(&self) -> impl Iterator<Item = String> {
+        let tables = self.progress.tables.iter();
+        let stopped = tables.filter_map(|it| {
+            Some(format!(
+                "the table {} has stopped: {}",
+                it.name,
+                it.error.as_ref()?
+            ))
+        });
+        self.progress.urgent.iter().cloned().chain(stopped)
     }
 
     /// Returns the numbers that are known, by their names. A task that does not work does not know

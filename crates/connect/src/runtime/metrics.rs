@@ -3,7 +3,7 @@
 
 mod worker;
 
-use super::{budget::Budget, health::Health};
+use super::{budget::Budget, health::Health, requests::RequestQueue};
 use crate::{
     catalogue::Kind,
     herder::{Herder, State, TaskId},
@@ -111,6 +111,7 @@ pub(crate) struct TaskMetrics {
     smallest_transaction: Gauge,
     largest_transaction: Gauge,
     pub(crate) errors: ErrorMetrics,
+    pub(crate) requests: RequestQueue,
 }
 
 /// How long a task ran and was paused.

@@ -158,7 +158,14 @@ impl Context {
 
     /// Shows what a task reports after a call, and the error for which the call is repeated.
     pub(crate) fn note_call(&self, call: Call, mut progress: Progress, error: Option<&Error>) {
-        for warning in &mut progress.warnings {
+        let of_tables = progress
+            .tables
+            .iter_mut()
+            .flat_map(|it| it.error.iter_mut().chain(&mut it.warnings));
+        for warning in of_tables
+            .chain(&mut progress.warnings)
+            .chain(&mut progress.urgent)
+        {
             *warning = self.secrets.hide(warning);
         }
         let error = error

@@ -100,6 +100,7 @@ pub(crate) fn connector(
 ) -> Result<Vec<Notice>, Refusals> {
     let mut review = Review::new(settings);
     review.by_policy(&Policy::new().obey(OWNER_KEYS));
+    review.by_policy(&Policy::new().obey([format!("{}*", connect_api::managed::PREFIX)]));
 
     // JSON has no comments, so people write them as keys, and turn a setting off with a sign in
     // front.

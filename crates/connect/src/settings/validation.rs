@@ -22,6 +22,7 @@ use crate::{
     plugins::lookup::{self, CONVERTERS, list},
 };
 use base::CollectOrdered;
+use connect_api::{managed, table_sink};
 
 const STAGES: [&str; 2] = ["transforms", "predicates"];
 
@@ -190,7 +191,7 @@ pub(crate) fn validate(
     misspelled_in_stages(catalogue, settings, &mut infos);
 
     let plugin = lookup::connector(catalogue, settings)?;
-    if plugin.kind() == Kind::Sink {
+    if plugin.kind() == Kind::Sink && !settings.contains_key(table_sink::MANIFEST) {
         topics(settings, &mut infos);
     }
 
@@ -249,6 +250,7 @@ fn add_errors(prefix: &str, found: Vec<ConfigInfo>, infos: &mut ConfigInfos) {
 fn own(settings: &Settings) -> Settings {
     let is_foreign = |key: &str| {
         key.starts_with("topic.creation.")
+            || key.starts_with(managed::PREFIX)
             || ClientType::ALL
                 .iter()
                 .any(|client| key.starts_with(client.override_prefix()))

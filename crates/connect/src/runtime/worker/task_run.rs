@@ -160,6 +160,7 @@ impl TaskRun {
         let (mut run, cluster): (Step<'_, Result<()>>, _) = match task {
             Task::Source(mut task) => {
                 task.accept_losses(accepted);
+                task.serve_requests(context.metrics.requests.open(&context.secrets));
                 let support = self.exactly_once_support(&config)?;
                 let (new_topics, written) = tokio::sync::mpsc::unbounded_channel();
                 let topics = Topics::open(shared, &settings, &guard, new_topics).await?;
@@ -168,7 +169,7 @@ impl TaskRun {
 
                 let losses = Losses::new(&*shared.offsets, &self.id.connector);
                 let watch = Box::pin(TopicWatch::start(
-                    &context,
+                    (self.id.clone(), context.metrics.clone()),
                     &cluster,
                     losses,
                     accepted.clone(),

@@ -1,0 +1,106 @@
+//! What a sink implements to keep whole tables equal, for SQL's `CREATE SINK`.
+//!
+//! The worker reads the tables, and delivers their net changes in rounds. A round is
+//! [`open`](TableTarget::open), perhaps [`begin_copy`](TableTarget::begin_copy), any number of
+//! writes, and [`commit`](TableTarget::commit). Rounds do not overlap, and any can end early. A key
+//! comes at most once in a round, and deletions come first.
+//!
+//! The target stores the worker's bookmark with its rows. So one that was restored from a backup
+//! gets what it lacks, and one that was dropped is filled again.
+mod layout;
+
+pub use layout::{Alteration, TableLayout, TargetColumn};
+
+use crate::{Result, connector::Step};
+use tokio::sync::mpsc;
+
+/// The topic in which SQL lists the tables of its sinks. With it, a connector delivers tables.
+pub const MANIFEST: &str = "mainstem.table.manifest";
+/// The names of the first tables as a JSON array, for [`check`](crate::connector::Connector::check).
+pub const TARGETS: &str = "mainstem.table.targets";
+/// The schema or the namespace of the tables in the target.
+pub const NAMESPACE: &str = "mainstem.table.namespace";
+/// The minimum time between two rounds of a table.
+pub const INTERVAL: &str = "mainstem.table.interval.ms";
+/// The records for a sink without a [`TableTarget`]: `documents`, `events` or `alerts`.
+pub const RECORDS: &str = "mainstem.table.records";
+/// The values in those records: `json`, `bson` or `columnar`.
+pub const VALUES: &str = "mainstem.table.values";
+/// If it is set, the key of those records is a struct with this one field.
+pub const KEY_FIELD: &str = "mainstem.table.key.field";
+
+/// Names the schema of microseconds since 1970 in UTC.
+pub const INSTANT_MICROS: &str = "io.mainstem.time.InstantMicros";
+/// Names the schema of microseconds since 1970 on a clock without a zone.
+pub const LOCAL_MICROS: &str = "io.mainstem.time.LocalMicros";
+
+/// PostgreSQL's text for each column, in UTC. `None` is NULL.
+pub type TextRow = Vec<Option<String>>;
+
+/// What happens to some rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RowOperation {
+    /// Only the columns of their keys are sure to have values.
+    Delete,
+    /// They are new, or replace those with their keys.
+    Upsert,
+}
+
+/// Why all rows of a table are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyReason {
+    /// The target has no bookmark.
+    NoBookmark,
+    /// The changes since its bookmark are no longer known.
+    LostPosition,
+    /// A person has asked for it.
+    Refresh,
+}
+
+/// What a copy does to the rows that the target has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyMode {
+    /// Its commit removes them.
+    Replace,
+    /// They stay, so it also needs the deletions that are still known.
+    Merge,
+}
+
+/// Keeps tables in another system. An error stops only its table, which is tried again later.
+pub trait TableTarget: Send {
+    /// Gives a table these columns if that needs no copy, and returns the bookmark of its last
+    /// commit. Returns `None` if it needs a copy. The worker also calls it while nothing changes.
+    fn open<'a>(&'a mut self, table: &'a TableLayout) -> Step<'a, Result<Option<String>>>;
+
+    /// Says that this round has all rows.
+    fn begin_copy<'a>(
+        &'a mut self,
+        table: &'a TableLayout,
+        reason: CopyReason,
+    ) -> Step<'a, Result<CopyMode>>;
+
+    /// Takes some rows. They may be visible before the commit.
+    fn write<'a>(
+        &'a mut self,
+        table: &'a TableLayout,
+        operation: RowOperation,
+        rows: Vec<TextRow>,
+    ) -> Step<'a, Result<()>>;
+
+    /// Returns when the rows of this round are durable, and then the bookmark.
+    fn commit<'a>(&'a mut self, table: &'a TableLayout, bookmark: &'a str) -> Step<'a, Result<()>>;
+
+    /// Sends all rows that the target has, in any order. A value can have any text that PostgreSQL
+    /// reads as its column's type.
+    fn read_back<'a>(
+        &'a mut self,
+        table: &'a TableLayout,
+        rows: mpsc::Sender<Vec<TextRow>>,
+    ) -> Step<'a, Result<()>>;
+
+    /// Returns what people should know about a table although it goes on.
+    fn warnings(&self, table: &str) -> Vec<String> {
+        let _ = table;
+        Vec::new()
+    }
+}
