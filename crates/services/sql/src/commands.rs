@@ -1,7 +1,7 @@
 //! The command topic, and all statements other than SELECT and PRINT.
 
 pub(crate) mod assertions;
-mod connect;
+pub(crate) mod connect;
 pub(crate) mod deletion;
 pub(crate) mod dry_run;
 pub(crate) mod executor;

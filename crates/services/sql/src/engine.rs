@@ -18,6 +18,7 @@ mod error;
 mod functions;
 pub(crate) mod indexes;
 mod insert;
+pub(crate) mod managed;
 mod memory;
 pub(crate) mod object_changes;
 mod object_names;

@@ -30,6 +30,7 @@
 //! | `sources` | The relations of `CREATE SOURCE`: their records, their copies, and webhooks. |
 //! | `materialized` | Runs and reads materialized views. |
 //! | `commands` | The command topic, and all statements other than SELECT and PRINT. |
+//! | `managed` | The connectors behind sinks and database sources. |
 //! | `reading` | Push queries, pull queries and PRINT, in ksqlDB's dialect. |
 //! | `adhoc` | Ad-hoc queries in PostgreSQL's dialect, which the crate `query` runs. |
 //! | `subscriptions` | Sends the rows and the changes of a table, a source or a view. |
@@ -60,6 +61,7 @@ mod context;
 pub mod engine;
 mod entrance;
 pub mod http;
+mod managed;
 mod materialized;
 mod persistent;
 mod ports;

@@ -98,7 +98,7 @@ pub fn only_reads_views(text: &str) -> bool {
     // The server cuts a script by the quotes and comments of ksqlDB's dialect.
     sql_plan::text::split(text).statements.len() <= 1
         && Tokens::new(text).is_any("describe explain flush list refresh show subscribe")
-        && matches!(parse_definition(text), Ok(Some(_)))
+        && matches!(parse_definition(text), Ok(Some(it)) if !matches!(it, definition::Statement::Refresh(_)))
         && !text.contains("/*")
 }
 
@@ -137,7 +137,7 @@ pub(crate) fn parse(mut whole: Tokens<'_>) -> Result<(Command, Option<Body>)> {
     let refuse = |what: &str| Err(unsupported(&what.to_uppercase()).at(whole.offset));
     let command = match first.as_str() {
         "" => Command::Empty,
-        "show" if tokens.is_any("schemas materialized sources") => Command::Run,
+        "show" if tokens.is_any("schemas materialized sink sinks source sources") => Command::Run,
         "explain"
             if tokens.is_any("analyze analyse verbose (")
                 || is_query(&tokens.text[tokens.offset..]) =>
@@ -197,9 +197,12 @@ pub(crate) fn tag_of(statement: &str, written: u64) -> String {
     match verb.as_str() {
         "INSERT" => format!("INSERT 0 {written}"),
         "DELETE" => format!("DELETE {written}"),
-        "REFRESH" => "REFRESH MATERIALIZED VIEW".to_owned(),
+        "REFRESH" if tokens.is_any("materialized") => "REFRESH MATERIALIZED VIEW".to_owned(),
         "CREATE" | "DROP" | "ALTER" => {
-            while tokens.eat_any("or replace sink temp temporary unique") {}
+            while tokens.eat_any("or replace temp temporary unique") {}
+            if tokens.eat("sink") && !tokens.is_any("connector") {
+                return format!("{verb} SINK");
+            }
             if tokens.eat("source") && !tokens.is_any("stream table connector") {
                 return format!("{verb} SOURCE");
             }

@@ -33,6 +33,7 @@ mod follower;
 pub mod journal;
 mod log;
 pub mod log_id;
+pub mod manifest;
 mod reader;
 mod replace;
 mod rows;

@@ -7,6 +7,7 @@ use crate::{
     commands::{log::CommandLog, log_stream::LogStream},
     context::{catalog::SharedEngine, environment::Environment},
     engine::Session,
+    managed::service::ManagedConnectors,
     materialized::views::MaterializedViews,
     reading::{inline::InlineSlot, transient::TransientQueries},
     request::{
@@ -37,6 +38,7 @@ pub(crate) struct AdHocQueries {
     pub materialized: Arc<MaterializedViews>,
     pub stored: Arc<StoredTables>,
     pub sources: Arc<Sources>,
+    pub connectors: Arc<ManagedConnectors>,
     pub limits: AdHocLimits,
     pub counters: Counters,
     pub sessions: Sessions,

@@ -1,7 +1,9 @@
 //! Connectors in SQL: each statement becomes requests to the Connect worker at `ksql.connect.url`.
 use crate::{
+    context::{catalog::SharedEngine, environment::Environment},
     engine::{ConnectorSummary, Response, connect_tls},
     request::failure::{Failure, FailureKind},
+    rights::credentials::credentials_for_connect,
     text::{Description, Expression, Listing, Property, Statement},
 };
 use serde_json::{Value, json};
@@ -21,6 +23,22 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
+    /// Returns the worker of the server's settings, for the requests of a caller.
+    pub(crate) fn configured(
+        environment: &Environment,
+        engine: &SharedEngine,
+        caller: Option<&web::Caller>,
+    ) -> Result<Self, Failure> {
+        let mut worker = Self::new(&engine.setting("ksql.connect.url").unwrap_or_default())?;
+        worker.caller_address = caller.and_then(web::Caller::address);
+        worker.secure(
+            &environment.settings,
+            environment.security().client_tls(),
+            credentials_for_connect(&environment.settings, caller)?,
+        )?;
+        Ok(worker)
+    }
+
     pub(crate) fn new(url: &str) -> Result<Self, Failure> {
         let url = Url::parse_with_default_port(url, 8083).map_err(|reason| {
             Failure::internal(format!(
@@ -59,7 +77,7 @@ impl Worker {
     }
 
     /// Returns the status and the body of the response. A body that is not JSON is null.
-    async fn send(
+    pub(crate) async fn send(
         &self,
         method: Method,
         path: &str,

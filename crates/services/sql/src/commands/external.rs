@@ -4,7 +4,7 @@ use crate::{
     context::{catalog::SharedEngine, environment::Environment},
     engine::{ExternalRequest, Response, Topics},
     request::failure::Failure,
-    rights::{access::Access, credentials::credentials_for_connect, required},
+    rights::{access::Access, required},
     text::Statement,
 };
 use std::{sync::Arc, time::Duration};
@@ -59,16 +59,8 @@ impl ExternalRequests {
         piece: &str,
         statement: &Statement,
     ) -> Result<Response, Failure> {
-        let url = self.engine.setting("ksql.connect.url");
-        let mut worker = connect::Worker::new(&url.unwrap_or_default())?;
-        worker.caller_address = access.caller.address();
-        let of_port = self.environment.security().client_tls();
-        worker.secure(
-            &self.environment.settings,
-            of_port,
-            credentials_for_connect(&self.environment.settings, &access.caller)?,
-        )?;
-
+        let worker =
+            connect::Worker::configured(&self.environment, &self.engine, Some(&access.caller))?;
         let mut response = worker
             .run(statement)
             .await

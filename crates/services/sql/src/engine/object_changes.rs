@@ -5,6 +5,7 @@
 use super::{
     Command, CommandId, Engine, Session, Write,
     definition::{Definition, ViewRole, WantedView},
+    managed::{ConnectorChange, ManagedConnector},
     objects::{Objects, Privileges, Target, View, ViewId},
     sql_functions::StoredFunction,
 };
@@ -24,7 +25,7 @@ use web::Operation;
 /// The entry among the server's settings in a command that has its [`Changes`].
 const CHANGES: &str = "mainstem.objects.v1";
 
-/// The same for changes with a stored table, a source or a function, which release 0.2.0 lacks.
+/// The same for changes with a stored table, a source, a sink or a function, which 0.2.0 lacks.
 const CHANGES_WITH_TABLES: &str = "mainstem.objects.v2";
 
 /// The new state of each object that changes. A dropped one has none.
@@ -35,18 +36,25 @@ struct Changes {
     views: BTreeMap<ViewId, Option<View>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     functions: BTreeMap<String, Option<StoredFunction>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    connectors: BTreeMap<u64, Option<ManagedConnector>>,
     time_ms: i64,
     deleted_topic: Option<String>,
 }
 
 impl Changes {
     fn is_empty(&self) -> bool {
-        self.schemas.is_empty() && self.views.is_empty() && self.functions.is_empty()
+        self.schemas.is_empty()
+            && self.views.is_empty()
+            && self.functions.is_empty()
+            && self.connectors.is_empty()
     }
 
     fn needs_second_format(&self) -> bool {
         let mut views = self.views.values().flatten();
-        views.any(|it| it.stored.is_some() || it.source.is_some()) || !self.functions.is_empty()
+        views.any(|it| it.stored.is_some() || it.source.is_some())
+            || !self.functions.is_empty()
+            || !self.connectors.is_empty()
     }
 
     fn between(old: &Objects, new: &Objects) -> Self {
@@ -54,6 +62,7 @@ impl Changes {
             schemas: difference(&old.schemas, &new.schemas),
             views: difference(&old.views, &new.views),
             functions: difference(&old.functions, &new.functions),
+            connectors: difference(&old.connectors, &new.connectors),
             time_ms: 0,
             deleted_topic: None,
         }
@@ -77,6 +86,21 @@ impl Edit {
 
     pub(crate) fn changes_view(&self, id: ViewId) -> bool {
         self.after.views.contains_key(&id)
+    }
+
+    /// Returns each connector that some edits change, as it is before and after all of them.
+    pub(crate) fn connector_changes(edits: &[Self]) -> Vec<ConnectorChange> {
+        let mut changes = BTreeMap::new();
+        for edit in edits {
+            for (id, before) in &edit.before.connectors {
+                let change = changes.entry(*id).or_insert_with(|| ConnectorChange {
+                    before: before.clone(),
+                    after: None,
+                });
+                change.after.clone_from(&edit.after.connectors[id]);
+            }
+        }
+        changes.into_values().collect()
     }
 
     /// Leaves out the temporary views, which stay in their session.
@@ -130,6 +154,11 @@ impl Engine {
         for Edit { before, after, .. } in edits {
             if conflicts(&engine.objects.schemas, &before.schemas, &after.schemas)
                 || conflicts(&engine.objects.views, &before.views, &after.views)
+                || conflicts(
+                    &engine.objects.connectors,
+                    &before.connectors,
+                    &after.connectors,
+                )
                 || conflicts(
                     &engine.objects.functions,
                     &before.functions,
@@ -229,9 +258,11 @@ impl Engine {
         update(&mut self.objects.schemas, &changes.schemas);
         update(&mut self.objects.views, &changes.views);
         update(&mut self.objects.functions, &changes.functions);
+        update(&mut self.objects.connectors, &changes.connectors);
         self.publish_to_ksql(&old_views, changes)
             .map_err(|error| Error::new(codes::DEPENDENT_OBJECTS_STILL_EXIST, error))?;
         self.check_objects()?;
+        self.objects.check_connectors()?;
 
         // The topic of a stored table goes with it.
         for view in old_views.iter().filter(|it| it.stored.is_none()) {

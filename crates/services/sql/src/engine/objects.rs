@@ -3,7 +3,8 @@
 //! A view refers to what it reads by a [`Target`], and never by a name that somebody else could
 //! take. Commands store these types as JSON.
 use super::{
-    definition::Definition, indexes::Index, source::DeclaredSource, sql_functions::StoredFunction,
+    definition::Definition, indexes::Index, managed::ManagedConnector, source::DeclaredSource,
+    sql_functions::StoredFunction,
 };
 use postgres_wire::{PUBLIC, table_oid};
 use query::{
@@ -23,6 +24,8 @@ pub(crate) type ViewId = u64;
 pub(crate) struct Objects {
     pub schemas: BTreeMap<String, Arc<Privileges>>,
     pub views: BTreeMap<ViewId, Arc<View>>,
+    /// The sinks and the database sources, by their ids.
+    pub connectors: BTreeMap<u64, Arc<ManagedConnector>>,
     /// By their signatures.
     pub functions: BTreeMap<String, Arc<StoredFunction>>,
     /// The last view of each topic that has none now, and when it was dropped, in milliseconds.
@@ -79,6 +82,7 @@ enum StoredKind {
     MaterializedView,
     Table,
     Source,
+    Sink,
     Index,
 }
 

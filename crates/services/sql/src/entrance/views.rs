@@ -9,6 +9,7 @@ mod commit;
 mod editor;
 pub(crate) mod inspection;
 pub(crate) mod load;
+mod managed;
 pub(crate) mod routing;
 pub(crate) mod scope;
 pub(crate) mod script;

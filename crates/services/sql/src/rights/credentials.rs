@@ -21,13 +21,13 @@ impl PeerCredentials {
 /// caller's.
 pub(crate) fn credentials_for_connect(
     settings: &BTreeMap<String, String>,
-    caller: &web::Caller,
+    caller: Option<&web::Caller>,
 ) -> Result<Option<web::Credentials>, Failure> {
     let setting = |name| find_setting(settings, name);
     if !setting("ksql.connect.basic.auth.credentials.source")
         .is_some_and(|it| it.eq_ignore_ascii_case("FILE"))
     {
-        return Ok(caller.credentials().cloned());
+        return Ok(caller.and_then(web::Caller::credentials).cloned());
     }
 
     let key = "ksql.connect.basic.auth.credentials.file";

@@ -105,6 +105,12 @@ impl Roles {
                 .is_some_and(|owner| self.may_act_as(owner.principal()))
     }
 
+    /// Unlike [`Roles::owns`], it makes no exception for administrators.
+    pub(crate) fn is_or_belongs_to_owner(&self, object: &Privileges) -> bool {
+        let both = self.caller.as_ref().zip(object.owner());
+        both.is_none_or(|(caller, owner)| self.is_member(caller, owner.principal()))
+    }
+
     /// Whether the caller may rename, replace or drop a view.
     pub(crate) fn manages(&self, objects: &Objects, view: &View) -> bool {
         self.owns(&view.privileges)

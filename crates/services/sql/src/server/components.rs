@@ -15,6 +15,7 @@ use crate::{
     context::{catalog::SharedEngine, environment::Environment, session_review::SessionReview},
     engine::{Engine, find_setting},
     entrance::dispatch::Entrance,
+    managed::service::ManagedConnectors,
     materialized::{context::ViewContext, views::MaterializedViews},
     persistent::{
         applications::Queries, guarantee::Guarantees, ownership::QueryOwners,
@@ -214,6 +215,17 @@ impl Components {
             validator: Arc::clone(&validator),
         };
 
+        // Sinks and database sources.
+        let connectors = ManagedConnectors {
+            environment: Arc::clone(&environment),
+            engine: Arc::clone(&engine),
+            queries: Arc::clone(&queries),
+            commands: Arc::clone(&commands),
+            stored: Arc::clone(&stored),
+            materialized: Arc::clone(&materialized),
+            published: <_>::default(),
+        };
+
         // Push queries and pull queries.
         let pull_metrics = Arc::new(PullMetrics::default());
         let selects = Arc::new(Selects::new(&environment));
@@ -247,6 +259,7 @@ impl Components {
             materialized: Arc::clone(&materialized),
             sources,
             stored,
+            connectors: connectors.start(),
             limits,
             counters: Counters::default(),
             sessions: Sessions::default(),

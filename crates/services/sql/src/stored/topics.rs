@@ -94,7 +94,7 @@ impl StoredTables {
     }
 
     /// Waits until the brokers know a new topic.
-    async fn identity(&self, name: &str) -> Result<TopicIdentity> {
+    pub(crate) async fn identity(&self, name: &str) -> Result<TopicIdentity> {
         let began = Instant::now();
         loop {
             match self.admin()?.describe_topic(name).await {

@@ -1,12 +1,14 @@
 //! The statements about schemas, tables and views.
 //!
 //! The query of a view stays text here. So parsing does not recurse, and needs no large stack.
+mod connector;
 mod function;
 mod grammar;
 mod source;
 mod table;
 mod tree;
 
+pub use connector::{CreateDatabaseSource, CreateSink, DatabaseSystem, SinkInput, Subject};
 pub use function::{CreateFunction, DropFunction, SqlFunction};
 pub use source::{CreateSource, OptionValue, SourceSystem};
 pub use table::{ColumnDefinition, CreateTable, TableAction, TableConstraint};
@@ -22,8 +24,7 @@ use crate::{Result, SqlState};
 pub const TEMPORARY: &str = "pg_temp";
 
 /// The words with which such a statement can begin, with spaces between them.
-pub const FIRST_WORDS: &str =
-    "alter comment create describe drop explain flush grant list refresh revoke show subscribe";
+pub const FIRST_WORDS: &str = "alter check comment create describe drop explain flush grant list refresh revoke show subscribe";
 
 /// Parses one statement. Returns `None` for another kind of statement, such as one of ksqlDB's.
 pub fn parse(text: &str) -> Result<Option<Statement>> {

@@ -1,7 +1,10 @@
 //! Ends a transaction: defines its materialized views, writes one command, and waits for them.
 //!
 //! Topics are named only now, because tools create a view under a temporary name and rename it.
-use super::scope::{Client, Scope};
+use super::{
+    managed,
+    scope::{Client, Scope},
+};
 use crate::{
     commands::{
         objects,
@@ -55,6 +58,9 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
         defined.push(view);
     }
 
+    let changed = Edit::connector_changes(&edits);
+    managed::release_changed(client, &changed)?;
+
     edits.iter_mut().for_each(Edit::keep_permanent);
     let write = objects::commit(&client.adhoc.engine, &client.adhoc.commands, &edits);
     client
@@ -69,6 +75,7 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
             .audit_step(true, || crate::text::without_literals(&edit.statement));
     }
 
+    managed::start_created(client, &changed)?;
     start_index_builds(client, committed.objects(), scope.objects());
     for view in &defined {
         await_rows(client, view).inspect_err(|_| {

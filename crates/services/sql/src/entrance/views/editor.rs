@@ -1,5 +1,6 @@
 //! Turns one statement into a change of a copy of the catalog, if its caller may make that.
 mod alter;
+mod connector;
 mod create;
 mod file;
 mod function;
@@ -62,6 +63,8 @@ impl<'a> Editor<'a> {
             Change::CreateView(create) => self.create_view(create),
             Change::CreateTable(create) => self.create_table(create),
             Change::CreateSource(create) => self.create_source(create),
+            Change::CreateDatabaseSource(create) => self.create_database_source(create),
+            Change::CreateSink(create) => self.create_sink(create),
             Change::CreateFunction(create) => self.create_function(create, None),
             Change::DropFunction(drop) => self.drop_function(drop),
             Change::CreateIndex(create) => {
@@ -119,14 +122,16 @@ impl<'a> Editor<'a> {
         let exists = match kind {
             Kind::Schema => is_built_in_schema(&name.name) || self.objects.has_schema(&name.name),
             Kind::Index => self.view_with_index(name).is_some(),
+            _ if self.connector_named(kind, name).is_some() => true,
+            Kind::Sink => false,
             _ => self.scope.find(name)?.is_some(),
         };
         match kind {
             _ if exists || may_be_missing => Ok(exists),
             Kind::Schema => Err(missing_schema(&name.name)),
-            Kind::Index => Err(Error::new(
+            Kind::Index | Kind::Sink => Err(Error::new(
                 SqlState::UNDEFINED_OBJECT,
-                format!("index {name} does not exist"),
+                format!("{} {name} does not exist", kind.noun()),
             )),
             _ => Err(missing(name)),
         }
@@ -166,6 +171,12 @@ impl<'a> Editor<'a> {
         }
         if !self.roles.may_create_in(&self.objects, schema) {
             return Err(denied(format!("permission denied for schema {schema}")));
+        }
+        if self.objects.database_source(schema).is_some() {
+            return Err(denied(format!(
+                "the schema {schema} has only the tables of its source"
+            ))
+            .with_hint("Use another schema."));
         }
         if schema != PUBLIC {
             return Ok(());

@@ -1,5 +1,5 @@
 //! SHOW, DESCRIBE and EXPLAIN for schemas and views. All cells are text.
-use super::{editor::Editor, scope::Scope};
+use super::{editor::Editor, managed, scope::Scope};
 use crate::{
     engine::{
         definition::Definition,
@@ -35,6 +35,9 @@ pub(crate) fn columns(inspection: &Inspection) -> Vec<&'static str> {
             "error",
         ],
         Inspection::Sources => vec!["name", "from", "topic", "format", "envelope"],
+        Inspection::Sinks => managed::SINK_COLUMNS.into(),
+        Inspection::Tables(_) => managed::TABLE_COLUMNS.into(),
+        Inspection::Comparison(_) => managed::CHECK_COLUMNS.into(),
         Inspection::Columns(_) => vec!["name", "type", "role"],
         Inspection::Details(_) => vec!["property", "value"],
         Inspection::Plan(_) | Inspection::NewPlan(_) | Inspection::QueryPlan(_) => {
@@ -48,6 +51,9 @@ pub(super) fn rows(scope: &Scope<'_>, inspection: &Inspection) -> Result<Rows> {
         Inspection::Schemas => return Ok(schemas(scope)),
         Inspection::MaterializedViews => return materialized_views(scope),
         Inspection::Sources => return sources(scope),
+        Inspection::Sinks => return managed::sinks(scope),
+        Inspection::Tables(subject) => return managed::tables(scope, subject),
+        Inspection::Comparison(subject) => return managed::check(scope, subject),
         Inspection::Columns(name) => return Ok(columns_of(&scope.visible(name)?)),
         Inspection::Details(name) => return details(scope, &scope.visible(name)?),
         Inspection::Plan(name) => plan(scope, &scope.visible(name)?)?,
@@ -66,7 +72,7 @@ fn schemas(scope: &Scope<'_>) -> Rows {
 }
 
 fn sources(scope: &Scope<'_>) -> Result<Rows> {
-    let mut rows = Vec::new();
+    let mut rows = managed::database_sources(scope)?;
     for (view, source) in scope.objects().sources() {
         if scope.execution.may_see(view)? {
             let summary = source_summary(source).map(|(_, value)| value.to_owned());

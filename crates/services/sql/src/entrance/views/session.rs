@@ -4,7 +4,7 @@ mod functions;
 
 use super::{
     editor::Editor,
-    inspection,
+    inspection, managed,
     routing::ViewRequest,
     scope::Client,
     table_commit::{commit, mixed_transaction},
@@ -47,6 +47,9 @@ impl ViewSession<'_> {
                 rows: inspection::rows(&self.client.scope(self.edits)?, asked)?,
             },
             Statement::Flush(name) => self.flush(name.as_ref())?,
+            Statement::Refresh(subject) => {
+                Response::Done(managed::refresh(&self.client.scope(self.edits)?, subject)?)
+            }
             Statement::Subscribe(_) => {
                 return Err(Error::new(
                     SqlState::FEATURE_NOT_SUPPORTED,
@@ -99,7 +102,11 @@ impl ViewSession<'_> {
         }
         if matches!(
             change,
-            Change::CreateTable(_) | Change::CreateSource(_) | Change::CreateFunction(_)
+            Change::CreateTable(_)
+                | Change::CreateSource(_)
+                | Change::CreateDatabaseSource(_)
+                | Change::CreateSink(_)
+                | Change::CreateFunction(_)
         ) {
             self.check_servers_have_tables()?;
         }

@@ -42,7 +42,7 @@ impl StatementCall<'_> {
         let names = match &request.statement {
             Statement::Subscribe(statement) => return self.describe_subscription(statement),
             Statement::Inspect(asked) => Some(inspection::columns(asked)),
-            Statement::Change(_) | Statement::Flush(_) => None,
+            Statement::Change(_) | Statement::Flush(_) | Statement::Refresh(_) => None,
         };
 
         Ok(Description {
@@ -51,7 +51,10 @@ impl StatementCall<'_> {
                     .map(|name| Column::new(name, Type::Text))
                     .collect()
             }),
-            is_write: matches!(request.statement, Statement::Change(_)),
+            is_write: matches!(
+                request.statement,
+                Statement::Change(_) | Statement::Refresh(_)
+            ),
         })
     }
 

@@ -34,6 +34,9 @@ impl Parser<'_> {
         Ok(match verb {
             "show" | "list" if self.eat("schemas") => Some(Inspection::Schemas),
             "show" | "list" if self.eat("sources") => Some(Inspection::Sources),
+            "show" | "list" if self.eat("sinks") => Some(Inspection::Sinks),
+            "show" if self.is_at_connector() => Some(Inspection::Tables(self.subject()?)),
+            "check" => Some(Inspection::Comparison(self.subject()?)),
             "show" | "list" if self.eat("materialized views") => {
                 Some(Inspection::MaterializedViews)
             }
@@ -61,7 +64,10 @@ impl Parser<'_> {
     }
 
     fn refresh(&mut self) -> Result<Statement> {
-        self.expect("materialized view")?;
+        if !self.eat("materialized view") {
+            return self.subject().map(Statement::Refresh);
+        }
+
         self.eat("concurrently");
         let name = self.object_name()?;
         self.refuse(&["with no data"])?;
@@ -130,6 +136,11 @@ impl Parser<'_> {
                 owner: self.eat("authorization").then(|| self.name()).transpose()?,
                 existing,
             },
+            Kind::Sink if self.peek(0) == "connector" && self.peek(1) != "from" => return Ok(None),
+            Kind::Sink => Change::CreateSink(self.create_sink(existing)?),
+            Kind::Source if self.is_at_database_source() => {
+                Change::CreateDatabaseSource(self.create_database_source(existing)?)
+            }
             Kind::Source if !self.is_at_source() => return Ok(None),
             Kind::Source => Change::CreateSource(self.create_source(existing)?),
             Kind::Index => Change::CreateIndex(self.create_index(existing, is_unique)?),
@@ -364,7 +375,9 @@ impl Parser<'_> {
 
     fn object_kind(&mut self) -> Option<Kind> {
         // In `GRANT SELECT ON source TO ...`, the word is a name.
-        if self.peek(0) == "source" && matches!(self.peek(1), "to" | "from" | "." | ",") {
+        if matches!(self.peek(0), "source" | "sink")
+            && matches!(self.peek(1), "to" | "from" | "." | ",")
+        {
             return None;
         }
 

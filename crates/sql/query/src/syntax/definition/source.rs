@@ -56,7 +56,7 @@ impl Parser<'_> {
         let table = self.create_table(existing)?;
         self.expect("from")?;
         let Some(system) = self.choose(SYSTEMS) else {
-            fail!(FEATURE_NOT_SUPPORTED @ self.at(), "a source is FROM KAFKA or FROM WEBHOOK")
+            fail!(FEATURE_NOT_SUPPORTED @ self.at(), "a source is FROM KAFKA or FROM WEBHOOK, or without a schema and columns FROM POSTGRES or FROM MYSQL")
         };
 
         Ok(CreateSource {
@@ -66,7 +66,7 @@ impl Parser<'_> {
         })
     }
 
-    fn system_options(&mut self) -> Result<Vec<(String, OptionValue)>> {
+    pub(super) fn system_options(&mut self) -> Result<Vec<(String, OptionValue)>> {
         if self.peek(0) != "(" {
             return Ok(Vec::new());
         }

@@ -1,5 +1,6 @@
 //! The syntax tree of the statements about schemas and views.
 use super::{
+    connector::{CreateDatabaseSource, CreateSink, Subject},
     function::{CreateFunction, DropFunction},
     source::CreateSource,
     table::{CreateTable, TableAction},
@@ -16,6 +17,8 @@ pub enum Statement {
     Inspect(Inspection),
     /// `FLUSH` or `REFRESH MATERIALIZED VIEW`. Without a name, it means all views.
     Flush(Option<Name>),
+    /// `REFRESH SOURCE`, `REFRESH TABLE` or `REFRESH SINK`.
+    Refresh(Subject),
     /// `SUBSCRIBE`.
     Subscribe(Subscribe),
 }
@@ -60,6 +63,10 @@ pub enum Change {
     CreateTable(CreateTable),
     /// `CREATE SOURCE ... FROM`.
     CreateSource(CreateSource),
+    /// `CREATE SOURCE ... FROM POSTGRES | MYSQL`.
+    CreateDatabaseSource(CreateDatabaseSource),
+    /// `CREATE SINK ... FROM`.
+    CreateSink(CreateSink),
     /// `CREATE FUNCTION`.
     CreateFunction(CreateFunction),
     /// `DROP FUNCTION`.
@@ -103,6 +110,12 @@ pub enum Inspection {
     MaterializedViews,
     /// `SHOW SOURCES`.
     Sources,
+    /// `SHOW SINKS`.
+    Sinks,
+    /// `SHOW SOURCE name` or `SHOW SINK name`.
+    Tables(Subject),
+    /// `CHECK`.
+    Comparison(Subject),
     /// `DESCRIBE name`.
     Columns(Name),
     /// `DESCRIBE name EXTENDED`.
@@ -124,16 +137,18 @@ pub enum Kind {
     MaterializedView,
     Table,
     Source,
+    Sink,
     Index,
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 7] = [
         Self::Schema,
         Self::View,
         Self::MaterializedView,
         Self::Table,
         Self::Source,
+        Self::Sink,
         Self::Index,
     ];
 
@@ -145,6 +160,7 @@ impl Kind {
             Self::MaterializedView => "materialized view",
             Self::Table => "table",
             Self::Source => "source",
+            Self::Sink => "sink",
             Self::Index => "index",
         }
     }

@@ -12,6 +12,10 @@ use std::sync::Arc;
 
 impl Editor<'_> {
     pub(super) fn alter(&mut self, kind: Kind, name: &Name, alteration: &Alteration) -> Result<()> {
+        if let Some(connector) = self.connector_named(kind, name) {
+            return self.alter_connector(&connector, alteration);
+        }
+
         match (kind, alteration) {
             (Kind::Schema, Alteration::Owner(role)) => {
                 let mut schema = self.own_schema(&name.name)?;

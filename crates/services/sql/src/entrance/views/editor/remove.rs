@@ -23,6 +23,9 @@ impl Editor<'_> {
         for name in names {
             match kind {
                 Kind::Index => self.remove_index(name)?,
+                _ if let Some(connector) = self.connector_named(kind, name) => {
+                    dependents.extend(self.remove_connector(&connector, cascades)?);
+                }
                 Kind::Schema => {
                     self.own_schema(&name.name)?;
                     self.drop_functions_in(&name.name, cascades)?;
@@ -58,6 +61,9 @@ impl Editor<'_> {
                 return Err(error.with_hint("Add CASCADE to drop the dependent objects too."));
             }
             self.warnings.push(format!("drop cascades to {dependent}"));
+        }
+        if cascades {
+            self.remove_orphans()?;
         }
         Ok(format!("Dropped {named}."))
     }

@@ -1,0 +1,257 @@
+//! Pure: the connector behind each kind of `CREATE SINK`.
+use super::options::{Options, invalid};
+use connect_api::{
+    config_def::Settings,
+    table_sink::{INTERVAL, KEY_FIELD, NAMESPACE, RECORDS, VALUES},
+    tables::ICEBERG_SINK,
+};
+use query::{Result, definition::CreateSink};
+
+const CLASS: &str = "connector.class";
+const SYSTEMS: &str = "JDBC, ICEBERG, FILES, HTTP, ELASTICSEARCH, OPENSEARCH, MONGODB, FIRESTORE, FIREBASE or SNOWFLAKE";
+
+/// Returns the settings, and the option `table`. `schema` is that of the sink's input.
+pub(crate) fn sink_settings(
+    create: &CreateSink,
+    schema: &str,
+) -> Result<(Settings, Option<String>)> {
+    let mut sink = Translation {
+        options: Options::new(&create.options)?,
+        known: Vec::new(),
+        defaults: Settings::new(),
+        fixed: Settings::new(),
+    };
+    match create.system.as_str() {
+        "jdbc" => sink.jdbc()?,
+        "iceberg" => sink.iceberg(schema),
+        "files" => sink.files()?,
+        "http" => sink.http()?,
+        "elasticsearch" | "opensearch" => sink.search_index()?,
+        "mongodb" => sink.mongodb()?,
+        "firestore" => sink.firestore(),
+        "firebase" => sink.firebase()?,
+        "snowflake" => sink.snowflake()?,
+        other => {
+            return Err(invalid(format!("there is no sink INTO {other}"))
+                .with_hint(format!("Use {SYSTEMS}.")));
+        }
+    }
+
+    if let Some(interval) = sink.take("interval_ms") {
+        interval.parse::<u32>().map_err(|_| {
+            invalid(format!(
+                "interval_ms is {interval}, and must be a number of milliseconds"
+            ))
+        })?;
+        sink.fix(INTERVAL, &interval);
+    }
+    let table = sink.take("table");
+    Ok((sink.finish()?, table))
+}
+
+struct Translation {
+    options: Options,
+    /// The options that this kind of sink has.
+    known: Vec<&'static str>,
+    /// The settings that the statement can replace by their own names.
+    defaults: Settings,
+    fixed: Settings,
+}
+
+impl Translation {
+    fn jdbc(&mut self) -> Result<()> {
+        self.fix(CLASS, "io.confluent.connect.jdbc.JdbcSinkConnector");
+        self.required("url", "connection.url")?;
+        self.optional("user", "connection.user");
+        self.optional("password", "connection.password");
+        self.optional("schema", NAMESPACE);
+        Ok(())
+    }
+
+    fn iceberg(&mut self, schema: &str) {
+        self.fix(CLASS, ICEBERG_SINK);
+        self.optional("warehouse", "iceberg.catalog.warehouse");
+        self.optional("url", "iceberg.catalog.uri");
+        self.optional("catalog", "iceberg.catalog.type");
+        self.optional("namespace", NAMESPACE);
+        self.prefer(NAMESPACE, schema);
+        self.prefer(INTERVAL, "60000");
+    }
+
+    fn files(&mut self) -> Result<()> {
+        self.known.push("url");
+        let url = self.options.require("url")?;
+        let (scheme, place) = url.split_once("://").unwrap_or_default();
+        let (bucket, folder) = place.split_once('/').unwrap_or((place, ""));
+        let (class, root_key, root, folder) = match scheme {
+            "s3" => ("s3.S3SinkConnector", "s3.bucket.name", bucket, folder),
+            "gs" => ("gcs.GcsSinkConnector", "gcs.bucket.name", bucket, folder),
+            "az" => (
+                "azure.blob.AzureBlobStorageSinkConnector",
+                "azblob.container.name",
+                bucket,
+                folder,
+            ),
+            _ => ("hdfs3.Hdfs3SinkConnector", "store.url", url.as_str(), ""),
+        };
+        let folder = folder.trim_matches('/');
+        self.fix(CLASS, &format!("io.confluent.connect.{class}"));
+        self.fix(root_key, root);
+        self.fix("topics.dir", folder);
+        self.prefer(
+            "logs.dir",
+            format!("{folder}/_logs").trim_start_matches('/'),
+        );
+
+        let (format, values) = match self.take("format").map(|it| it.to_lowercase()).as_deref() {
+            None | Some("json") => {
+                self.fix("json.decimal.format", "NUMERIC");
+                ("JsonFormat", "json")
+            }
+            Some("csv") => ("CsvFormat", "json"),
+            Some("parquet") => ("ParquetFormat", "columnar"),
+            Some(other) => {
+                return Err(invalid(format!(
+                    "the format is {other}, and must be json, csv or parquet"
+                )));
+            }
+        };
+        self.fix("format.class", format);
+        self.records("events", values);
+        self.prefer("flush.size", "1000000");
+        self.prefer(INTERVAL, "60000");
+        Ok(())
+    }
+
+    fn http(&mut self) -> Result<()> {
+        self.fix(CLASS, "io.confluent.connect.http.HttpSinkConnector");
+        self.required("url", "http.api.url")?;
+        self.optional("headers", "headers");
+        self.fix("request.body.format", "json");
+        self.fix("behavior.on.error", "fail");
+
+        match self.take("send").map(|it| it.to_lowercase()).as_deref() {
+            None | Some("changes") => {
+                self.records("events", "json");
+                self.prefer("batch.max.size", "500");
+            }
+            Some("new_rows") => {
+                self.records("alerts", "json");
+                self.prefer("batch.json.as.array", "false");
+            }
+            Some(other) => {
+                return Err(invalid(format!(
+                    "send is {other}, and must be changes or new_rows"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn search_index(&mut self) -> Result<()> {
+        self.fix(
+            CLASS,
+            "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector",
+        );
+        self.required("url", "connection.url")?;
+        self.optional("user", "connection.username");
+        self.optional("password", "connection.password");
+        self.fix("key.ignore", "false");
+        self.fix("behavior.on.null.values", "delete");
+        self.fix("behavior.on.malformed.documents", "fail");
+        self.fix("drop.invalid.message", "false");
+        self.records("documents", "bson");
+        Ok(())
+    }
+
+    fn mongodb(&mut self) -> Result<()> {
+        self.fix(CLASS, "com.mongodb.kafka.connect.MongoSinkConnector");
+        self.required("url", "connection.uri")?;
+        self.required("database", "database")?;
+        self.fix(
+            "document.id.strategy",
+            "com.mongodb.kafka.connect.sink.processor.id.strategy.ProvidedInKeyStrategy",
+        );
+        self.fix("document.id.strategy.overwrite.existing", "true");
+        self.fix("delete.on.null.values", "true");
+        self.fix(KEY_FIELD, "_id");
+        self.records("documents", "bson");
+        Ok(())
+    }
+
+    fn firestore(&mut self) {
+        self.fix(CLASS, "io.mainstem.connect.firebase.FirestoreSinkConnector");
+        self.optional("project", "gcp.firebase.project.id");
+        self.optional("url", "firestore.url");
+        self.optional("credentials", "gcp.firebase.credentials.json");
+        self.records("documents", "bson");
+    }
+
+    fn firebase(&mut self) -> Result<()> {
+        self.fix(CLASS, "io.confluent.connect.firebase.FirebaseSinkConnector");
+        self.required("url", "gcp.firebase.database.reference")?;
+        self.optional("credentials", "gcp.firebase.credentials.json");
+        self.fix("insert.mode", "set");
+        self.records("documents", "json");
+        Ok(())
+    }
+
+    fn snowflake(&mut self) -> Result<()> {
+        self.fix(
+            CLASS,
+            "com.snowflake.kafka.connector.SnowflakeStreamingSinkConnector",
+        );
+        self.required("url", "snowflake.url.name")?;
+        self.required("user", "snowflake.user.name")?;
+        self.required("private_key", "snowflake.private.key")?;
+        self.required("database", "snowflake.database.name")?;
+        self.required("schema", "snowflake.schema.name")?;
+        self.optional("role", "snowflake.role.name");
+        self.records("events", "json");
+        Ok(())
+    }
+
+    fn records(&mut self, records: &str, values: &str) {
+        self.fix(RECORDS, records);
+        self.fix(VALUES, values);
+    }
+
+    fn take(&mut self, option: &'static str) -> Option<String> {
+        self.known.push(option);
+        self.options.take(option)
+    }
+
+    fn required(&mut self, option: &'static str, key: &str) -> Result<()> {
+        self.known.push(option);
+        let value = self.options.require(option)?;
+        self.fix(key, &value);
+        Ok(())
+    }
+
+    fn optional(&mut self, option: &'static str, key: &str) {
+        if let Some(value) = self.take(option) {
+            self.fix(key, &value);
+        }
+    }
+
+    fn fix(&mut self, key: &str, value: &str) {
+        self.fixed.insert(key.to_owned(), value.to_owned());
+    }
+
+    fn prefer(&mut self, key: &str, value: &str) {
+        self.defaults.insert(key.to_owned(), value.to_owned());
+    }
+
+    fn finish(self) -> Result<Settings> {
+        let given = self.options.finish(&self.known)?;
+        if let Some(key) = given.keys().find(|key| self.fixed.contains_key(*key)) {
+            return Err(invalid(format!("the sink sets {key} itself")).with_hint("Leave it out."));
+        }
+        Ok(self
+            .defaults
+            .into_iter()
+            .chain(given)
+            .chain(self.fixed)
+            .collect())
+    }
+}

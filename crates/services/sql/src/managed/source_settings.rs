@@ -1,0 +1,46 @@
+//! Pure: the connector behind `CREATE SOURCE ... FROM POSTGRES | MYSQL`.
+use super::options::Options;
+use connect_api::config_def::Settings;
+use query::{
+    Result,
+    definition::{CreateDatabaseSource, DatabaseSystem},
+};
+
+pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<Settings> {
+    let mut options = Options::new(&create.options)?;
+    let mut optional = vec![("user", "database.user"), ("password", "database.password")];
+    let class = match create.system {
+        DatabaseSystem::Postgres => {
+            optional.push(("publication", "mainstem.source.publication"));
+            "io.debezium.connector.postgresql.PostgresConnector"
+        }
+        DatabaseSystem::Mysql => "io.debezium.connector.mysql.MySqlConnector",
+    };
+
+    let mut own = vec![
+        ("connector.class", class.to_owned()),
+        ("mainstem.source.name", create.name.clone()),
+        ("mainstem.source.id", format!("{id:016x}")),
+        ("mainstem.source.url", options.require("url")?),
+    ];
+    let mut known = vec!["url"];
+    for (option, key) in optional {
+        own.extend(options.take(option).map(|value| (key, value)));
+        known.push(option);
+    }
+
+    if !create.tables.is_empty() {
+        let names = create.tables.iter().map(|table| match &table.schema {
+            Some(schema) => format!("{schema}.{}", table.name),
+            None => table.name.clone(),
+        });
+        own.push((
+            "mainstem.source.tables",
+            serde_json::Value::from_iter(names).to_string(),
+        ));
+    }
+
+    let mut settings = options.finish(&known)?;
+    settings.extend(own.into_iter().map(|(key, value)| (key.to_owned(), value)));
+    Ok(settings)
+}

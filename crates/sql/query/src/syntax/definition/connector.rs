@@ -1,0 +1,153 @@
+//! The statements about sinks, and about sources that follow a database.
+use super::{
+    source::OptionValue,
+    tree::{Existing, Name},
+};
+use crate::{Result, error::fail, syntax::parser::Parser};
+
+/// `CREATE SOURCE name FROM POSTGRES | MYSQL (options) [FOR TABLES (names)]`.
+#[derive(Clone, Debug)]
+pub struct CreateDatabaseSource {
+    /// Its name, which is also that of its schema.
+    pub name: String,
+    /// What happens if the name is taken.
+    pub existing: Existing,
+    /// The word after `FROM`.
+    pub system: DatabaseSystem,
+    /// The names and values after that.
+    pub options: Vec<(String, OptionValue)>,
+    /// The tables in the database. None stands for all.
+    pub tables: Vec<Name>,
+}
+
+/// A kind of database that a source can follow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names are the keywords")]
+pub enum DatabaseSystem {
+    Postgres,
+    Mysql,
+}
+
+/// `CREATE SINK name FROM relation | SCHEMA name INTO system (options)`.
+#[derive(Clone, Debug)]
+pub struct CreateSink {
+    /// Its name.
+    pub name: Name,
+    /// What happens if the name is taken.
+    pub existing: Existing,
+    /// What it delivers.
+    pub input: SinkInput,
+    /// The word after `INTO`.
+    pub system: String,
+    /// The names and values after that.
+    pub options: Vec<(String, OptionValue)>,
+}
+
+/// What a sink delivers.
+#[derive(Clone, Debug)]
+pub enum SinkInput {
+    /// A table or a materialized view.
+    Relation(Name),
+    /// All of those in a schema.
+    Schema(String),
+}
+
+/// The tables that `SHOW`, `CHECK` or `REFRESH` is about.
+#[derive(Clone, Debug)]
+pub enum Subject {
+    /// `SOURCE name`.
+    Source(String),
+    /// `TABLE name`, which is one of a source.
+    Table(Name),
+    /// `SINK name [TABLE name]`.
+    Sink(Name, Option<String>),
+}
+
+const DATABASES: &[(&str, DatabaseSystem)] = &[
+    ("postgres", DatabaseSystem::Postgres),
+    ("postgresql", DatabaseSystem::Postgres),
+    ("mysql", DatabaseSystem::Mysql),
+    ("mariadb", DatabaseSystem::Mysql),
+];
+
+impl Parser<'_> {
+    pub(super) fn is_at_database_source(&self) -> bool {
+        self.peek(1) == "from" && DATABASES.iter().any(|(word, _)| self.peek(2) == *word)
+    }
+
+    pub(super) fn create_database_source(
+        &mut self,
+        existing: Existing,
+    ) -> Result<CreateDatabaseSource> {
+        if existing == Existing::Replace {
+            fail!(
+                FEATURE_NOT_SUPPORTED,
+                "a source cannot be replaced; drop it first"
+            );
+        }
+
+        let name = self.name()?;
+        self.expect("from")?;
+        let system = self.choose(DATABASES).ok_or_else(|| self.unexpected())?;
+        let options = self.system_options()?;
+
+        let tables = if self.eat("for tables") {
+            self.list_in_parentheses(Self::object_name)?
+        } else {
+            self.eat("for all tables");
+            Vec::new()
+        };
+        Ok(CreateDatabaseSource {
+            name,
+            existing,
+            system,
+            options,
+            tables,
+        })
+    }
+
+    pub(super) fn create_sink(&mut self, existing: Existing) -> Result<CreateSink> {
+        if existing == Existing::Replace {
+            fail!(
+                FEATURE_NOT_SUPPORTED,
+                "a sink cannot be replaced; drop it first, which keeps its target"
+            );
+        }
+
+        let name = self.object_name()?;
+        self.expect("from")?;
+        let input = if !matches!(self.peek(1), "into" | ".") && self.eat("schema") {
+            SinkInput::Schema(self.name()?)
+        } else {
+            SinkInput::Relation(self.object_name()?)
+        };
+
+        self.expect("into")?;
+        Ok(CreateSink {
+            name,
+            existing,
+            input,
+            system: self.label()?,
+            options: self.system_options()?,
+        })
+    }
+
+    /// Whether `SOURCE` or `SINK` comes next, and not as a part of ksqlDB's `SHOW SINK CONNECTORS`.
+    pub(super) fn is_at_connector(&self) -> bool {
+        matches!(self.peek(0), "source" | "sink") && self.peek(1) != "connectors"
+    }
+
+    pub(super) fn subject(&mut self) -> Result<Subject> {
+        if self.eat("source") {
+            return self.name().map(Subject::Source);
+        }
+        if self.eat("table") {
+            return self.object_name().map(Subject::Table);
+        }
+
+        self.expect("sink")?;
+        let name = self.object_name()?;
+        let table = self.eat("table").then(|| self.label()).transpose()?;
+        Ok(Subject::Sink(name, table))
+    }
+}
