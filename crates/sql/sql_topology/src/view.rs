@@ -19,6 +19,7 @@
 //!   everybody's. So in every inbox, the messages of an epoch lie behind all of the one before.
 //! - A generation publishes nothing before its backfill is complete and its predecessor is fenced.
 //!   It then writes only what differs from the log.
+mod control;
 mod deletions;
 mod encoding;
 mod error;
@@ -31,6 +32,7 @@ mod report;
 pub mod results;
 mod sources;
 mod stages;
+mod store;
 mod tables;
 mod worker;
 
@@ -51,5 +53,10 @@ pub fn topology(job: &Arc<ViewJob>) -> Result<Topology, streams::Error> {
     let open = move |context: &mut WorkerContext<'_>| -> Result<Box<dyn Worker>, BoxError> {
         Ok(Box::new(worker::ViewWorker::open(&shared, context)?))
     };
-    Topology::of_workers(&sources, job.plan.partitions(), Arc::new(open))
+    Topology::of_versioned_workers(
+        &sources,
+        job.plan.partitions(),
+        store::CHUNKS_VERSION,
+        Arc::new(open),
+    )
 }

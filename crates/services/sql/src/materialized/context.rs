@@ -10,11 +10,14 @@ use crate::{
     runtime::{outage::RegistryWait, services::Services, storage::Replaceable},
 };
 use client::{Admin, Cluster};
-use incremental::ViewPlan;
+use incremental::{ChunkCache, ViewPlan};
 use parking_lot::Mutex;
 use schema::registry::Registry;
 use sql_topology::view::RowDecoder;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+};
 use streams::BoxError;
 
 /// For how long a dropped view keeps its state.
@@ -47,6 +50,8 @@ pub(crate) struct ViewContext {
     pub open_decoder: OpenDecoder,
     /// The maximum size of one group or window partition in memory.
     pub max_memory_bytes: usize,
+    /// Is made for the first view, when the state and its memory budget are known.
+    pub chunk_cache: OnceLock<Arc<ChunkCache>>,
     /// The result logs that this server has read, by the id of their view.
     pub copies: Mutex<BTreeMap<String, Arc<ResultCopy>>>,
 }

@@ -14,12 +14,13 @@ use crate::{
     runtime::outage::RegistryWait,
     sources::decoder::SourceDecoder,
 };
+use incremental::ChunkCache;
 use query::Result;
 use sql_topology::view::{
     self, Gate, JobSource, LatestHorizon, PublicCodec, SourceFormat, ViewJob,
 };
 use std::sync::Arc;
-use streams::{Application, Config, Settings};
+use streams::{Application, Config, Settings, backend::Backend};
 
 /// These replace what the server's file says for persistent queries, also behind a client's prefix.
 const FIXED_SETTINGS: [(&str, &str); 5] = [
@@ -38,6 +39,12 @@ const UNUSED_SETTINGS: [&str; 3] = [
     "statestore.cache.max.bytes",
 ];
 
+/// A worker sorts its changes in this part of the memory that all queries have for theirs.
+const BUFFERS_PER_BUDGET: u64 = 6;
+const MIN_BUFFER_BYTES: u64 = 1 << 20;
+/// A full buffer is written in one step of its worker.
+const MAX_BUFFER_BYTES: u64 = 32 << 20;
+
 pub(super) async fn launch(
     context: &ViewContext,
     view: &Definition,
@@ -45,15 +52,24 @@ pub(super) async fn launch(
     horizon: &LatestHorizon,
     wait: &Arc<RegistryWait>,
 ) -> Result<Application> {
-    let job = Arc::new(job(context, view, gate, horizon, wait)?);
+    let settings = settings(context, view)?;
+    let job = Arc::new(job(
+        context,
+        view,
+        settings.config.state.backend(),
+        gate,
+        horizon,
+        wait,
+    )?);
     let topology = view::topology(&job).map_err(system_error)?;
-    let start = Box::pin(Application::start_with(&topology, settings(context, view)?));
+    let start = Box::pin(Application::start_with(&topology, settings));
     start.await.map_err(system_error)
 }
 
 fn job(
     context: &ViewContext,
     view: &Definition,
+    backend: &dyn Backend,
     gate: &Gate,
     horizon: &LatestHorizon,
     wait: &Arc<RegistryWait>,
@@ -107,6 +123,8 @@ fn job(
         });
     }
 
+    let buffer_bytes = backend.memory_for_changes() / BUFFERS_PER_BUDGET;
+    let new_cache = || Arc::new(ChunkCache::new(backend.memory_for_reads() as usize));
     let codec = PublicCodec::new(&view.plan, &view.topic, &view.formats, registry.as_ref());
     Ok(ViewJob {
         plan: view.plan.clone(),
@@ -121,6 +139,8 @@ fn job(
         is_frozen: view.is_frozen,
         skips_errors: view.skips_errors,
         max_state_bytes: view.max_state_bytes,
+        max_buffer_bytes: buffer_bytes.clamp(MIN_BUFFER_BYTES, MAX_BUFFER_BYTES) as usize,
+        cache: Arc::clone(context.chunk_cache.get_or_init(new_cache)),
         max_memory_bytes: context.max_memory_bytes,
     })
 }

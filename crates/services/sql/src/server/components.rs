@@ -132,6 +132,7 @@ impl Components {
             queries: Arc::clone(&queries),
             open_decoder: view_source::decoder,
             max_memory_bytes: limits.max_memory_bytes,
+            chunk_cache: Default::default(),
             copies: Mutex::default(),
         }));
 

@@ -8,10 +8,11 @@ use super::{
     encoding::Area,
     error::{Error, Result},
     job::Horizon,
+    store::Context,
 };
 use bytes::Bytes;
+use incremental::State;
 use std::{collections::BTreeMap, sync::Arc};
-use streams::WorkerContext;
 
 /// Covers records that are on their way to a broker, and the difference between servers' clocks.
 const MIN_RETENTION_MS: i64 = 60_000;
@@ -63,17 +64,17 @@ impl Deletions {
         &mut self,
         index: ExpiryIndex,
         table_key: &[u8],
-        deletion: Bytes,
-        context: &mut WorkerContext<'_>,
+        deletion: &[u8],
+        context: &mut Context<'_, '_>,
     ) -> Result<()> {
-        let key = index.key(context.wall_time(), table_key);
+        let key = index.key(context.task.wall_time(), table_key);
 
         // The clock may have gone back.
         if self.starts.get(&index).is_some_and(|start| *start > key) {
             self.starts.remove(&index);
         }
         self.budget += 2;
-        Ok(context.put(&key, Some(deletion))?)
+        Ok(context.put(&key, deletion)?)
     }
 
     /// Returns the time of the latest horizon up to which this worker has read its partitions.
@@ -94,7 +95,7 @@ impl Deletions {
     pub(super) fn expire(
         &mut self,
         read_until_ms: i64,
-        context: &mut WorkerContext<'_>,
+        context: &mut Context<'_, '_>,
     ) -> Result<bool> {
         let mut count = 0;
         for (index, before_ms) in self.expired(read_until_ms) {
@@ -132,7 +133,7 @@ impl Deletions {
         &mut self,
         index: ExpiryIndex,
         before_ms: i64,
-        context: &mut WorkerContext<'_>,
+        context: &mut Context<'_, '_>,
     ) -> Result<usize> {
         let end = index.key(before_ms, &[]);
         let start = self
@@ -143,22 +144,18 @@ impl Deletions {
             return Ok(0);
         }
 
-        let entries: Vec<(Bytes, Bytes)> = context
-            .scan(start, &end)
-            .take(CHUNK_DELETIONS)
-            .map(|entry| entry.map_err(Error::Host))
-            .collect::<Result<_>>()?;
+        let entries = context.scan(start, &end, CHUNK_DELETIONS)?;
         for (key, deletion) in &entries {
             // The key may have a row again, or a later deletion.
             let table_key = key.get(end.len()..).ok_or(Error::Damaged)?;
             if context.get(table_key)?.as_ref() == Some(deletion) {
-                context.put(table_key, None)?;
+                context.delete(table_key)?;
             }
-            context.put(key, None)?;
+            context.delete(key)?;
         }
 
         *start = match entries.get(CHUNK_DELETIONS - 1) {
-            Some((last, _)) => last.clone(),
+            Some((last, _)) => last.clone().into(),
             None => end,
         };
         Ok(entries.len())

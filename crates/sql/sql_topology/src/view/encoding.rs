@@ -18,6 +18,8 @@ pub(super) enum Area {
     Failures = 5,
     /// The deleted keys of each table, in the order in which they expire.
     Deletions = 6,
+    /// The chunks in which the areas from `Table` to `Deletions` are stored.
+    Chunks = 7,
 }
 
 impl Area {

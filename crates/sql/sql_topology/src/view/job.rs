@@ -1,7 +1,7 @@
 //! What the server gives to the workers of a view.
 use super::public::PublicCodec;
 use client::admin::IsolationLevel;
-use incremental::ViewPlan;
+use incremental::{ChunkCache, ViewPlan};
 use parking_lot::Mutex;
 use query::Value;
 use std::sync::{Arc, OnceLock};
@@ -37,6 +37,10 @@ pub struct ViewJob {
     pub max_state_bytes: Option<i64>,
     /// The maximum size of one group or window partition in memory.
     pub max_memory_bytes: usize,
+    /// The memory in which one worker sorts the changes of its state.
+    pub max_buffer_bytes: usize,
+    /// Keeps the chunks that the workers of all views have read.
+    pub cache: Arc<ChunkCache>,
 }
 
 /// Is set once earlier generations are fenced. Its backend has the rows of the result log.

@@ -8,13 +8,12 @@ use super::{
     error::{Error, Result},
     job::ViewJob,
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, ROW, ResultChange},
+    store::{Context, successor},
 };
 use bytes::Bytes;
+use incremental::State;
 use serde::{Deserialize, Serialize};
-use streams::{
-    WorkerContext,
-    backend::{Backend, Entry, Order},
-};
+use streams::backend::{Backend, Entry, Order};
 
 const PAGE_ENTRIES: usize = 256;
 /// Lies behind all keys of the log.
@@ -47,7 +46,7 @@ impl Publisher {
         job: &ViewJob,
         bytes: &[u8],
         is_final: bool,
-        context: &mut WorkerContext<'_>,
+        context: &mut Context<'_, '_>,
     ) -> Result<()> {
         let change = ResultChange::read(bytes).ok_or(Error::Damaged)?;
         if let [FAILURE, origin, ..] = change.key
@@ -63,8 +62,8 @@ impl Publisher {
 
         self.has_staged = true;
         let is_needed = self.published > 0 || !change.value.is_empty();
-        let staged = is_needed.then(|| Bytes::copy_from_slice(bytes));
-        Ok(context.put(&self.staged_key(change.key), staged)?)
+        let staged = is_needed.then_some(bytes);
+        Ok(context.set(&self.staged_key(change.key), staged)?)
     }
 
     /// Does a part of an epoch's publication, and returns whether that was the last. It must not be
@@ -73,7 +72,7 @@ impl Publisher {
         &mut self,
         job: &ViewJob,
         epoch: u64,
-        context: &mut WorkerContext<'_>,
+        context: &mut Context<'_, '_>,
     ) -> Result<bool> {
         let is_first = self.published == 0;
         let earlier = job
@@ -97,7 +96,7 @@ impl Publisher {
                 generation: job.generation,
                 layout: job.layout,
             })?;
-            context.write(
+            context.task.write(
                 &job.result_log,
                 Bytes::from_static(MARKER),
                 Some(marker.into()),
@@ -112,7 +111,7 @@ impl Publisher {
         &mut self,
         job: &ViewJob,
         earlier: &dyn Backend,
-        context: &mut WorkerContext<'_>,
+        context: &mut Context<'_, '_>,
     ) -> Result<bool> {
         let from = Bytes::from(std::mem::take(&mut self.cursor));
         let entries = page(earlier.scan(from, Bytes::from_static(END), Order::Ascending))?;
@@ -144,10 +143,10 @@ impl Publisher {
         &mut self,
         job: &ViewJob,
         earlier: Option<&dyn Backend>,
-        context: &mut WorkerContext<'_>,
+        context: &mut Context<'_, '_>,
     ) -> Result<bool> {
         let from = std::mem::take(&mut self.cursor);
-        let entries = page(context.scan(&self.staged_key(&from), &self.staged_key(END)))?;
+        let entries = context.scan(&self.staged_key(&from), &self.staged_key(END), PAGE_ENTRIES)?;
 
         for (key, value) in &entries {
             let change = ResultChange::read(value).ok_or(Error::Damaged)?;
@@ -155,13 +154,13 @@ impl Publisher {
             if logged.map_err(Error::Host)?.as_deref() != Some(change.value) {
                 self.write(job, change, context);
             }
-            context.put(key, None)?;
+            context.delete(key)?;
             self.cursor = successor(change.key);
         }
         Ok(entries.is_empty())
     }
 
-    fn write(&mut self, job: &ViewJob, change: ResultChange<'_>, context: &mut WorkerContext<'_>) {
+    fn write(&mut self, job: &ViewJob, change: ResultChange<'_>, context: &mut Context<'_, '_>) {
         let records = [
             (&job.result_log, change.key, change.value),
             (&job.topic, change.public_key, change.public_value),
@@ -169,7 +168,9 @@ impl Publisher {
         for (topic, key, value) in records {
             if !key.is_empty() {
                 let value = (!change.value.is_empty()).then(|| Bytes::copy_from_slice(value));
-                context.write(topic, Bytes::copy_from_slice(key), value);
+                context
+                    .task
+                    .write(topic, Bytes::copy_from_slice(key), value);
             }
         }
         self.needs_marker = true;
@@ -178,26 +179,26 @@ impl Publisher {
     fn count_failure(
         &mut self,
         change: ResultChange<'_>,
-        context: &mut WorkerContext<'_>,
+        context: &mut Context<'_, '_>,
     ) -> Result<()> {
         let key = Area::Failures.key(0, change.key);
         if let Some(stored) = context.get(&key)? {
             self.failing_rows -= split_number(&mut &stored[..]).ok_or(Error::Damaged)?;
         }
         if change.value.is_empty() {
-            return Ok(context.put(&key, None)?);
+            return Ok(context.delete(&key)?);
         }
 
         let Failure { count, .. } = serde_json::from_slice(change.value)?;
         self.failing_rows += count;
         let mut stored = Vec::new();
         write_number(count, &mut stored);
-        Ok(context.put(&key, Some(stored.into()))?)
+        Ok(context.put(&key, &stored)?)
     }
 
     /// Each publication has keys of its own, so that its scan meets no deletions of earlier ones.
-    fn staged_key(&self, key: &[u8]) -> Bytes {
-        Area::Staged.key(self.published as usize, key).into()
+    fn staged_key(&self, key: &[u8]) -> Vec<u8> {
+        Area::Staged.key(self.published as usize, key)
     }
 }
 
@@ -206,8 +207,4 @@ fn page(entries: impl Iterator<Item = Entry>) -> Result<Vec<(Bytes, Bytes)>> {
         .take(PAGE_ENTRIES)
         .map(|entry| entry.map_err(Error::Host))
         .collect()
-}
-
-fn successor(key: &[u8]) -> Vec<u8> {
-    [key, &[0]].concat()
 }

@@ -7,6 +7,7 @@ use super::{
     moments::JournalInputs,
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, failure_change},
     stages::Stage,
+    store::Context,
     tables::Upsert,
 };
 use client::partition_for_key;
@@ -172,28 +173,28 @@ impl Sources {
     /// be paused.
     pub(super) fn read_chunk(
         &mut self,
-        context: &mut WorkerContext<'_>,
+        context: &mut Context<'_, '_>,
         stages: &mut [Stage],
         exchange: &mut Exchange,
         is_completing: bool,
     ) -> Result<usize> {
         for journal in &mut self.journals {
-            journal.unblock(&context.sources)?;
+            journal.unblock(&context.task.sources)?;
         }
 
         let mut turns = (self.next_input..self.readers.len()).chain(0..self.next_input);
-        let Some(index) = turns.find(|it| self.may_read(*it, &context.sources, is_completing))
+        let Some(index) = turns.find(|it| self.may_read(*it, &context.task.sources, is_completing))
         else {
             return Ok(0);
         };
         self.next_input = index + 1;
 
         let readers = self.readers[index].clone();
-        let partition = context.sources[index].partition().partition;
+        let partition = context.task.sources[index].partition().partition;
         let mut count = 0;
         while count < CHUNK_RECORDS
-            && self.may_read(index, &context.sources, is_completing)
-            && let Some(record) = context.sources[index].take()
+            && self.may_read(index, &context.task.sources, is_completing)
+            && let Some(record) = context.task.sources[index].take()
         {
             count += 1;
             for journal in &mut self.journals {

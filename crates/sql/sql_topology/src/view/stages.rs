@@ -5,16 +5,14 @@ use super::{
     exchange::Exchange,
     job::ViewJob,
     results::{Failure, FailureOrigin, LoggedRow, ResultChange, failure_change, row_key},
+    store::{Context, host_error},
 };
-use bytes::Bytes;
 use incremental::{Output, Progress, Sink, State, Task};
 use query::Value;
 use std::{
-    ops::Range,
     sync::Arc,
     time::{Duration, Instant},
 };
-use streams::{BoxError, WorkerContext, backend::Order};
 
 type OperatorResult<T> = std::result::Result<T, incremental::Error>;
 type Page = Vec<(Vec<u8>, Vec<u8>)>;
@@ -41,10 +39,10 @@ impl Stage {
     pub(super) fn open(
         job: &Arc<ViewJob>,
         number: usize,
-        context: &mut WorkerContext<'_>,
+        context: &mut Context<'_, '_>,
     ) -> Result<Self> {
-        let partition = context.number();
-        let mut state = StageState { number, context };
+        let partition = context.task.number();
+        let mut state = StageState::new(number, context);
         Ok(Self {
             job: Arc::clone(job),
             number,
@@ -63,13 +61,13 @@ impl Stage {
 
     pub(super) fn run(
         &mut self,
-        context: &mut WorkerContext<'_>,
+        context: &mut Context<'_, '_>,
         exchange: &mut Exchange,
     ) -> Result<()> {
         let number = self.number;
         let mut sink = StageSink {
             job: &self.job,
-            worker: context.number(),
+            worker: context.task.number(),
             exchange,
             unfit_values: &mut self.unfit_values,
             bytes: 0,
@@ -77,17 +75,17 @@ impl Stage {
         };
         let progress = self
             .task
-            .run(&mut StageState { number, context }, &mut sink)?;
+            .run(&mut StageState::new(number, context), &mut sink)?;
         self.is_paused = matches!(progress, Progress::Paused);
         self.has_run = true;
         Ok(())
     }
 
     /// Stores its unfinished work, because the worker commits.
-    pub(super) fn save(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+    pub(super) fn save(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
         if std::mem::take(&mut self.has_run) {
             let number = self.number;
-            self.task.save(&mut StageState { number, context })?;
+            self.task.save(&mut StageState::new(number, context))?;
         }
         Ok(())
     }
@@ -98,57 +96,64 @@ impl Stage {
     }
 }
 
-fn host_error(error: impl Into<BoxError>) -> incremental::Error {
-    incremental::Error::Host(error.into())
+/// The entries of one stage among those of its worker.
+struct StageState<'a> {
+    worker: &'a mut dyn State,
+    /// The prefix of the stage, and after it the last key that was used.
+    key: Vec<u8>,
+    prefix_length: usize,
 }
 
-struct StageState<'a, 'b> {
-    number: usize,
-    context: &'a mut WorkerContext<'b>,
+impl<'a> StageState<'a> {
+    fn new(number: usize, worker: &'a mut dyn State) -> Self {
+        let key = Area::Stage.key(number, &[]);
+        Self {
+            worker,
+            prefix_length: key.len(),
+            key,
+        }
+    }
+
+    fn set_key(&mut self, key: &[u8]) -> &[u8] {
+        self.key.truncate(self.prefix_length);
+        self.key.extend_from_slice(key);
+        &self.key
+    }
+
+    fn without_prefixes(&self, mut page: Page) -> Page {
+        for (key, _) in &mut page {
+            key.drain(..self.prefix_length);
+        }
+        page
+    }
 }
 
-impl State for StageState<'_, '_> {
+impl State for StageState<'_> {
     fn get(&mut self, key: &[u8]) -> OperatorResult<Option<Vec<u8>>> {
-        let found = self.context.get(&Area::Stage.key(self.number, key));
-        Ok(found.map_err(host_error)?.map(Vec::from))
+        self.set_key(key);
+        self.worker.get(&self.key)
     }
 
     fn put(&mut self, key: &[u8], value: &[u8]) -> OperatorResult<()> {
-        let key = Area::Stage.key(self.number, key);
-        let value = Bytes::copy_from_slice(value);
-        self.context.put(&key, Some(value)).map_err(host_error)
+        self.set_key(key);
+        self.worker.put(&self.key, value)
     }
 
     fn delete(&mut self, key: &[u8]) -> OperatorResult<()> {
-        let key = Area::Stage.key(self.number, key);
-        self.context.put(&key, None).map_err(host_error)
+        self.set_key(key);
+        self.worker.delete(&self.key)
     }
 
     fn scan(&mut self, from: &[u8], to: &[u8], limit: usize) -> OperatorResult<Page> {
-        self.page(from..to, limit, Order::Ascending)
+        let [from, to] = [from, to].map(|key| self.set_key(key).to_vec());
+        let page = self.worker.scan(&from, &to, limit)?;
+        Ok(self.without_prefixes(page))
     }
 
     fn scan_backward(&mut self, from: &[u8], to: &[u8], limit: usize) -> OperatorResult<Page> {
-        self.page(from..to, limit, Order::Descending)
-    }
-}
-
-impl StageState<'_, '_> {
-    fn page(&self, keys: Range<&[u8]>, limit: usize, order: Order) -> OperatorResult<Page> {
-        let [start, end] =
-            [keys.start, keys.end].map(|key| Bytes::from(Area::Stage.key(self.number, key)));
-        let prefix = start.len() - keys.start.len();
-        let scan = match order {
-            Order::Ascending => self.context.scan(&start, &end),
-            Order::Descending => self.context.scan_backward(&start, &end),
-        };
-
-        let mut entries = Vec::new();
-        for entry in scan.take(limit) {
-            let (key, value) = entry.map_err(host_error)?;
-            entries.push((key[prefix..].to_vec(), value.into()));
-        }
-        Ok(entries)
+        let [from, to] = [from, to].map(|key| self.set_key(key).to_vec());
+        let page = self.worker.scan_backward(&from, &to, limit)?;
+        Ok(self.without_prefixes(page))
     }
 }
 

@@ -7,11 +7,11 @@ use super::{
     deletions::{Deletions, ExpiryIndex, Retention},
     encoding::{Area, split_field, split_number, write_field, write_number},
     error::{Error, Result},
+    store::Context,
 };
-use bytes::Bytes;
-use incremental::{Task, decode_row, encode_row};
+use incremental::{State, Task, decode_row, encode_row};
 use query::Value;
-use streams::WorkerContext;
+use std::borrow::Cow;
 
 const DELETION: u8 = 0;
 const LASTING_DELETION: u8 = 1;
@@ -79,7 +79,7 @@ impl<'a> Version<'a> {
     }
 
     /// Returns the bytes of a version that has its place, but no row.
-    fn rejected(self) -> Bytes {
+    fn rejected(self) -> Cow<'a, [u8]> {
         let mut bytes = Vec::new();
         write_number(self.partition, &mut bytes);
         write_number(self.timestamp, &mut bytes);
@@ -132,7 +132,7 @@ impl StoredTable<'_> {
     pub(super) fn apply<'b>(
         &mut self,
         upserts: impl Iterator<Item = &'b [u8]>,
-        context: &mut WorkerContext<'_>,
+        context: &mut Context<'_, '_>,
     ) -> Result<()> {
         let mut batch = Vec::new();
         for mut upsert in upserts {
@@ -153,13 +153,13 @@ impl StoredTable<'_> {
             let outcome = Outcome::of(old, versions);
             let new = self.push_difference(old, outcome, is_contested)?;
 
-            if new != stored {
-                context.put(&key, new.clone())?;
+            if new.as_deref() != stored.as_deref() {
+                context.set(&key, new.as_deref())?;
             }
             if let (Outcome::Deletion(_, retention), Some(deletion)) = (outcome, new) {
                 let source = self.source;
                 self.deletions
-                    .add(ExpiryIndex { source, retention }, &key, deletion, context)?;
+                    .add(ExpiryIndex { source, retention }, &key, &deletion, context)?;
             }
         }
         Ok(())
@@ -167,12 +167,12 @@ impl StoredTable<'_> {
 
     /// Gives the change of a key to the task, and returns what to store. `is_contested` says that
     /// another partition may have an older row of the key.
-    fn push_difference(
+    fn push_difference<'v>(
         &mut self,
-        old: Option<Version<'_>>,
-        outcome: Outcome<'_>,
+        old: Option<Version<'v>>,
+        outcome: Outcome<'v>,
         is_contested: bool,
-    ) -> Result<Option<Bytes>> {
+    ) -> Result<Option<Cow<'v, [u8]>>> {
         let new = match outcome {
             Outcome::Unchanged => old,
             Outcome::Row(new) | Outcome::Deletion(new, _) => Some(new),
@@ -193,6 +193,6 @@ impl StoredTable<'_> {
                 self.task.push_source(row, 1);
             }
         }
-        Ok(new.map(|version| Bytes::copy_from_slice(version.bytes)))
+        Ok(new.map(|version| Cow::Borrowed(version.bytes)))
     }
 }

@@ -1,73 +1,23 @@
 //! Takes one worker of a view through its epochs.
 use super::{
+    control::{Control, Phase},
     deletions::Deletions,
-    encoding::Area,
     error::{Error, Result},
     exchange::{Barrier, Exchange, PUBLISHER, unpack},
     job::ViewJob,
-    publisher::Publisher,
-    report::Report,
-    sources::{SourceState, Sources},
+    sources::Sources,
     stages::Stage,
+    store::{CHUNKS_VERSION, Context, Format, Store},
     tables::StoredTable,
 };
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use streams::{BoxError, Worker, WorkerContext, WorkerStep};
 
-/// A worker reads no further chunk in an epoch that has so many of its records.
-const MAX_EPOCH_RECORDS: usize = 50_000;
-/// Nor does it after this time, unless nobody waits for the epoch. A worker that only just keeps up
-/// always finds new records, and could take minutes to get that many.
-const MAX_READING_MS: i64 = 5000;
 /// The time between the starts of two epochs, unless there is a backlog. Each costs a transaction.
 const EPOCH_INTERVAL_MS: i64 = 100;
 const BACKLOG_RECORDS: usize = 5000;
 /// How often a generation that is built looks whether it may publish.
 const GATE_INTERVAL_MS: i64 = 20;
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-enum Phase {
-    #[default]
-    Idle,
-    /// It takes records of the sources.
-    Reading,
-    /// It works off the rows of what it has ended, before it sends its barrier.
-    Draining,
-    /// It takes messages until it has the barriers of all workers.
-    Waiting,
-    Publishing,
-}
-
-/// Where a worker stands. It is stored as JSON with each commit.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Control {
-    phase: Phase,
-    /// Its own barrier, merged with those that it has received.
-    barrier: Barrier,
-    /// How many workers have reached that barrier.
-    arrived: u32,
-    /// The records that it has read in this epoch.
-    records: usize,
-    /// Whether the last epoch that has ended was partial.
-    is_completing: bool,
-    /// Whether its own sources were a reason for that.
-    has_partial_sources: bool,
-    /// How many offsets were committed with it.
-    offsets: usize,
-    sources: Vec<SourceState>,
-    publisher: Publisher,
-    report: Report,
-}
-
-impl Control {
-    fn has_read_enough(&self, now_ms: i64) -> bool {
-        let is_backfill = self.report.completed == 0;
-        let is_overdue = self.records > 0 && now_ms - self.report.began_ms >= MAX_READING_MS;
-        self.records >= MAX_EPOCH_RECORDS || (is_overdue && !is_backfill)
-    }
-}
 
 /// What a piece of work has come to.
 enum Turn {
@@ -77,6 +27,43 @@ enum Turn {
 }
 
 pub(super) struct ViewWorker {
+    store: Store,
+    epochs: Epochs,
+}
+
+impl ViewWorker {
+    pub(super) fn open(job: &Arc<ViewJob>, task: &mut WorkerContext<'_>) -> Result<Self> {
+        let control = Control::load(task)?;
+        let mut store = Store::open(job, control.format, task)?;
+        let epochs = Epochs::open(
+            job,
+            control,
+            &mut Context {
+                task,
+                store: &mut store,
+            },
+        )?;
+        Ok(Self { store, epochs })
+    }
+}
+
+impl Worker for ViewWorker {
+    fn step(&mut self, task: &mut WorkerContext<'_>) -> std::result::Result<WorkerStep, BoxError> {
+        let store = &mut self.store;
+        Ok(self.epochs.step(&mut Context { task, store })?)
+    }
+
+    fn checkpoint(
+        &mut self,
+        task: &mut WorkerContext<'_>,
+    ) -> std::result::Result<String, BoxError> {
+        let store = &mut self.store;
+        Ok(self.epochs.checkpoint(&mut Context { task, store })?)
+    }
+}
+
+/// All of a worker but its store.
+struct Epochs {
     job: Arc<ViewJob>,
     control: Control,
     sources: Sources,
@@ -85,12 +72,30 @@ pub(super) struct ViewWorker {
     exchange: Exchange,
 }
 
-impl Worker for ViewWorker {
-    fn step(
-        &mut self,
-        context: &mut WorkerContext<'_>,
-    ) -> std::result::Result<WorkerStep, BoxError> {
+impl Epochs {
+    fn open(job: &Arc<ViewJob>, control: Control, context: &mut Context<'_, '_>) -> Result<Self> {
+        let mut stages = Vec::new();
+        for number in 0..job.plan.stages().len() {
+            stages.push(Stage::open(job, number, context)?);
+        }
+        Ok(Self {
+            job: Arc::clone(job),
+            sources: Sources::open(job, control.sources.clone(), context.task)?,
+            exchange: Exchange::open(&job.plan, context.task)?,
+            deletions: Deletions::default(),
+            stages,
+            control,
+        })
+    }
+
+    fn step(&mut self, context: &mut Context<'_, '_>) -> Result<WorkerStep> {
         self.check_state_limit()?;
+        if context.store.format == Format::Entries
+            && context.task.common_version() >= CHUNKS_VERSION
+        {
+            self.save_stages(context)?;
+            context.store.format = Format::Copying;
+        }
 
         let mut step = WorkerStep::default();
         step.next_step = loop {
@@ -98,8 +103,8 @@ impl Worker for ViewWorker {
                 Turn::Waits(until) => break until,
                 Turn::Worked => step.has_worked = true,
             }
-            if context.is_out_of_time() {
-                break Some(context.wall_time());
+            if context.task.is_out_of_time() {
+                break Some(context.task.wall_time());
             }
         };
 
@@ -111,22 +116,18 @@ impl Worker for ViewWorker {
         Ok(step)
     }
 
-    fn checkpoint(
-        &mut self,
-        context: &mut WorkerContext<'_>,
-    ) -> std::result::Result<String, BoxError> {
-        for stage in &mut self.stages {
-            stage.save(context)?;
-        }
-        self.exchange.checkpoint(context)?;
+    fn checkpoint(&mut self, context: &mut Context<'_, '_>) -> Result<String> {
+        self.save_stages(context)?;
+        self.exchange.checkpoint(context.task)?;
 
         let control = &mut self.control;
-        let inputs = context.sources.iter().chain([&context.inbox]);
+        let inputs = context.task.sources.iter().chain([&context.task.inbox]);
         control.offsets = inputs.filter(|input| input.position().is_some()).count();
         control.sources = self.sources.states();
+        control.format = context.store.format;
 
         let report = &mut control.report;
-        report.state_bytes += context.flush_store()?;
+        context.store.save(&mut report.state_bytes, context.task)?;
         report.epoch = control.barrier.epoch;
         report.published = control.publisher.published;
         report.failing_rows = control.publisher.failing_rows;
@@ -135,41 +136,14 @@ impl Worker for ViewWorker {
             report.unfit_values += std::mem::take(&mut stage.unfit_values);
         }
 
-        let key = Area::Control.key(0, &[]);
-        let stored = serde_json::to_vec(&self.control)?;
-        if context.get(&key)?.as_deref() != Some(&stored[..]) {
-            context.put(&key, Some(stored.into()))?;
-        }
-        Ok(serde_json::to_string(&self.control.report)?)
+        control.save(context.task)?;
+        Ok(serde_json::to_string(&control.report)?)
     }
-}
 
-impl ViewWorker {
-    pub(super) fn open(job: &Arc<ViewJob>, context: &mut WorkerContext<'_>) -> Result<Self> {
-        let control: Control = match context.get(&Area::Control.key(0, &[]))? {
-            Some(stored) => serde_json::from_slice(&stored)?,
-            None => Control::default(),
-        };
-
-        // With other offsets, it would count records twice or miss them.
-        let reports = context.committed_reports;
-        let is_own = |text: &String| Report::parse(text).as_ref() == Some(&control.report);
-        if reports.len() < control.offsets || !reports.iter().all(is_own) {
-            return Err(Error::ForeignOffsets);
-        }
-
-        let mut stages = Vec::new();
-        for number in 0..job.plan.stages().len() {
-            stages.push(Stage::open(job, number, context)?);
-        }
-        Ok(Self {
-            job: Arc::clone(job),
-            sources: Sources::open(job, control.sources.clone(), context)?,
-            exchange: Exchange::open(&job.plan, context)?,
-            deletions: Deletions::default(),
-            stages,
-            control,
-        })
+    fn save_stages(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
+        self.stages
+            .iter_mut()
+            .try_for_each(|stage| stage.save(context))
     }
 
     fn check_state_limit(&self) -> Result<()> {
@@ -181,13 +155,13 @@ impl ViewWorker {
         }
     }
 
-    fn turn(&mut self, context: &mut WorkerContext<'_>) -> Result<Turn> {
-        if self.work_off_rows(context)? {
+    fn turn(&mut self, context: &mut Context<'_, '_>) -> Result<Turn> {
+        if context.store.maintain(context.task)? || self.work_off_rows(context)? {
             return Ok(Turn::Worked);
         }
 
         match self.control.phase {
-            Phase::Idle => return Ok(self.start_if_due(context)),
+            Phase::Idle => return Ok(self.start_if_due(context.task)),
             Phase::Reading => return self.read(context),
             Phase::Draining => self.reach_barrier(context)?,
             Phase::Waiting if self.control.arrived == self.job.plan.partitions() => {
@@ -196,7 +170,9 @@ impl ViewWorker {
             Phase::Waiting => return self.receive(context),
             // The task has moved here during its first publication.
             Phase::Publishing if self.control.publisher.is_blocked(&self.job) => {
-                return Ok(Turn::Waits(Some(context.wall_time() + GATE_INTERVAL_MS)));
+                return Ok(Turn::Waits(Some(
+                    context.task.wall_time() + GATE_INTERVAL_MS,
+                )));
             }
             Phase::Publishing => {
                 let epoch = self.control.barrier.epoch;
@@ -210,8 +186,8 @@ impl ViewWorker {
 
     /// Lets the last lane work that has rows, which bounds those in memory. Returns whether there
     /// was one.
-    fn work_off_rows(&mut self, context: &mut WorkerContext<'_>) -> Result<bool> {
-        self.exchange.deliver(context)?;
+    fn work_off_rows(&mut self, context: &mut Context<'_, '_>) -> Result<bool> {
+        self.exchange.deliver(context.task)?;
 
         if let Some(pack) = self.exchange.take(self.stages.len()) {
             let barrier = self.control.barrier;
@@ -306,8 +282,8 @@ impl ViewWorker {
         for_changes.into_iter().chain(for_gate).min()
     }
 
-    fn read(&mut self, context: &mut WorkerContext<'_>) -> Result<Turn> {
-        if !self.control.has_read_enough(context.wall_time()) && !self.is_frozen() {
+    fn read(&mut self, context: &mut Context<'_, '_>) -> Result<Turn> {
+        if !self.control.has_read_enough(context.task.wall_time()) && !self.is_frozen() {
             let is_completing = self.control.is_completing;
             let count = self.sources.read_chunk(
                 context,
@@ -321,39 +297,40 @@ impl ViewWorker {
             }
 
             // Nobody sees the epochs of a backfill, and full ones need the fewest barriers.
-            if self.control.report.completed == 0 && self.sources.is_partial(context) {
+            if self.control.report.completed == 0 && self.sources.is_partial(context.task) {
                 return Ok(Turn::Waits(None));
             }
         }
 
         let control = &mut self.control;
-        control.has_partial_sources = self.sources.is_partial(context);
+        control.has_partial_sources = self.sources.is_partial(context.task);
         control.barrier.is_partial = control.has_partial_sources;
 
         let latest = Arc::clone(&*self.job.horizon.lock());
-        control.barrier.read_until_ms = self
-            .deletions
-            .advance(latest, |horizon| self.sources.has_read(horizon, context));
+        control.barrier.read_until_ms = self.deletions.advance(latest, |horizon| {
+            self.sources.has_read(horizon, context.task)
+        });
         control.phase = Phase::Draining;
         Ok(Turn::Worked)
     }
 
-    fn reach_barrier(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+    fn reach_barrier(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
         // No source feeds another, so their stages share a barrier.
         if (1..self.job.sources.len()).contains(&self.control.barrier.ended_stages) {
             return self.end_next_stage(context);
         }
 
         if !self.exchange.close_packs() {
-            self.exchange.broadcast(self.control.barrier, context)?;
+            self.exchange
+                .broadcast(self.control.barrier, context.task)?;
             self.control.arrived = 1;
             self.control.phase = Phase::Waiting;
         }
         Ok(())
     }
 
-    fn receive(&mut self, context: &mut WorkerContext<'_>) -> Result<Turn> {
-        let Some(record) = context.inbox.take() else {
+    fn receive(&mut self, context: &mut Context<'_, '_>) -> Result<Turn> {
+        let Some(record) = context.task.inbox.take() else {
             // Rows for its own later stages need not be stored with the commit that follows.
             let has_rows = self.exchange.close_packs();
             return Ok(if has_rows {
@@ -376,7 +353,7 @@ impl ViewWorker {
         Ok(Turn::Worked)
     }
 
-    fn pass_barrier(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+    fn pass_barrier(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
         // At the first barrier, the tables have all that any worker has read.
         let barrier = self.control.barrier;
         if barrier.ended_stages == 0 && self.deletions.expire(barrier.read_until_ms, context)? {
@@ -394,14 +371,14 @@ impl ViewWorker {
         control.phase = Phase::Idle;
         if !control.barrier.is_partial {
             control.report.completed = control.barrier.epoch;
-            if context.number() == PUBLISHER && !control.publisher.is_blocked(&self.job) {
+            if context.task.number() == PUBLISHER && !control.publisher.is_blocked(&self.job) {
                 control.phase = Phase::Publishing;
             }
         }
         Ok(())
     }
 
-    fn end_next_stage(&mut self, context: &mut WorkerContext<'_>) -> Result<()> {
+    fn end_next_stage(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
         let barrier = &mut self.control.barrier;
         let stage = &mut self.stages[barrier.ended_stages];
         stage.task.end_epoch(barrier.time_ms.saturating_mul(1000));
@@ -409,32 +386,5 @@ impl ViewWorker {
 
         self.control.phase = Phase::Draining;
         stage.run(context, &mut self.exchange)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_epoch_after_the_backfill_stops_reading_in_time() {
-        let has_read_enough = |completed: u64, records: usize, now_ms: i64| {
-            let report = Report {
-                completed,
-                ..Report::default()
-            };
-            let control = Control {
-                records,
-                report,
-                ..Control::default()
-            };
-            control.has_read_enough(now_ms)
-        };
-
-        assert!(has_read_enough(1, 1, MAX_READING_MS));
-        assert!(!has_read_enough(1, 1, MAX_READING_MS - 1));
-        assert!(!has_read_enough(1, 0, MAX_READING_MS));
-        assert!(!has_read_enough(0, 1, MAX_READING_MS));
-        assert!(has_read_enough(0, MAX_EPOCH_RECORDS, 0));
     }
 }

@@ -1,0 +1,124 @@
+//! The entry from which a worker continues after a restart. This is a stored format.
+use super::{
+    encoding::Area,
+    error::{Error, Result},
+    exchange::Barrier,
+    publisher::Publisher,
+    report::Report,
+    sources::SourceState,
+    store::Format,
+};
+use serde::{Deserialize, Serialize};
+use streams::WorkerContext;
+
+/// Comes before the JSON, so that release 0.2.0 stops, and does not take chunks for an empty state.
+const CHUNKS_PREFIX: &[u8] = b"chunks:";
+
+/// A worker reads no further chunk in an epoch that has so many of its records.
+const MAX_EPOCH_RECORDS: usize = 50_000;
+/// Nor does it after this time, unless nobody waits for the epoch. A worker that only just keeps up
+/// always finds new records, and could take minutes to get that many.
+const MAX_READING_MS: i64 = 5000;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Phase {
+    #[default]
+    Idle,
+    /// It takes records of the sources.
+    Reading,
+    /// It works off the rows of what it has ended, before it sends its barrier.
+    Draining,
+    /// It takes messages until it has the barriers of all workers.
+    Waiting,
+    Publishing,
+}
+
+/// Where a worker stands. It is stored as JSON with each commit.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Control {
+    #[serde(default)]
+    pub format: Format,
+    pub phase: Phase,
+    /// Its own barrier, merged with those that it has received.
+    pub barrier: Barrier,
+    /// How many workers have reached that barrier.
+    pub arrived: u32,
+    /// The records that it has read in this epoch.
+    pub records: usize,
+    /// Whether the last epoch that has ended was partial.
+    pub is_completing: bool,
+    /// Whether its own sources were a reason for that.
+    pub has_partial_sources: bool,
+    /// How many offsets were committed with it.
+    pub offsets: usize,
+    pub sources: Vec<SourceState>,
+    pub publisher: Publisher,
+    pub report: Report,
+}
+
+impl Control {
+    pub(super) fn load(task: &WorkerContext<'_>) -> Result<Self> {
+        let control: Self = match task.get(&Area::Control.key(0, &[]))? {
+            Some(stored) => {
+                serde_json::from_slice(stored.strip_prefix(CHUNKS_PREFIX).unwrap_or(&stored))?
+            }
+            None => Self::default(),
+        };
+
+        // With other offsets, it would count records twice or miss them.
+        let reports = task.committed_reports;
+        let is_own = |text: &String| Report::parse(text).as_ref() == Some(&control.report);
+        if reports.len() < control.offsets || !reports.iter().all(is_own) {
+            return Err(Error::ForeignOffsets);
+        }
+        Ok(control)
+    }
+
+    pub(super) fn save(&self, task: &mut WorkerContext<'_>) -> Result<()> {
+        let mut stored = Vec::new();
+        if self.format != Format::Entries {
+            stored.extend_from_slice(CHUNKS_PREFIX);
+        }
+        serde_json::to_writer(&mut stored, self)?;
+
+        let key = Area::Control.key(0, &[]);
+        if task.get(&key)?.as_deref() != Some(&stored[..]) {
+            task.put(&key, Some(stored.into()))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn has_read_enough(&self, now_ms: i64) -> bool {
+        let is_backfill = self.report.completed == 0;
+        let is_overdue = self.records > 0 && now_ms - self.report.began_ms >= MAX_READING_MS;
+        self.records >= MAX_EPOCH_RECORDS || (is_overdue && !is_backfill)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_epoch_after_the_backfill_stops_reading_in_time() {
+        let has_read_enough = |completed: u64, records: usize, now_ms: i64| {
+            let report = Report {
+                completed,
+                ..Report::default()
+            };
+            let control = Control {
+                records,
+                report,
+                ..Control::default()
+            };
+            control.has_read_enough(now_ms)
+        };
+
+        assert!(has_read_enough(1, 1, MAX_READING_MS));
+        assert!(!has_read_enough(1, 1, MAX_READING_MS - 1));
+        assert!(!has_read_enough(1, 0, MAX_READING_MS));
+        assert!(!has_read_enough(0, 1, MAX_READING_MS));
+        assert!(has_read_enough(0, MAX_EPOCH_RECORDS, 0));
+    }
+}
