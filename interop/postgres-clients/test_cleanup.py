@@ -117,7 +117,7 @@ class DeletedKeys(Service):
 
     def test_a_row_that_a_filter_rejects_takes_little_state_and_hides_older_ones(self) -> None:
         self.server = self.start("rejected")
-        for name, partitions, bytes_per_key in [("single", 1, 0), ("double", 2, 25)]:
+        for name, partitions in [("single", 1), ("double", 2)]:
             Table(name, "id INT, n INT, body VARCHAR").declare(self.server, partitions)
             self.server.query(
                 f"CREATE MATERIALIZED VIEW {name}_ids AS SELECT id, body FROM {name} WHERE n = 1"
@@ -131,11 +131,16 @@ class DeletedKeys(Service):
             self.producer.flush()
             self.assertEqual(self.ids(name), [0])
             size = statuses(self.server)[f"{name}_ids"]["stateBytes"]
-            self.assertLess(size, SMALL_STATE_BYTES + bytes_per_key * len(KEYS))
+            self.assertLess(size, SMALL_STATE_BYTES + 25 * len(KEYS))
 
             # Within one partition, the later record counts whatever its timestamp is.
             write_old_rows(self.producer, name, [2])
             self.assertEqual(self.ids(name), [0, 2] if partitions == 1 else [0])
+
+        command("topic", "alter", "single", "--partitions", "2")
+        self.producer.list_topics("single")
+        write_old_rows(self.producer, "single", [3], partition=1)
+        self.assertEqual(self.ids("single"), [0, 2])
 
 
 class DeletedTopics(Service):

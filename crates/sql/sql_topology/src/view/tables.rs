@@ -2,7 +2,7 @@
 //!
 //! Partitions have no order among each other. If a key is in several, the timestamps decide, as in
 //! an ad-hoc query. So a row that the view's filters reject leaves its key and its timestamp, unless
-//! its table has only one partition.
+//! its topic can never have a second partition.
 use super::{
     deletions::{Deletions, ExpiryIndex, Retention},
     encoding::{Area, split_field, split_number, write_field, write_number},
@@ -120,8 +120,8 @@ impl<'a> Outcome<'a> {
 /// The stored rows of one source, and the task that gets their changes.
 pub(super) struct StoredTable<'a> {
     pub source: usize,
-    /// Whether its topic had one partition when the view was created.
-    pub has_one_partition: bool,
+    /// Whether another partition can have an older row of a key, now or after the topic has grown.
+    pub is_contested: bool,
     pub task: &'a mut Task,
     pub deletions: &'a mut Deletions,
 }
@@ -148,10 +148,8 @@ impl StoredTable<'_> {
             let old = stored.as_deref().map(Version::read).transpose()?;
 
             let versions = upserts.iter().map(|(_, version)| *version);
-            let is_contested =
-                !self.has_one_partition || versions.clone().chain(old).any(|it| it.partition > 0);
             let outcome = Outcome::of(old, versions);
-            let new = self.push_difference(old, outcome, is_contested)?;
+            let new = self.push_difference(old, outcome)?;
 
             if new.as_deref() != stored.as_deref() {
                 context.set(&key, new.as_deref())?;
@@ -165,13 +163,11 @@ impl StoredTable<'_> {
         Ok(())
     }
 
-    /// Gives the change of a key to the task, and returns what to store. `is_contested` says that
-    /// another partition may have an older row of the key.
+    /// Gives the change of a key to the task, and returns what to store.
     fn push_difference<'v>(
         &mut self,
         old: Option<Version<'v>>,
         outcome: Outcome<'v>,
-        is_contested: bool,
     ) -> Result<Option<Cow<'v, [u8]>>> {
         let new = match outcome {
             Outcome::Unchanged => old,
@@ -188,7 +184,7 @@ impl StoredTable<'_> {
             if let Some(row) = new_row {
                 let mut row = decode_row(row)?;
                 if self.task.rejects(&mut row) {
-                    return Ok(new.filter(|_| is_contested).map(Version::rejected));
+                    return Ok(new.filter(|_| self.is_contested).map(Version::rejected));
                 }
                 self.task.push_source(row, 1);
             }

@@ -4,7 +4,7 @@ use super::{
     deletions::Deletions,
     error::{Error, Result},
     exchange::{Barrier, Exchange, PUBLISHER, unpack},
-    job::ViewJob,
+    job::{SourceFormat, ViewJob},
     sources::Sources,
     stages::Stage,
     store::{CHUNKS_VERSION, Context, Format, Store},
@@ -209,7 +209,7 @@ impl Epochs {
                 if let Some(source) = self.job.sources.get(lane) {
                     let mut table = StoredTable {
                         source: lane,
-                        has_one_partition: source.backfill_ends.len() == 1,
+                        is_contested: matches!(source.format, SourceFormat::Records(_)),
                         task: &mut stage.task,
                         deletions: &mut self.deletions,
                     };
