@@ -4,6 +4,7 @@
 //! All servers run all generations, and learn how far these are only from the brokers. So no server
 //! leads, and any of them can answer for any view.
 
+pub(crate) mod common_moment;
 pub(crate) mod context;
 pub(crate) mod copy;
 pub(crate) mod creation;
@@ -19,5 +20,6 @@ pub(crate) mod options;
 mod progress;
 pub(crate) mod status;
 mod table_source;
+mod ticks;
 mod topic_source;
 pub(crate) mod views;

@@ -12,6 +12,8 @@
 //! whenever [`Task::save`] returns. Memory does not grow with the inputs, except that one window
 //! partition, or one group of an aggregate such as `string_agg`, must fit into the task's limit.
 //!
+//! A [`ChunkStore`] holds the state. [`Coverage`] and [`Ticks`] bring several views to one moment.
+//!
 //! Not here: topics, transactions, clocks, and when an epoch starts.
 //! Source: Budiu and others, "DBSP: Automatic Incremental View Maintenance for Rich Query
 //! Languages" (2023).
@@ -20,6 +22,7 @@
 
 mod change;
 mod chunks;
+mod coverage;
 mod front;
 mod host;
 mod index;
@@ -30,14 +33,17 @@ mod probe;
 mod source_filter;
 mod table;
 mod task;
+mod ticks;
 
 pub use change::decode_row;
 pub use chunks::{ChunkCache, ChunkState, ChunkStore};
+pub use coverage::{Coverage, Cut};
 pub use host::{Error, Output, Progress, Sink, State};
 pub use plan::{PlanOptions, Plans, Stage, ViewPlan, compile};
 pub use query::algebra::{Source, encode_key, encode_row};
 pub use source_filter::SourceFilter;
 pub use task::Task;
+pub use ticks::{TickMessage, Ticks};
 
 #[cfg(test)]
 mod tests;

@@ -14,17 +14,20 @@
 //!
 //! - At a marker, the result log has the query's result for a prefix of every source partition.
 //! - In the stored tables of one journal, those prefixes end at the same moment.
+//! - Sources that come from one log, directly or through views, have the same prefix of it.
 //! - A commit can come at any point of an epoch, because the checkpoint stores where it stands.
 //! - A worker sends all copies of a barrier in one transaction, and passes it only when it has
 //!   everybody's. So in every inbox, the messages of an epoch lie behind all of the one before.
 //! - A generation publishes nothing before its backfill is complete and its predecessor is fenced.
 //!   It then writes only what differs from the log.
+mod alignment;
 mod control;
 mod deletions;
 mod encoding;
 mod error;
 mod exchange;
 mod job;
+mod marker;
 mod moments;
 mod public;
 mod publisher;
@@ -38,8 +41,9 @@ mod worker;
 
 pub use job::{
     Decoded, Fault, Gate, Horizon, JobSource, LatestHorizon, ListEnd, MakeDecoder, RowDecoder,
-    SourceFormat, SourceRow, TableHorizon, TableSource, ViewJob,
+    SharedTicks, SourceFormat, SourceRow, TableHorizon, TableSource, ViewJob,
 };
+pub use marker::CoveringMarker;
 pub use public::{PublicCodec, PublicLayout};
 pub use report::Report;
 

@@ -625,7 +625,7 @@ impl Database for Execution {
             && let Some(definition) = &view.definition
         {
             self.access.caller.audit_read(&definition.topic);
-            return self.snapshot(view.id, definition)?.rows.scan();
+            return self.snapshot(view.id)?.rows.scan();
         }
 
         let table = self.source_of(&request.table);

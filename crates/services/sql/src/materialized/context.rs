@@ -1,5 +1,8 @@
 //! What all materialized views of a server share, and the names of what they keep.
-use super::copy::{IndexList, ResultCopy};
+use super::{
+    copy::{IndexList, ResultCopy},
+    ticks::TickRelay,
+};
 use crate::{
     context::{catalog::SharedEngine, environment::Environment},
     engine::{
@@ -52,6 +55,7 @@ pub(crate) struct ViewContext {
     pub max_memory_bytes: usize,
     /// Is made for the first view, when the state and its memory budget are known.
     pub chunk_cache: OnceLock<Arc<ChunkCache>>,
+    pub relay: TickRelay,
     /// The result logs that this server has read, by the id of their view.
     pub copies: Mutex<BTreeMap<String, Arc<ResultCopy>>>,
 }

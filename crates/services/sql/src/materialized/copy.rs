@@ -5,18 +5,20 @@
 //! while the view has readers. No answer depends on that task.
 mod replica;
 mod snapshot;
+mod watch;
 
 pub(crate) use snapshot::ViewSnapshot;
+pub(crate) use watch::LaterEpochs;
 
 use crate::{
-    cluster::brokers::{NOT_READY, system_error},
+    cluster::brokers::system_error,
     context::blocking::blocking,
     engine::definition::Definition,
     runtime::storage::{Lease, Replaceable},
 };
 use client::{Cluster, TopicPartition};
 use parking_lot::Mutex;
-use query::{Error, IndexColumn, Result};
+use query::{IndexColumn, Result};
 use replica::{Replica, ResultLog};
 use sql_topology::view::results::Marker;
 use std::{
@@ -28,6 +30,7 @@ use tokio::{
     task::{JoinHandle, yield_now},
     time::sleep,
 };
+use watch::Watchers;
 
 /// The `delete.retention.ms` of result logs. A copy that is half as old is read anew.
 pub(super) const TOMBSTONE_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
@@ -47,6 +50,7 @@ pub(crate) struct ResultCopy {
     /// Shared by those who build an index, so that none is deleted meanwhile. A statement can need
     /// one that is not committed yet, or was dropped after its planning.
     builds: RwLock<()>,
+    watchers: Watchers,
     last_use: Mutex<Instant>,
     follower: Mutex<Option<JoinHandle<()>>>,
 }
@@ -74,6 +78,7 @@ impl ResultCopy {
             replica: tokio::sync::Mutex::default(),
             declared_indexes: Box::new(declared_indexes),
             builds: RwLock::default(),
+            watchers: Watchers::default(),
             last_use: Mutex::new(Instant::now()),
             follower: Mutex::default(),
         }
@@ -95,24 +100,16 @@ impl ResultCopy {
         indexes: &IndexList,
     ) -> Result<Option<ViewSnapshot>> {
         let replica = Box::pin(self.with_indexes(indexes)).await?;
-        let position = replica.position;
+        let position = replica.position.clone();
         let rows = replica.rows.snapshot();
         drop(replica);
 
-        let marker = position
-            .marker
-            .filter(|it| position.is_at_marker && it.generation >= view.generation);
-        match marker {
-            None => Ok(None),
-            Some(marker) if marker.layout == view.layout => {
-                ViewSnapshot::new(rows, position.end()).map(Some)
-            }
-            Some(_) => Err(Error::new(
-                NOT_READY,
-                "the materialized view has just got other columns",
-            )
-            .with_hint("Run the statement again.")),
-        }
+        ViewSnapshot::at(rows, position, view)
+    }
+
+    /// Collects the epochs that anybody reads from now on, until the result is dropped.
+    pub(super) fn watch(&self) -> Arc<LaterEpochs> {
+        self.watchers.add()
     }
 
     /// Keeps the copy and its indexes up to date for a while.
@@ -198,7 +195,7 @@ impl ResultCopy {
         };
 
         let mut replica = MutexGuard::map(slot, |slot| slot.insert(replica));
-        replica.read(&self.log, end).await?;
+        replica.read(&self.log, end, &self.watchers).await?;
         Ok(replica)
     }
 }

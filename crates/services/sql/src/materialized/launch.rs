@@ -116,7 +116,12 @@ fn job(
                 SourceFormat::Records(Box::new(move || open(&request)))
             }
         };
+        let log_id = match source {
+            ViewSource::Table(table) => &table.topics.journal.id,
+            _ => &extent.topic_id,
+        };
         sources.push(JobSource {
+            log_id: log_id.clone(),
             topic: extent.topic.clone(),
             backfill_ends: extent.ends.clone(),
             format,
@@ -141,6 +146,7 @@ fn job(
         max_state_bytes: view.max_state_bytes,
         max_buffer_bytes: buffer_bytes.clamp(MIN_BUFFER_BYTES, MAX_BUFFER_BYTES) as usize,
         cache: Arc::clone(context.chunk_cache.get_or_init(new_cache)),
+        ticks: Arc::clone(&context.relay.ticks),
         max_memory_bytes: context.max_memory_bytes,
     })
 }

@@ -71,6 +71,12 @@ impl MaterializedViews {
             all.clear();
         }
 
+        if all.len() > 1 {
+            self.context.relay.start(&self.context);
+        } else {
+            self.context.relay.stop();
+        }
+
         let mut dropped = BTreeSet::from_iter(entries.keys().map(|(id, _)| id.clone()));
         dropped.extend(self.context.copies.lock().keys().cloned());
 
@@ -115,6 +121,7 @@ impl MaterializedViews {
         let entries = self.entries.lock().take().unwrap_or_default();
         let mut tasks: Vec<_> = entries.into_values().map(|entry| entry.task).collect();
         tasks.extend((self.context.copies.lock().values()).filter_map(|it| it.stop_following()));
+        tasks.extend(self.context.relay.stop());
         let _ = timeout(STOP_TIMEOUT, join_all(tasks)).await;
     }
 
@@ -218,24 +225,42 @@ impl MaterializedViews {
     ) -> Result<ViewSnapshot> {
         let began = Instant::now();
         loop {
-            let generation = self.current(view)?;
-            let running = generation
-                .check()
-                .and_then(|()| self.check_upstream(&generation.view));
+            // A dropped view must get no new copy.
+            self.current(view)?;
+            let running = self.check_running(view);
 
             let copy = self.context.copy(view);
             copy.follow();
-            if let Some(mut snapshot) = copy.snapshot(view, indexes).await? {
-                let stale = |error: Error| format!("the rows may be out of date, because {error}");
-                snapshot.warnings.extend(running.err().map(stale));
-                snapshot
-                    .warnings
-                    .extend(generation.deletion_warning.lock().clone());
-                return Ok(snapshot);
+            if let Some(snapshot) = copy.snapshot(view, indexes).await? {
+                return self.with_warnings(view, snapshot);
             }
             running?;
             pause(began).await;
         }
+    }
+
+    /// Fails if a view does not run, or one below it.
+    pub(super) fn check_running(&self, view: &Definition) -> Result<()> {
+        let generation = self.current(view)?;
+        generation.check()?;
+        self.check_upstream(&generation.view)
+    }
+
+    /// Adds what this server knows of the view.
+    pub(super) fn with_warnings(
+        &self,
+        view: &Definition,
+        mut snapshot: ViewSnapshot,
+    ) -> Result<ViewSnapshot> {
+        let generation = self.current(view)?;
+        let stale = |error: Error| format!("the rows may be out of date, because {error}");
+        snapshot
+            .warnings
+            .extend(self.check_running(view).err().map(stale));
+        snapshot
+            .warnings
+            .extend(generation.deletion_warning.lock().clone());
+        Ok(snapshot)
     }
 }
 

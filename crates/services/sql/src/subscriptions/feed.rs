@@ -253,7 +253,10 @@ impl<'a> Feed<'a> {
             return Err(cannot_continue("later records have been deleted"));
         }
 
-        self.last_commit = None;
+        // A view also ends an epoch that has changed no row.
+        if !matches!(snapshot.rows, Rows::View(_)) {
+            self.last_commit = None;
+        }
         let count = self.send_records(&earlier.ends, snapshot)?;
 
         let adhoc = &self.subscriber.adhoc;
@@ -302,6 +305,7 @@ impl<'a> Feed<'a> {
                     .rows
                     .change_for(partition, record, &mut self.bad_records)?;
                 if let Some(change) = change.filter(|it| sent.insert(&it.key)) {
+                    self.last_commit = None;
                     self.send_change(&moment, change)?;
                 }
             }

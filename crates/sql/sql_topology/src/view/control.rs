@@ -1,5 +1,6 @@
 //! The entry from which a worker continues after a restart. This is a stored format.
 use super::{
+    alignment::Reading,
     encoding::Area,
     error::{Error, Result},
     exchange::Barrier,
@@ -8,6 +9,7 @@ use super::{
     sources::SourceState,
     store::Format,
 };
+use incremental::Coverage;
 use serde::{Deserialize, Serialize};
 use streams::WorkerContext;
 
@@ -53,6 +55,10 @@ pub(super) struct Control {
     /// How many offsets were committed with it.
     pub offsets: usize,
     pub sources: Vec<SourceState>,
+    #[serde(default)]
+    pub reading: Reading,
+    /// What all workers had read at the last first barrier.
+    pub coverage: Option<Coverage>,
     pub publisher: Publisher,
     pub report: Report,
 }

@@ -3,6 +3,7 @@
 //! Rows travel in packs, each for one *lane* of one worker. The lanes are the stages of the plan,
 //! and after them the publisher. The packs that a worker sends to itself stay in its memory.
 use super::{
+    alignment::Reading,
     encoding::{Area, split_field, split_number, write_field, write_number},
     error::{Error, Result},
 };
@@ -23,7 +24,7 @@ const BARRIER: u8 = 1;
 const MAX_PACK_BYTES: usize = 256 << 10;
 
 /// Says that a worker has sent all rows from its sources and from its first stages.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Barrier {
     pub epoch: u64,
@@ -35,6 +36,9 @@ pub(super) struct Barrier {
     /// All records that were written to a table before this time are read.
     #[serde(default)]
     pub read_until_ms: i64,
+    /// Only the first barrier of an epoch has it, and only once no worker can run on release 0.2.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reading: Option<Reading>,
 }
 
 pub(super) struct Exchange {
@@ -108,11 +112,11 @@ impl Exchange {
     /// Sends a barrier to the other workers. All packs must be delivered.
     pub(super) fn broadcast(
         &self,
-        barrier: Barrier,
+        barrier: &Barrier,
         context: &mut WorkerContext<'_>,
     ) -> Result<()> {
         let mut message = vec![BARRIER];
-        serde_json::to_writer(&mut message, &barrier)?;
+        serde_json::to_writer(&mut message, barrier)?;
 
         let message = Bytes::from(message);
         for worker in (0..self.workers).filter(|worker| *worker != self.own) {

@@ -1,7 +1,7 @@
 //! What the server gives to the workers of a view.
 use super::public::PublicCodec;
 use client::admin::IsolationLevel;
-use incremental::{ChunkCache, ViewPlan};
+use incremental::{ChunkCache, Ticks, ViewPlan};
 use parking_lot::Mutex;
 use query::Value;
 use std::sync::{Arc, OnceLock};
@@ -41,6 +41,35 @@ pub struct ViewJob {
     pub max_buffer_bytes: usize,
     /// Keeps the chunks that the workers of all views have read.
     pub cache: Arc<ChunkCache>,
+    /// Says where epochs should end, so that they meet those of other views.
+    pub ticks: Arc<SharedTicks>,
+}
+
+/// The ticks of a server.
+#[expect(missing_debug_implementations, reason = "functions cannot be printed")]
+pub struct SharedTicks {
+    ticks: Mutex<Ticks>,
+    wake_sender: Box<dyn Fn() + Send + Sync>,
+}
+
+impl SharedTicks {
+    /// `wake_sender` is called when there is a message to send.
+    pub fn new(wake_sender: impl Fn() + Send + Sync + 'static) -> Self {
+        Self {
+            ticks: Mutex::default(),
+            wake_sender: Box::new(wake_sender),
+        }
+    }
+
+    /// Reads or changes them.
+    pub fn with<T>(&self, access: impl FnOnce(&mut Ticks) -> T) -> T {
+        let mut ticks = self.ticks.lock();
+        let result = access(&mut ticks);
+        if ticks.has_outgoing() {
+            (self.wake_sender)();
+        }
+        result
+    }
 }
 
 /// Is set once earlier generations are fenced. Its backend has the rows of the result log.
@@ -74,6 +103,8 @@ pub struct TableHorizon {
 pub struct JobSource {
     /// The name of the topic.
     pub topic: String,
+    /// The id of the topic, or that of its journal if it has one.
+    pub log_id: String,
     /// The offset of each partition at which the backfill is complete.
     pub backfill_ends: Vec<i64>,
     /// What its records are.

@@ -62,17 +62,17 @@ impl JournalInputs {
         matches!(self.step(inputs), Ok(Step::Show))
     }
 
-    /// After a partial epoch, the moment to reach stays as it is. Otherwise a busy writer could
-    /// always be one ahead.
+    /// `keeps_moment` says that the moment to reach should stay as it is, as after a partial epoch.
+    /// Otherwise a busy writer could always be one ahead.
     pub(super) fn may_read(
         &self,
         input: usize,
         inputs: &[WorkerInput<'_>],
-        is_completing: bool,
+        keeps_moment: bool,
     ) -> bool {
         match (self.step(inputs), table_at(&self.tables, input)) {
             (Ok(Step::ReadJournal { .. }), None) => true,
-            (Ok(Step::ReadRows | Step::Show), None) => !is_completing,
+            (Ok(Step::ReadRows | Step::Show), None) => !keeps_moment,
             (Ok(Step::ReadRows), Some(table)) => {
                 self.follower.lacks_rows(table, position(&inputs[input]))
             }
@@ -96,16 +96,17 @@ impl JournalInputs {
         Ok(())
     }
 
-    /// Takes note of a record of any input.
-    pub(super) fn note(&mut self, input: usize, record: &InputRecord) -> table::Result<()> {
+    /// Takes note of a record of any input, and returns whether it is a moment.
+    pub(super) fn note(&mut self, input: usize, record: &InputRecord) -> table::Result<bool> {
         if let Some(table) = table_at(&self.tables, input) {
             self.follower.count_record(table, record.offset);
         } else if input == self.journal
             && let Some(moment) = Moment::read(record.key.as_deref(), record.value.as_deref())?
         {
             self.follower.take_moment(record.offset, &moment);
+            return Ok(true);
         }
-        Ok(())
+        Ok(false)
     }
 
     fn step(&self, inputs: &[WorkerInput<'_>]) -> table::Result<Step> {

@@ -7,11 +7,12 @@ use super::{
     encoding::{Area, split_number, write_number},
     error::{Error, Result},
     job::ViewJob,
+    marker::CoveringMarker,
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, ROW, ResultChange},
     store::{Context, successor},
 };
 use bytes::Bytes;
-use incremental::State;
+use incremental::{Coverage, State};
 use serde::{Deserialize, Serialize};
 use streams::backend::{Backend, Entry, Order};
 
@@ -26,8 +27,8 @@ pub(super) struct Publisher {
     pub published: u64,
     pub failing_rows: i64,
     has_staged: bool,
-    /// Whether the log has records after its last marker.
-    needs_marker: bool,
+    /// Whether the log has records after its last marker, or the view covers other ones.
+    pub needs_marker: bool,
     /// Whether the rows that only earlier generations had are deleted.
     has_deleted_earlier: bool,
     /// The key from which a publication goes on.
@@ -72,6 +73,7 @@ impl Publisher {
         &mut self,
         job: &ViewJob,
         epoch: u64,
+        coverage: Option<&Coverage>,
         context: &mut Context<'_, '_>,
     ) -> Result<bool> {
         let is_first = self.published == 0;
@@ -92,9 +94,16 @@ impl Publisher {
         }
 
         if std::mem::take(&mut self.needs_marker) || is_first {
-            let marker = serde_json::to_vec(&Marker {
-                generation: job.generation,
-                layout: job.layout,
+            let marker = serde_json::to_vec(&CoveringMarker {
+                marker: Marker {
+                    generation: job.generation,
+                    layout: job.layout,
+                },
+                // Nobody must wait for a frozen view to catch up.
+                coverage: coverage
+                    .filter(|_| !job.is_frozen)
+                    .cloned()
+                    .unwrap_or_default(),
             })?;
             context.task.write(
                 &job.result_log,

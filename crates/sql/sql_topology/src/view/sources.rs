@@ -1,11 +1,13 @@
 //! Reads a worker's partitions of the sources, and decides where an epoch may end in them.
 use super::{
+    alignment::{Alignment, Reading},
     deletions::Retention,
     error::{Error, Result},
     exchange::Exchange,
     job::{Fault, Horizon, RowDecoder, SourceFormat, SourceRow, ViewJob},
+    marker::CoveringMarker,
     moments::JournalInputs,
-    results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, failure_change},
+    results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, failure_change},
     stages::Stage,
     store::Context,
     tables::Upsert,
@@ -43,6 +45,7 @@ pub(super) struct Sources {
     /// The sources that read each input. A topic can be both a stream and a table.
     readers: Vec<Vec<usize>>,
     journals: Vec<JournalInputs>,
+    pub alignment: Alignment,
     /// The input whose turn is next.
     next_input: usize,
     states: Vec<SourceState>,
@@ -52,6 +55,7 @@ impl Sources {
     pub(super) fn open(
         job: &Arc<ViewJob>,
         mut states: Vec<SourceState>,
+        reading: &Reading,
         context: &WorkerContext<'_>,
     ) -> Result<Self> {
         let mut decoders = Vec::new();
@@ -74,6 +78,7 @@ impl Sources {
             decoders,
             readers: context.sources.iter().map(readers_of).collect(),
             journals: JournalInputs::all(job, &context.sources, |it| states[it].follower.clone()),
+            alignment: Alignment::open(job, reading, &context.sources),
             next_input: 0,
             states,
         })
@@ -139,6 +144,9 @@ impl Sources {
     }
 
     fn may_end(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
+        if self.alignment.is_behind(index, inputs) {
+            return false;
+        }
         if let Some(journal) = self.journal_of(index) {
             return journal.is_at_moment(inputs);
         }
@@ -162,11 +170,18 @@ impl Sources {
     /// After a partial epoch, an input that may end waits for the others. Otherwise, several busy
     /// views might never be at their markers together.
     fn may_read(&self, index: usize, inputs: &[WorkerInput<'_>], is_completing: bool) -> bool {
-        inputs[index].waiting() > 0
-            && match self.journal_of(index) {
-                Some(journal) => journal.may_read(index, inputs, is_completing),
-                None => !(is_completing && self.may_end(index, inputs)),
+        if inputs[index].waiting() == 0 {
+            return false;
+        }
+
+        let should_end = is_completing || self.alignment.is_at_stop(index, inputs);
+        match self.journal_of(index) {
+            Some(journal) => {
+                let keeps_moment = should_end && !self.alignment.is_behind(index, inputs);
+                journal.may_read(index, inputs, keeps_moment)
             }
+            None => !(should_end && self.may_end(index, inputs)),
+        }
     }
 
     /// Reads some records of the next input that has any, and returns their number. No stage may
@@ -198,10 +213,13 @@ impl Sources {
         {
             count += 1;
             for journal in &mut self.journals {
-                journal.note(index, &record)?;
+                if journal.note(index, &record)? {
+                    self.alignment.note_record(index, record.offset);
+                }
             }
             for &source in &readers {
                 let place = Place {
+                    input: index,
                     source,
                     partition,
                     record: &record,
@@ -232,6 +250,7 @@ impl Sources {
         let Some(decoder) = &mut self.decoders[place.source] else {
             return self.read_view(place, exchange).map(|()| None);
         };
+        self.alignment.note_record(place.input, place.record.offset);
         let decoded = decoder
             .decode(place.partition, place.record)
             .map_err(Error::Host)?;
@@ -256,7 +275,10 @@ impl Sources {
         self.states[place.source].marked_generation = None;
 
         if key == MARKER {
-            let marker: Marker = serde_json::from_slice(value.unwrap_or_default())?;
+            let CoveringMarker { marker, coverage } =
+                serde_json::from_slice(value.unwrap_or_default())?;
+            self.alignment
+                .note_marker(place.input, place.record.offset, coverage);
             self.states[place.source].marked_generation = Some(marker.generation);
         } else if key.starts_with(&[FAILURE]) {
             let mut failure: Option<Failure> = value.map(serde_json::from_slice).transpose()?;
@@ -350,6 +372,7 @@ impl Sources {
 /// A record, and the source as which it is read.
 #[derive(Clone, Copy)]
 struct Place<'a> {
+    input: usize,
     source: usize,
     partition: i32,
     record: &'a InputRecord,

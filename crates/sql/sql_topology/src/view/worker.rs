@@ -18,6 +18,8 @@ const EPOCH_INTERVAL_MS: i64 = 100;
 const BACKLOG_RECORDS: usize = 5000;
 /// How often a generation that is built looks whether it may publish.
 const GATE_INTERVAL_MS: i64 = 20;
+/// How often a worker looks for the tick that its records wait for.
+const TICK_INTERVAL_MS: i64 = 10;
 
 /// What a piece of work has come to.
 enum Turn {
@@ -70,6 +72,8 @@ struct Epochs {
     deletions: Deletions,
     stages: Vec<Stage>,
     exchange: Exchange,
+    /// Whether a converted view has yet to start the epoch whose marker says what it covers.
+    owes_coverage: bool,
 }
 
 impl Epochs {
@@ -78,9 +82,14 @@ impl Epochs {
         for number in 0..job.plan.stages().len() {
             stages.push(Stage::open(job, number, context)?);
         }
+
+        let mut sources =
+            Sources::open(job, control.sources.clone(), &control.reading, context.task)?;
+        sources.alignment.require(control.coverage.as_ref());
         Ok(Self {
             job: Arc::clone(job),
-            sources: Sources::open(job, control.sources.clone(), context.task)?,
+            sources,
+            owes_coverage: control.coverage.is_none(),
             exchange: Exchange::open(&job.plan, context.task)?,
             deletions: Deletions::default(),
             stages,
@@ -124,6 +133,7 @@ impl Epochs {
         let inputs = context.task.sources.iter().chain([&context.task.inbox]);
         control.offsets = inputs.filter(|input| input.position().is_some()).count();
         control.sources = self.sources.states();
+        control.reading = self.sources.alignment.reading(&context.task.sources);
         control.format = context.store.format;
 
         let report = &mut control.report;
@@ -161,7 +171,7 @@ impl Epochs {
         }
 
         match self.control.phase {
-            Phase::Idle => return Ok(self.start_if_due(context.task)),
+            Phase::Idle => return Ok(self.start_if_due(context)),
             Phase::Reading => return self.read(context),
             Phase::Draining => self.reach_barrier(context)?,
             Phase::Waiting if self.control.arrived == self.job.plan.partitions() => {
@@ -176,7 +186,12 @@ impl Epochs {
             }
             Phase::Publishing => {
                 let epoch = self.control.barrier.epoch;
-                if self.control.publisher.publish(&self.job, epoch, context)? {
+                let coverage = self.control.coverage.as_ref();
+                if self
+                    .control
+                    .publisher
+                    .publish(&self.job, epoch, coverage, context)?
+                {
                     self.control.phase = Phase::Idle;
                 }
             }
@@ -190,7 +205,7 @@ impl Epochs {
         self.exchange.deliver(context.task)?;
 
         if let Some(pack) = self.exchange.take(self.stages.len()) {
-            let barrier = self.control.barrier;
+            let barrier = &self.control.barrier;
             let is_final = barrier.ended_stages > 0 && !barrier.is_partial;
             for (change, _) in unpack(&pack)? {
                 self.control
@@ -230,11 +245,17 @@ impl Epochs {
         self.job.is_frozen && self.control.report.completed > 0
     }
 
-    fn start_if_due(&mut self, context: &WorkerContext<'_>) -> Turn {
-        let now = context.wall_time();
-        let due = self.next_epoch_ms(context);
+    fn start_if_due(&mut self, context: &Context<'_, '_>) -> Turn {
+        let now = context.task.wall_time();
+        let for_tick = self.follow_ticks(context.task);
+        let due =
+            if context.store.format == Format::Chunks && std::mem::take(&mut self.owes_coverage) {
+                Some(now)
+            } else {
+                self.next_epoch_ms(context.task)
+            };
         if due.is_none_or(|due| due > now) {
-            return Turn::Waits(due);
+            return Turn::Waits(due.into_iter().chain(for_tick).min());
         }
 
         let control = &mut self.control;
@@ -247,6 +268,39 @@ impl Epochs {
         control.records = 0;
         control.phase = Phase::Reading;
         Turn::Worked
+    }
+
+    /// Chooses the tick of the next epoch. Returns when to look again, if records wait for one.
+    fn follow_ticks(&mut self, context: &WorkerContext<'_>) -> Option<i64> {
+        let covered = self
+            .control
+            .coverage
+            .as_ref()
+            .filter(|_| !self.control.is_completing && !self.job.is_frozen)?;
+        let now = context.wall_time();
+        let inputs = &context.sources;
+        self.sources.alignment.choose_stop(covered, inputs, now);
+        if !self.sources.alignment.awaits_tick(inputs) {
+            return None;
+        }
+
+        let earliest = self.earliest_epoch_ms(now);
+        let waiting: usize = inputs.iter().map(|input| input.waiting()).sum();
+        if earliest > now && waiting < BACKLOG_RECORDS {
+            return Some(earliest);
+        }
+        self.sources.alignment.propose_tick(inputs);
+        Some(now + TICK_INTERVAL_MS)
+    }
+
+    /// Returns when an epoch may start without a backlog. The clock may have gone back.
+    fn earliest_epoch_ms(&self, now: i64) -> i64 {
+        let began = self.control.report.began_ms;
+        if began > now {
+            now
+        } else {
+            began + EPOCH_INTERVAL_MS
+        }
     }
 
     /// Returns when the next epoch starts, or when that must be decided again.
@@ -265,15 +319,10 @@ impl Epochs {
             return Some(now);
         }
 
-        // The clock may have gone back.
-        let began = control.report.began_ms;
-        let earliest = if began > now {
-            now
-        } else {
-            began + EPOCH_INTERVAL_MS
-        };
+        let earliest = self.earliest_epoch_ms(now);
         let for_changes = match self.sources.readable(context, control.is_completing) {
             _ if self.is_frozen() => None,
+            0 if control.is_completing => None,
             0 => control.report.due_ms.map(|due| due.max(earliest)),
             1..BACKLOG_RECORDS if !control.is_completing => Some(earliest),
             _ => Some(now),
@@ -296,8 +345,15 @@ impl Epochs {
                 return Ok(Turn::Worked);
             }
 
+            let is_backfill = self.control.report.completed == 0;
+            if is_completing || is_backfill {
+                self.sources
+                    .alignment
+                    .request_ticks(context.task.wall_time());
+            }
+
             // Nobody sees the epochs of a backfill, and full ones need the fewest barriers.
-            if self.control.report.completed == 0 && self.sources.is_partial(context.task) {
+            if is_backfill && self.sources.is_partial(context.task) {
                 return Ok(Turn::Waits(None));
             }
         }
@@ -305,6 +361,9 @@ impl Epochs {
         let control = &mut self.control;
         control.has_partial_sources = self.sources.is_partial(context.task);
         control.barrier.is_partial = control.has_partial_sources;
+        if context.store.format == Format::Chunks {
+            control.barrier.reading = Some(self.sources.alignment.reading(&context.task.sources));
+        }
 
         let latest = Arc::clone(&*self.job.horizon.lock());
         control.barrier.read_until_ms = self.deletions.advance(latest, |horizon| {
@@ -322,7 +381,7 @@ impl Epochs {
 
         if !self.exchange.close_packs() {
             self.exchange
-                .broadcast(self.control.barrier, context.task)?;
+                .broadcast(&self.control.barrier, context.task)?;
             self.control.arrived = 1;
             self.control.phase = Phase::Waiting;
         }
@@ -348,6 +407,11 @@ impl Epochs {
             own.time_ms = own.time_ms.max(other.time_ms);
             own.is_partial |= other.is_partial;
             own.read_until_ms = own.read_until_ms.min(other.read_until_ms);
+            own.reading = own
+                .reading
+                .take()
+                .zip(other.reading)
+                .map(|(own, other)| own.merge(other));
             self.control.arrived += 1;
         }
         Ok(Turn::Worked)
@@ -355,12 +419,28 @@ impl Epochs {
 
     fn pass_barrier(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
         // At the first barrier, the tables have all that any worker has read.
-        let barrier = self.control.barrier;
-        if barrier.ended_stages == 0 && self.deletions.expire(barrier.read_until_ms, context)? {
-            return Ok(());
+        if self.control.barrier.ended_stages == 0 {
+            if self
+                .deletions
+                .expire(self.control.barrier.read_until_ms, context)?
+            {
+                return Ok(());
+            }
+            self.align(context.task);
+
+            // For the operators, the epoch goes on. So rows that were never true cancel out in them.
+            let control = &mut self.control;
+            if control.barrier.is_partial
+                && control.coverage.is_some()
+                && control.report.completed > 0
+            {
+                control.is_completing = true;
+                control.phase = Phase::Idle;
+                return Ok(());
+            }
         }
 
-        if barrier.ended_stages < self.stages.len() {
+        if self.control.barrier.ended_stages < self.stages.len() {
             return self.end_next_stage(context);
         }
 
@@ -376,6 +456,23 @@ impl Epochs {
             }
         }
         Ok(())
+    }
+
+    /// Finds out whether all that the workers have read is of one moment. Each comes to the same end.
+    fn align(&mut self, context: &WorkerContext<'_>) {
+        let control = &mut self.control;
+        let coverage = control.barrier.reading.take().map(|it| it.coverage());
+        if let Some(new) = &coverage {
+            control.barrier.is_partial |= new.conflicts().next().is_some();
+            control.publisher.needs_marker |= control
+                .coverage
+                .as_ref()
+                .is_none_or(|old| !old.has_same_records(new));
+        }
+
+        self.sources.alignment.require(coverage.as_ref());
+        control.has_partial_sources |= self.sources.is_partial(context);
+        control.coverage = coverage;
     }
 
     fn end_next_stage(&mut self, context: &mut Context<'_, '_>) -> Result<()> {

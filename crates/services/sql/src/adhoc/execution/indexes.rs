@@ -45,7 +45,7 @@ impl ViewIndex {
 
         let definition = (self.view.definition.as_ref()).expect("`open` has checked it");
         self.execution.access.caller.audit_read(&definition.topic);
-        let snapshot = self.execution.snapshot(self.view.id, definition)?;
+        let snapshot = self.execution.snapshot(self.view.id)?;
         let reader = snapshot.rows.reader(&self.index)?;
         Ok(self.reader.get_or_init(|| reader))
     }

@@ -35,7 +35,12 @@ impl Execution {
     /// Takes the stored tables among and behind these relations, at one moment of each journal.
     pub(super) fn open_stored(&self, tables: &[&Table]) -> Result<()> {
         let mut wanted = BTreeMap::<&TopicIdentity, BTreeMap<_, _>>::new();
-        for table in self.stored_behind(tables) {
+        let behind = self.views_behind(tables);
+        self.views
+            .named
+            .lock()
+            .extend(behind.iter().map(|view| view.id));
+        for table in behind.iter().filter_map(|view| view.stored.as_ref()) {
             let own = self.control.tables.lock().draft(&table.id);
             if let (None, Some(topics)) = (&own, &table.topics) {
                 let codec = Arc::new(RowCodec::new(&table.versions));
@@ -62,7 +67,7 @@ impl Execution {
         Ok(())
     }
 
-    fn stored_behind(&self, tables: &[&Table]) -> Vec<&StoredTable> {
+    fn views_behind(&self, tables: &[&Table]) -> Vec<&View> {
         let mut views = Vec::from_iter(tables.iter().filter_map(|it| self.view_of(it)));
         let mut seen = BTreeSet::new();
         let mut found = Vec::new();
@@ -71,7 +76,7 @@ impl Execution {
                 continue;
             }
 
-            found.extend(&view.stored);
+            found.push(view);
             if view.is_inlined() {
                 let inputs = view.query.inputs.iter();
                 views.extend(

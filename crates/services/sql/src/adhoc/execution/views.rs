@@ -6,7 +6,10 @@ use crate::{
         definition::Definition,
         objects::{Target, View, ViewId},
     },
-    materialized::copy::{IndexList, ViewSnapshot},
+    materialized::{
+        common_moment::ViewRead,
+        copy::{IndexList, ViewSnapshot},
+    },
     rights::{
         access::Access,
         roles::{Roles, role_of},
@@ -17,7 +20,7 @@ use parking_lot::Mutex;
 use postgres_wire::{Index, Relation, ViewDetails, codes, system_table};
 use query::{Error, Result, Scan, SqlState, Table, Value, ViewInput, Zone, definition::Kind};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     pin::pin,
     sync::{Arc, OnceLock, atomic::Ordering::Relaxed},
 };
@@ -29,8 +32,12 @@ pub(super) struct ViewReads {
     roles: OnceLock<Roles>,
     /// The tables behind plain views. The caller may have no right to name them.
     sources: Mutex<BTreeMap<Target, Arc<SourceTable>>>,
+    /// The relations that the statement reads, also through plain views.
+    pub named: Mutex<BTreeSet<ViewId>>,
     /// All scans of a materialized view see the same epoch.
-    snapshots: Mutex<BTreeMap<ViewId, ViewSnapshot>>,
+    snapshots: Mutex<BTreeMap<ViewId, Result<ViewSnapshot>>>,
+    /// The views whose warnings the caller has got.
+    warned: Mutex<BTreeSet<ViewId>>,
     /// The indexes that those snapshots must have.
     pub needed_indexes: Mutex<BTreeMap<ViewId, IndexList>>,
 }
@@ -184,11 +191,58 @@ impl Execution {
     }
 
     /// Returns the rows of a materialized view. They include what this session has written.
-    pub(super) fn snapshot(&self, id: ViewId, definition: &Definition) -> Result<ViewSnapshot> {
-        if let Some(known) = self.views.snapshots.lock().get(&id) {
-            return Ok(known.clone());
+    pub(super) fn snapshot(&self, id: ViewId) -> Result<ViewSnapshot> {
+        if !self.views.snapshots.lock().contains_key(&id) {
+            self.views.named.lock().insert(id);
+            self.take_snapshots()?;
         }
 
+        let snapshot = self.views.snapshots.lock()[&id].clone()?;
+        if self.views.warned.lock().insert(id) {
+            for warning in &snapshot.warnings {
+                self.control.warnings.push(warning.clone());
+            }
+        }
+        Ok(snapshot)
+    }
+
+    /// Takes all materialized views of the statement together, so that they are at one moment.
+    fn take_snapshots(&self) -> Result<()> {
+        let named = std::mem::take(&mut *self.views.named.lock());
+        let mut ids = Vec::new();
+        let mut reads = Vec::new();
+        for id in named {
+            let view = &self.engine.objects().views[&id];
+            let Some(definition) = &view.definition else {
+                continue;
+            };
+
+            self.await_own_writes(id, definition)?;
+            let indexes = self
+                .views
+                .needed_indexes
+                .lock()
+                .entry(id)
+                .or_default()
+                .clone();
+            ids.push(id);
+            reads.push(ViewRead {
+                name: &view.name,
+                definition,
+                indexes,
+            });
+        }
+
+        let take = self.adhoc.materialized.snapshots(&reads);
+        let taken = self.control.wait_checking(take, &|| self.check())?;
+        let mut snapshots = self.views.snapshots.lock();
+        for (id, snapshot) in ids.into_iter().zip(taken) {
+            snapshots.entry(id).or_insert(snapshot);
+        }
+        Ok(())
+    }
+
+    fn await_own_writes(&self, id: ViewId, definition: &Definition) -> Result<()> {
         let views = &self.adhoc.materialized;
         let flushed = &self.control.flushed_views;
         if flushed
@@ -211,22 +265,7 @@ impl Execution {
                 Err(error) => return Err(error),
             }
         }
-
-        let indexes = self
-            .views
-            .needed_indexes
-            .lock()
-            .entry(id)
-            .or_default()
-            .clone();
-        let snapshot = self
-            .control
-            .wait_checking(views.snapshot(definition, &indexes), &|| self.check())??;
-        for warning in &snapshot.warnings {
-            self.control.warnings.push(warning.clone());
-        }
-        self.views.snapshots.lock().insert(id, snapshot.clone());
-        Ok(snapshot)
+        Ok(())
     }
 
     /// Returns the views that the catalog lists.

@@ -1,5 +1,5 @@
 //! Reads a view's result log into the server's state, and remembers how far it has come.
-use super::TOMBSTONE_RETENTION_MS;
+use super::{TOMBSTONE_RETENTION_MS, watch::Watchers};
 use crate::{
     cluster::{
         brokers::system_error,
@@ -17,8 +17,10 @@ use client::{
     admin::OffsetSpec,
     consumer::{Consumer, End, FetchedBatch, OnOutOfRange, Start},
 };
+use incremental::Coverage;
 use query::Result;
 use serde::{Deserialize, Serialize};
+use sql_topology::view::CoveringMarker;
 use sql_topology::view::results::{FAILURE, LoggedRow, MARKER, Marker, ROW};
 use std::time::{Duration, Instant};
 
@@ -45,7 +47,7 @@ pub(super) struct Replica {
     pub position: Position,
 }
 
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Position {
     pub next_offset: i64,
@@ -53,6 +55,8 @@ pub(super) struct Position {
     last_record: Option<(i64, i64)>,
     /// The latest one that was read.
     pub marker: Option<Marker>,
+    #[serde(default)]
+    pub coverage: Coverage,
     /// Whether no record has followed it.
     pub is_at_marker: bool,
     /// When the replica was begun, or last had all of the log.
@@ -108,7 +112,7 @@ impl Replica {
             complete_ms: host::clock::now_ms(),
             ..Position::default()
         };
-        let rows = IndexedRows::new(namespace.state.clone(), FORMAT, position);
+        let rows = IndexedRows::new(namespace.state.clone(), FORMAT, position.clone());
         Self {
             namespace,
             rows,
@@ -127,7 +131,7 @@ impl Replica {
         let Some(rows) = IndexedRows::<Position>::reopen(namespace.state.clone(), FORMAT)? else {
             return Ok(None);
         };
-        let position = *rows.checkpoint();
+        let position = rows.checkpoint().clone();
         let Some((offset, timestamp)) = position.last_record.filter(|(offset, _)| *offset < end)
         else {
             return Ok(None);
@@ -153,7 +157,12 @@ impl Replica {
     }
 
     /// Reads to a recent end of the log, and on to the next marker if that comes soon.
-    pub(super) async fn read(&mut self, log: &ResultLog, end: i64) -> Result<()> {
+    pub(super) async fn read(
+        &mut self,
+        log: &ResultLog,
+        end: i64,
+        watchers: &Watchers,
+    ) -> Result<()> {
         let began_ms = host::clock::now_ms();
         if self.position.next_offset < end {
             let mut consumer = log.read_from(self.position.next_offset).await?;
@@ -162,7 +171,7 @@ impl Replica {
                 || (!self.position.is_at_marker && last_batch.elapsed() < MARKER_TIMEOUT)
             {
                 if let Some(batch) = consumer.poll(POLL_TIMEOUT).await.map_err(system_error)? {
-                    blocking(|| self.apply(batch, end))?;
+                    blocking(|| self.apply(batch, end, watchers))?;
                     last_batch = Instant::now();
                 } else if let Some(next) = consumer.position(&log.partition) {
                     self.position.next_offset = next.offset;
@@ -173,9 +182,9 @@ impl Replica {
         Ok(())
     }
 
-    /// Applies a batch, but nothing that follows both `end` and a marker. An error changes nothing.
-    fn apply(&mut self, batch: FetchedBatch, end: i64) -> Result<()> {
-        let mut position = self.position;
+    /// Applies a batch, but nothing that follows both `end` and a marker.
+    fn apply(&mut self, batch: FetchedBatch, end: i64, watchers: &Watchers) -> Result<()> {
+        let mut position = self.position.clone();
         let mut upserts = Upserts::new();
         for record in batch.into_records() {
             let record = record.map_err(system_error)?;
@@ -191,7 +200,15 @@ impl Replica {
             match key {
                 MARKER => {
                     let json = record.value.unwrap_or_default();
-                    position.marker = Some(serde_json::from_slice(&json).map_err(system_error)?);
+                    let CoveringMarker { marker, coverage } =
+                        serde_json::from_slice(&json).map_err(system_error)?;
+                    position.marker = Some(marker);
+                    position.coverage = coverage;
+
+                    if !watchers.is_empty() {
+                        self.write(std::mem::take(&mut upserts), position.clone())?;
+                        watchers.offer(&self.rows.snapshot(), &position);
+                    }
                 }
                 [ROW | FAILURE, ..] => {
                     // A part of the batch would keep all of the broker's response in memory.
@@ -208,7 +225,11 @@ impl Replica {
             }
         }
 
-        self.rows.write(upserts, position)?;
+        self.write(upserts, position)
+    }
+
+    fn write(&mut self, upserts: Upserts, position: Position) -> Result<()> {
+        self.rows.write(upserts, position.clone())?;
         self.position = position;
         Ok(())
     }

@@ -1,5 +1,11 @@
 //! What a statement reads of a materialized view.
-use crate::{cluster::brokers::system_error, runtime::indexed_rows::RowSnapshot};
+use super::replica::Position;
+use crate::{
+    cluster::brokers::{NOT_READY, system_error},
+    engine::definition::Definition,
+    runtime::indexed_rows::RowSnapshot,
+};
+use incremental::{Coverage, Cut};
 use query::{Error, Result, SqlState};
 use sql_topology::view::results::{FAILURE, Failure};
 use std::collections::BTreeMap;
@@ -13,19 +19,41 @@ pub(crate) struct ViewSnapshot {
     pub rows: RowSnapshot,
     /// The offset after its marker in the result log.
     pub end: i64,
+    /// The records that the rows are made of, also those of the result log.
+    pub coverage: Coverage,
     /// What the rows lack.
     pub warnings: Vec<String>,
 }
 
 impl ViewSnapshot {
-    /// Fails if the view's query fails in this epoch.
-    pub(super) fn new(rows: RowSnapshot, end: i64) -> Result<Self> {
+    /// Returns `None` unless the position ends an epoch of this generation or a later one. Fails if
+    /// the view's query fails in that epoch.
+    pub(super) fn at(
+        rows: RowSnapshot,
+        position: Position,
+        view: &Definition,
+    ) -> Result<Option<Self>> {
+        let marker = position
+            .marker
+            .filter(|it| position.is_at_marker && it.generation >= view.generation);
+        let Some(marker) = marker else {
+            return Ok(None);
+        };
+        if marker.layout != view.layout {
+            let message = "the materialized view has just got other columns";
+            return Err(Error::new(NOT_READY, message).with_hint("Run the statement again."));
+        }
+
+        let end = position.end();
+        let mut coverage = position.coverage;
+        coverage.set(&view.result_log_id, 0, Cut::at(end));
         let warnings = check_failures(rows.entries())?;
-        Ok(Self {
+        Ok(Some(Self {
             rows,
             end,
+            coverage,
             warnings,
-        })
+        }))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads the rows and the indexes of one moment.
 use super::{Error, Header, Result, RowFormat, StoredIndex, decode, index_prefix};
 use bytes::Bytes;
-use query::{Index, IndexReader, KeyRange, Scan, ScanDirection, Value};
+use query::{Index, IndexColumn, IndexReader, KeyRange, Scan, ScanDirection, Value};
 use std::{collections::VecDeque, ops::Range, sync::Arc};
 use streams::{
     State,
@@ -50,6 +50,10 @@ impl RowSnapshot {
     /// Returns all rows.
     pub(crate) fn scan(&self) -> query::Result<Box<dyn Scan>> {
         self.by_key.scan(&KeyRange::all(), ScanDirection::Forward)
+    }
+
+    pub(crate) fn has_index(&self, columns: &[IndexColumn]) -> bool {
+        self.indexes.iter().any(|it| it.serves(columns))
     }
 
     pub(crate) fn reader(&self, index: &Index) -> Result<Arc<dyn IndexReader>> {

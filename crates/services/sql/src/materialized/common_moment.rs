@@ -1,0 +1,119 @@
+//! Gives a statement the rows of several views at one moment of the logs that they share.
+//!
+//! It starts with the latest epoch of each. A view that lacks a record of another one then moves on
+//! by one epoch, until none does. That finds the first moment which all have published.
+use super::{
+    copy::{IndexList, LaterEpochs, ViewSnapshot},
+    views::MaterializedViews,
+};
+use crate::{cluster::brokers::pause, engine::definition::Definition};
+use incremental::Coverage;
+use query::Result;
+use std::{sync::Arc, time::Duration};
+use tokio::time::Instant;
+
+/// Views over logs that change now and then meet by themselves within this time.
+const TIME_WITHOUT_TICKS: Duration = Duration::from_millis(150);
+/// A view may be hours behind. Its readers then get a warning.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A view that a statement reads.
+pub(crate) struct ViewRead<'a> {
+    pub name: &'a str,
+    pub definition: &'a Definition,
+    pub indexes: IndexList,
+}
+
+/// One for each view. An error counts only if the statement comes to read that view.
+type Snapshots = Vec<Result<ViewSnapshot>>;
+
+impl MaterializedViews {
+    /// Returns epochs that are at least as recent as those of [`Self::snapshot`].
+    pub(crate) async fn snapshots(&self, views: &[ViewRead<'_>]) -> Snapshots {
+        let latest = self.latest_epochs(views).await;
+        if lagging(&latest).is_empty() {
+            return latest;
+        }
+
+        let watches = Vec::from_iter(
+            views
+                .iter()
+                .map(|view| self.context.copy(view.definition).watch()),
+        );
+        let mut snapshots = self.latest_epochs(views).await;
+        if self.meet(views, &watches, &mut snapshots).await {
+            return snapshots;
+        }
+
+        let mut latest = self.latest_epochs(views).await;
+        let names = Vec::from_iter(lagging(&latest).into_iter().map(|index| views[index].name));
+        for snapshot in latest.iter_mut().flatten().filter(|_| !names.is_empty()) {
+            snapshot.warnings.push(format!(
+                "the materialized views are at different moments, because these lag: {}",
+                names.join(", ")
+            ));
+        }
+        latest
+    }
+
+    async fn latest_epochs(&self, views: &[ViewRead<'_>]) -> Snapshots {
+        let mut snapshots = Vec::new();
+        for view in views {
+            snapshots.push(Box::pin(self.snapshot(view.definition, &view.indexes)).await);
+        }
+        snapshots
+    }
+
+    /// Moves the snapshots on, and returns whether they have come to one moment.
+    async fn meet(
+        &self,
+        views: &[ViewRead<'_>],
+        watches: &[Arc<LaterEpochs>],
+        snapshots: &mut Snapshots,
+    ) -> bool {
+        let began = Instant::now();
+        while let Some(&index) = lagging(snapshots).first() {
+            let view = &views[index];
+            let Ok(current) = &snapshots[index] else {
+                return false;
+            };
+            if let Some(next) = watches[index].next_after(current, view.definition, &view.indexes) {
+                snapshots[index] = next.and_then(|next| self.with_warnings(view.definition, next));
+                continue;
+            }
+
+            if began.elapsed() > TIMEOUT || self.check_running(view.definition).is_err() {
+                return false;
+            }
+            if began.elapsed() > TIME_WITHOUT_TICKS {
+                let now = self.context.environment.now();
+                self.context
+                    .relay
+                    .ticks
+                    .with(|ticks| ticks.request(&coverage_of(snapshots), now));
+            }
+
+            pause(began).await;
+            if let Err(error) = self.context.copy(view.definition).latest().await {
+                snapshots[index] = Err(error);
+            }
+        }
+        true
+    }
+}
+
+fn coverage_of(snapshots: &Snapshots) -> Coverage {
+    snapshots.iter().flatten().map(|it| &it.coverage).collect()
+}
+
+/// Returns the indexes of the snapshots that lack a record of another one.
+fn lagging(snapshots: &Snapshots) -> Vec<usize> {
+    let all = coverage_of(snapshots);
+    (0..snapshots.len())
+        .filter(|index| {
+            snapshots[*index]
+                .as_ref()
+                .is_ok_and(|it| it.coverage.is_behind(&all))
+        })
+        .collect()
+}

@@ -1,0 +1,16 @@
+//! Pure: the marker of a result log, together with what the rows before it cover.
+use super::results::Marker;
+use incremental::Coverage;
+use serde::{Deserialize, Serialize};
+
+/// The whole value of a marker's record.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct CoveringMarker {
+    /// Who has written it.
+    #[serde(flatten)]
+    pub marker: Marker,
+    /// The logs that the view reads, directly or through other views. It is empty for a frozen view,
+    /// and in a marker of release 0.2.0.
+    #[serde(default)]
+    pub coverage: Coverage,
+}
