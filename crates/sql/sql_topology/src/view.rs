@@ -22,6 +22,7 @@
 //!   It then writes only what differs from the log.
 mod alignment;
 mod control;
+mod decoders;
 mod deletions;
 mod encoding;
 mod error;

@@ -158,6 +158,7 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
         context.cluster().config().clone(),
     );
     let mut settings = Settings::new(Config {
+        threads: std::thread::available_parallelism().map_or(1, usize::from),
         session_timeout: DEFAULT_SESSION_TIMEOUT,
         state: services
             .storage

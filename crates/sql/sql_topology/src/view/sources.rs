@@ -1,10 +1,11 @@
 //! Reads a worker's partitions of the sources, and decides where an epoch may end in them.
 use super::{
     alignment::{Alignment, Reading},
+    decoders::Decoders,
     deletions::Retention,
     error::{Error, Result},
     exchange::Exchange,
-    job::{Fault, Horizon, RowDecoder, SourceFormat, SourceRow, ViewJob},
+    job::{Decoded, Fault, Horizon, SourceFormat, SourceRow, ViewJob},
     marker::CoveringMarker,
     moments::JournalInputs,
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, failure_change},
@@ -41,7 +42,7 @@ pub(super) struct Sources {
     job: Arc<ViewJob>,
     worker: u32,
     /// Views and tables with a journal need none.
-    decoders: Vec<Option<Box<dyn RowDecoder>>>,
+    decoders: Vec<Option<Decoders>>,
     /// The sources that read each input. A topic can be both a stream and a table.
     readers: Vec<Vec<usize>>,
     journals: Vec<JournalInputs>,
@@ -61,7 +62,7 @@ impl Sources {
         let mut decoders = Vec::new();
         for source in &job.sources {
             decoders.push(match &source.format {
-                SourceFormat::Records(make) => Some(make().map_err(Error::Host)?),
+                SourceFormat::Records(make) => Some(Decoders::new(make)?),
                 SourceFormat::View { .. } | SourceFormat::Table(_) => None,
             });
         }
@@ -204,83 +205,126 @@ impl Sources {
         };
         self.next_input = index + 1;
 
-        let readers = self.readers[index].clone();
         let partition = context.task.sources[index].partition().partition;
-        let mut count = 0;
-        while count < CHUNK_RECORDS
-            && self.may_read(index, &context.task.sources, is_completing)
-            && let Some(record) = context.task.sources[index].take()
-        {
-            count += 1;
-            for journal in &mut self.journals {
-                if journal.note(index, &record)? {
-                    self.alignment.note_record(index, record.offset);
-                }
+        let records = self.take_records(index, &mut context.task.sources, is_completing)?;
+        for source in self.readers[index].clone() {
+            for row in self.read(source, partition, &records, exchange)? {
+                stages[source].task.push_source(row, 1);
             }
-            for &source in &readers {
-                let place = Place {
-                    input: index,
-                    source,
-                    partition,
-                    record: &record,
-                };
-                if let Some(row) = self.read(place, exchange)? {
-                    stages[source].task.push_source(row, 1);
-                }
-            }
-        }
-
-        for source in readers {
             stages[source].run(context, exchange)?;
         }
-        Ok(count)
+        Ok(records.len())
     }
 
-    /// Returns the row of a stream. All else goes through the exchange.
-    fn read(&mut self, place: Place<'_>, exchange: &mut Exchange) -> Result<Option<Vec<Value>>> {
-        let source = &self.job.sources[place.source];
-        if let SourceFormat::Table(table) = &source.format {
-            let columns = &self.job.plan.sources()[place.source].columns;
-            let row = table.row(&source.topic, place.record, columns)?;
-            let key = place.record.key.as_deref().unwrap_or_default();
-            self.send_upsert(place, key, row.as_deref(), exchange);
-            return Ok(None);
+    fn take_records(
+        &mut self,
+        index: usize,
+        inputs: &mut [WorkerInput<'_>],
+        is_completing: bool,
+    ) -> Result<Vec<InputRecord>> {
+        let mut records = Vec::with_capacity(inputs[index].waiting().min(CHUNK_RECORDS));
+        while records.len() < CHUNK_RECORDS
+            && self.may_read(index, inputs, is_completing)
+            && let Some(record) = inputs[index].take()
+        {
+            self.note(index, &record)?;
+            records.push(record);
+        }
+        Ok(records)
+    }
+
+    /// Takes note of what a record means for the end of the epoch.
+    fn note(&mut self, index: usize, record: &InputRecord) -> Result<()> {
+        for journal in &mut self.journals {
+            if journal.note(index, record)? {
+                self.alignment.note_record(index, record.offset);
+            }
         }
 
-        let Some(decoder) = &mut self.decoders[place.source] else {
-            return self.read_view(place, exchange).map(|()| None);
-        };
-        self.alignment.note_record(place.input, place.record.offset);
-        let decoded = decoder
-            .decode(place.partition, place.record)
-            .map_err(Error::Host)?;
+        for &source in &self.readers[index] {
+            match self.job.sources[source].format {
+                SourceFormat::Table(_) => {}
+                SourceFormat::Records(_) => self.alignment.note_record(index, record.offset),
+                SourceFormat::View { .. } if record.key.as_deref() == Some(MARKER) => {
+                    let json = record.value.as_deref().unwrap_or_default();
+                    let CoveringMarker { marker, coverage } = serde_json::from_slice(json)?;
+                    self.alignment.note_marker(index, record.offset, coverage);
+                    self.states[source].marked_generation = Some(marker.generation);
+                }
+                SourceFormat::View { .. } => self.states[source].marked_generation = None,
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the rows of a stream. All else goes through the exchange.
+    fn read(
+        &mut self,
+        source: usize,
+        partition: i32,
+        records: &[InputRecord],
+        exchange: &mut Exchange,
+    ) -> Result<Vec<Vec<Value>>> {
+        let job = Arc::clone(&self.job);
+        let places = records.iter().map(|record| Place {
+            source,
+            partition,
+            record,
+        });
+
+        let mut rows = Vec::new();
+        match &job.sources[source].format {
+            SourceFormat::Table(table) => {
+                let columns = &job.plan.sources()[source].columns;
+                for place in places {
+                    let row = table.row(&job.sources[source].topic, place.record, columns)?;
+                    let key = place.record.key.as_deref().unwrap_or_default();
+                    self.send_upsert(place, key, row.as_deref(), exchange);
+                }
+            }
+            SourceFormat::View { .. } => {
+                for place in places {
+                    self.read_view(place, exchange)?;
+                }
+            }
+            SourceFormat::Records(make) => {
+                let decoders = self.decoders[source]
+                    .as_mut()
+                    .expect("`open` has made them");
+                for (place, decoded) in places.zip(decoders.decode(make, partition, records)?) {
+                    rows.extend(self.route(place, decoded, exchange));
+                }
+            }
+        }
+        Ok(rows)
+    }
+
+    fn route(
+        &mut self,
+        place: Place<'_>,
+        decoded: Decoded,
+        exchange: &mut Exchange,
+    ) -> Option<Vec<Value>> {
         if let Some(fault) = decoded.fault {
             self.report(fault, place, exchange);
         }
 
         match decoded.row {
-            Some(SourceRow::Append(row)) => return Ok(Some(row)),
+            Some(SourceRow::Append(row)) => return Some(row),
             Some(SourceRow::Upsert { key, row, is_stray }) => {
                 self.states[place.source].has_strays |= is_stray;
                 self.send_upsert(place, &key, row.as_deref(), exchange);
             }
             None => {}
         }
-        Ok(None)
+        None
     }
 
-    fn read_view(&mut self, place: Place<'_>, exchange: &mut Exchange) -> Result<()> {
+    fn read_view(&self, place: Place<'_>, exchange: &mut Exchange) -> Result<()> {
         let key = place.record.key.as_deref().ok_or(Error::Damaged)?;
         let value = place.record.value.as_deref();
-        self.states[place.source].marked_generation = None;
 
-        if key == MARKER {
-            let CoveringMarker { marker, coverage } =
-                serde_json::from_slice(value.unwrap_or_default())?;
-            self.alignment
-                .note_marker(place.input, place.record.offset, coverage);
-            self.states[place.source].marked_generation = Some(marker.generation);
-        } else if key.starts_with(&[FAILURE]) {
+        if key.starts_with(&[FAILURE]) {
             let mut failure: Option<Failure> = value.map(serde_json::from_slice).transpose()?;
             if let Some(failure) = &mut failure {
                 failure.is_warning |= self.job.skips_errors;
@@ -290,7 +334,7 @@ impl Sources {
                 &FailureOrigin::Upstream.key(&name),
                 failure.as_ref(),
             ));
-        } else {
+        } else if key != MARKER {
             let row = value
                 .map(|it| self.view_row(place.source, it))
                 .transpose()?;
@@ -372,7 +416,6 @@ impl Sources {
 /// A record, and the source as which it is read.
 #[derive(Clone, Copy)]
 struct Place<'a> {
-    input: usize,
     source: usize,
     partition: i32,
     record: &'a InputRecord,
