@@ -38,6 +38,11 @@ pub struct IndexColumn {
 }
 
 impl IndexColumn {
+    /// Returns its position in the table.
+    pub fn position(&self) -> usize {
+        self.position
+    }
+
     /// Returns the column at this position of a table.
     pub fn new(table: &Table, position: usize, direction: Direction) -> Self {
         Self {
@@ -90,6 +95,16 @@ impl Index {
 pub trait IndexReader: Send + Sync {
     /// Returns exactly the rows of a range, in the order of their keys or in the reverse one.
     fn scan(&self, range: &KeyRange, direction: ScanDirection) -> Result<Box<dyn Scan>>;
+
+    /// Like [`Self::scan`], but only the columns at these positions need to be filled.
+    fn scan_columns(
+        &self,
+        range: &KeyRange,
+        direction: ScanDirection,
+        _columns: &[usize],
+    ) -> Result<Box<dyn Scan>> {
+        self.scan(range, direction)
+    }
 
     /// Returns the number of all rows. It decides when further lookups no longer pay.
     fn row_count(&self) -> Result<u64>;

@@ -4,6 +4,7 @@
 use crate::{
     Error, Follower, Loss, Result, RowCodec, Snapshot, Step, TableId, TableState, TopicIdentity,
     VERSION_HEADER, header_version,
+    indexes::{Indexes, TableIndex},
     log::{JournalTail, Log},
     rows::sort_key,
     snapshot::EntryCodec,
@@ -52,6 +53,7 @@ struct LocalCopy {
 struct Entries {
     space: CopySpace,
     codec: EntryCodec,
+    indexes: Indexes,
     pending: BTreeMap<Bytes, Option<Bytes>>,
     pending_bytes: usize,
 }
@@ -88,6 +90,17 @@ impl Reader {
                 outcome => return outcome,
             }
         }
+    }
+
+    /// Does one step towards a copy of a table with just these indexes, which later snapshots then
+    /// have. Returns `false` if no step was left, or if the table has no copy.
+    pub fn update_indexes(&mut self, table: &TableId, wanted: &[TableIndex]) -> Result<bool> {
+        let Some(LocalCopy { entries, .. }) = self.copies.get_mut(table) else {
+            return Ok(false);
+        };
+        entries
+            .indexes
+            .update(wanted, &entries.codec, entries.space.state.backend())
     }
 
     /// Deletes the copies of the tables that are no longer wanted.
@@ -230,6 +243,7 @@ impl Entries {
         Self {
             space,
             codec: EntryCodec::default(),
+            indexes: Indexes::default(),
             pending: BTreeMap::new(),
             pending_bytes: 0,
         }
@@ -264,9 +278,12 @@ impl Entries {
         }
 
         let backend = self.space.state.backend();
+        let entries = self
+            .indexes
+            .with_entries(&self.pending, &self.codec, backend)?;
         let batch = WriteBatch {
             cleared: Vec::new(),
-            entries: self.pending.clone().into_iter().collect(),
+            entries: entries.into_iter().collect(),
         };
         if self.pending_bytes >= INGEST_BYTES {
             backend.ingest(batch).map_err(Error::Disk)?;
@@ -284,6 +301,7 @@ impl Entries {
         Ok(Snapshot {
             entries: Some(self.space.state.backend().snapshot().into()),
             entry_codec: self.codec.clone(),
+            indexes: self.indexes.clone(),
             state,
             ..Snapshot::default()
         })

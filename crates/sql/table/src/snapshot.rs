@@ -2,7 +2,10 @@
 //!
 //! The key of an entry sorts as the row's key does. Its value is the record: the version, the
 //! length of the key, the key, and the row, all compressed. No copy outlives its process.
-use crate::{Error, Loss, Result, RowCodec, RowRecord, TableState, Versions, rows::sort_key};
+use crate::{
+    Error, Loss, Result, RowCodec, RowRecord, TableState, Versions, indexes::Indexes,
+    rows::sort_key,
+};
 use bytes::{Buf, BufMut, Bytes};
 use lz4_flex::block::{compress_prepend_size_with_dict, decompress_size_prepended_with_dict};
 use std::{fmt, sync::Arc};
@@ -19,6 +22,7 @@ pub(crate) const AFTER_ALL_KEYS: Bytes = Bytes::from_static(&[u8::MAX]);
 pub struct Snapshot {
     pub(crate) entries: Option<Arc<dyn backend::Snapshot>>,
     pub(crate) entry_codec: EntryCodec,
+    pub(crate) indexes: Indexes,
     pub(crate) state: TableState,
     pub(crate) versions: Option<Arc<Versions>>,
     pub(crate) source_warning: Option<String>,
@@ -117,7 +121,7 @@ impl EntryCodec {
         compress_prepend_size_with_dict(&entry, &self.dictionary).into()
     }
 
-    fn decode(&self, compressed: &[u8]) -> Result<RowRecord> {
+    pub(crate) fn decode(&self, compressed: &[u8]) -> Result<RowRecord> {
         let mut entry: Bytes = decompress_size_prepended_with_dict(compressed, &self.dictionary)
             .map_err(|error| Error::Disk(error.into()))?
             .into();

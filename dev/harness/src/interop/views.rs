@@ -31,6 +31,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
 pub(super) fn run_indexes(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_indexes.py");
+    check(session, "test_table_indexes.py");
     Ok(())
 }
 

@@ -39,7 +39,7 @@ impl View {
     /// Returns the orders in which its rows are stored. An index that repeats the first columns of
     /// the key adds none.
     pub(crate) fn row_orders(&self) -> Vec<query::Index> {
-        if self.definition.is_none() {
+        if self.definition.is_none() && self.stored.is_none() {
             return Vec::new();
         }
 

@@ -10,7 +10,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use table::{CopySpace, Reader, RowCodec, Snapshot, TableId, TopicIdentity, Writer};
+use table::{CopySpace, Reader, RowCodec, Snapshot, TableId, TableIndex, TopicIdentity, Writer};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 /// No method checks rights.
@@ -51,7 +51,46 @@ impl StoredTables {
         tables: &BTreeMap<TableId, Arc<RowCodec>>,
     ) -> Result<BTreeMap<TableId, Snapshot>> {
         let mut reader = self.journal(journal)?.reader.lock_owned().await;
-        Ok(Box::pin(reader.snapshots(tables)).await?)
+        loop {
+            let snapshots = Box::pin(reader.snapshots(tables)).await?;
+
+            let mut has_other_indexes = false;
+            for id in tables.keys() {
+                let declared = self.declared_indexes(id);
+                while reader.update_indexes(id, &declared)? {
+                    has_other_indexes = true;
+                    // The statement can be canceled here, and the next one goes on.
+                    tokio::task::yield_now().await;
+                }
+            }
+            if !has_other_indexes {
+                return Ok(snapshots);
+            }
+        }
+    }
+
+    /// Only committed indexes count, so that sessions do not undo each other's builds.
+    fn declared_indexes(&self, id: &TableId) -> Vec<TableIndex> {
+        let engine = self.engine.current();
+        let found = engine
+            .objects()
+            .stored_tables()
+            .find(|(_, table)| table.id == *id);
+        let Some((view, table)) = found.filter(|(view, _)| !view.notes.indexes.is_empty()) else {
+            return Vec::new();
+        };
+
+        let codec = Arc::new(RowCodec::new(&table.versions));
+        let secondary = view
+            .row_orders()
+            .into_iter()
+            .filter(query::Index::is_secondary);
+        secondary
+            .map(|index| TableIndex {
+                columns: index.columns,
+                codec: Arc::clone(&codec),
+            })
+            .collect()
     }
 
     /// Waits until no other session of this server writes a journal.

@@ -77,6 +77,7 @@ impl Execution {
 
         let reader = Arc::clone(&self.index_reads.readers[&scan.number]);
         let slots = plan.slots[0]..plan.slots[0] + plan.slots.len();
+        let columns = Vec::from_iter(plan.live.iter().map(|slot| slot - slots.start));
         let mut current: Option<Box<dyn Scan>> = None;
         Ok(Box::new(move |run| {
             loop {
@@ -90,7 +91,11 @@ impl Execution {
                     }
                 } else if let Some(prefix) = prefixes.pop() {
                     run.index_reads.count(&scan, |cost| cost.seeks += 1);
-                    current = Some(reader.scan(&suffix.range(prefix), scan.direction)?);
+                    current = Some(reader.scan_columns(
+                        &suffix.range(prefix),
+                        scan.direction,
+                        &columns,
+                    )?);
                 } else {
                     return Ok(false);
                 }

@@ -68,7 +68,9 @@ impl<'a> Editor<'a> {
             Change::CreateFunction(create) => self.create_function(create, None),
             Change::DropFunction(drop) => self.drop_function(drop),
             Change::CreateIndex(create) => {
-                self.refuse_for_stored(&create.relation, "an index besides the primary key")?;
+                if create.is_unique {
+                    self.refuse_for_stored(&create.relation, "a unique index")?;
+                }
                 self.create_index(create)
             }
             Change::Grant(grant) => self.grant(grant),

@@ -94,7 +94,7 @@ impl Editor<'_> {
         let mut next_id = stored.versions.next_column_id();
         for action in actions {
             self.apply_action(action, &mut description, &mut next_id)?;
-            follow_with_comments(action, &mut view.notes);
+            follow_with_notes(action, &mut view.notes);
 
             let mut altered = stored.clone();
             altered.versions.push(description.clone());
@@ -380,13 +380,26 @@ fn drop_check(table: &mut Description, name: &str, may_be_missing: bool) -> Resu
     Ok(())
 }
 
-fn follow_with_comments(action: &TableAction, notes: &mut Notes) {
+fn follow_with_notes(action: &TableAction, notes: &mut Notes) {
     let comments = &mut notes.column_comments;
     match action {
-        TableAction::DropColumn { column, .. } => drop(comments.remove(column)),
+        TableAction::DropColumn { column, .. } => {
+            comments.remove(column);
+            notes
+                .indexes
+                .retain(|_, index| !index.columns.contains(column));
+        }
         TableAction::RenameColumn { column, to } => {
             let comment = comments.remove(column);
             comments.extend(comment.map(|text| (to.clone(), text)));
+
+            let indexed = notes
+                .indexes
+                .values_mut()
+                .flat_map(|index| &mut index.columns);
+            for name in indexed.filter(|name| **name == *column) {
+                name.clone_from(to);
+            }
         }
         _ => {}
     }
