@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from servers import Case
-from view_fixtures import Table, kafka, statuses
+from view_fixtures import Table, command, kafka, statuses
 
 from suitekit.processes import kill, stop
 from suitekit.servers import SqlServer, until

@@ -1,6 +1,7 @@
 """old_binary.py CACHE
 
 Compiles the last release once, into CACHE, unless `$MAINSTEM_OLD_BINARY` names its binary.
+Prints the path of that binary.
 """
 
 import os
@@ -33,4 +34,4 @@ def old_binary(cache: Path) -> Path:
 
 
 if __name__ == "__main__":
-    old_binary(Path(sys.argv[1]))
+    print(old_binary(Path(sys.argv[1])))

@@ -114,8 +114,11 @@ class Dev(Server):
 class SqlServer(Server):
     """One of the SQL servers of a service. It can start again with the same ports and state."""
 
-    def __init__(self, kafka: str, *settings: str, service: str = "pair") -> None:
+    def __init__(
+        self, kafka: str, *settings: str, service: str = "pair", binary: str = MAINSTEM
+    ) -> None:
         super().__init__(free_port())
+        self.binary = binary
         self.home, self.http = folder(), f"http://127.0.0.1:{free_port()}"
         lines = [
             f"bootstrap.servers={kafka}",
@@ -130,7 +133,7 @@ class SqlServer(Server):
 
     def start(self) -> None:
         self.process = start(
-            MAINSTEM, "sql", "server", self.home / "settings", log=self.home / "log"
+            self.binary, "sql", "server", self.home / "settings", log=self.home / "log"
         )
         until(lambda: is_listening(self.port) and http("GET", f"{self.http}/chc/ready")[0] == 200)
 

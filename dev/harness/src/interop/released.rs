@@ -125,7 +125,14 @@ pub(super) fn run_upgrade(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn compile_last_release(tools: &Tools) -> Result<()> {
-    steps::quiet(process::python("upgrade/old_binary.py").arg(last_release_cache(tools))).map(drop)
+    last_release_binary(tools).map(drop)
+}
+
+/// Compiles it if necessary.
+pub(super) fn last_release_binary(tools: &Tools) -> Result<PathBuf> {
+    let printed =
+        steps::quiet(process::python("upgrade/old_binary.py").arg(last_release_cache(tools)))?;
+    Ok(printed.trim().into())
 }
 
 /// Runs `cargo xtask old-suites`: the last release's own suites, against today's binary.

@@ -531,7 +531,7 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "indexes",
-        about: "random reads of materialized views by index, compared with a real PostgreSQL",
+        about: "random reads of views and tables by index, compared with a real PostgreSQL",
         set: Set::Gate,
         needs: &[Need::PostgresClients, Need::Pytest],
         minutes: 3,
@@ -569,6 +569,15 @@ pub(super) const SUITES: &[Suite] = &[
         minutes: 20,
         placement: Placement::Shared,
         run: views::run_faults,
+    },
+    Suite {
+        name: "views-upgrade",
+        about: "materialized views of the last release convert their state after a rolling upgrade",
+        set: Set::All,
+        needs: &[Need::PostgresClients, Need::Pytest, Need::LastRelease],
+        minutes: 8,
+        placement: Placement::Shared,
+        run: views::run_upgrade,
     },
     Suite {
         name: "views-kafka",

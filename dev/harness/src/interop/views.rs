@@ -6,7 +6,7 @@ use super::{
     postgres_clients::{check, packages, python},
     process,
     provision::{self, Tools},
-    pytest,
+    pytest, released,
     session::Session,
 };
 use crate::steps;
@@ -22,6 +22,7 @@ const TPCH_QUERIES: (&str, &str, &str) = ("io.trino.tpch", "tpch", "1.2");
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     check(session, "test_views.py");
     check(session, "test_materialized.py");
+    check(session, "test_view_moments.py::TestOneServer");
     check(
         session,
         "test_random_views.py::RandomViews::test_written_queries",
@@ -81,6 +82,7 @@ pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
     for class in ["Tpch", "Faults", "Pipeline"] {
         check(session, &format!("test_view_faults.py::{class}"));
     }
+    check(session, "test_view_moments.py::TestFaults");
 
     let tools = session.tools;
     let path = process::python_path([
@@ -96,9 +98,23 @@ pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn run_upgrade(session: &mut Session<'_>) -> Result<()> {
+    let mut python = python(session.tools);
+    python.env(
+        "MAINSTEM_OLD_BINARY",
+        released::last_release_binary(session.tools)?,
+    );
+    pytest::check(session, &mut python, "test_view_upgrade.py");
+    Ok(())
+}
+
 pub(super) fn run_on_kafka(session: &mut Session<'_>) -> Result<()> {
     let kafka = session.broker_of(Kind::Kafka, "kafka", &[])?;
-    for tests in ["test_materialized.py", "test_view_faults.py::Tpch"] {
+    for tests in [
+        "test_materialized.py",
+        "test_view_moments.py::TestOneServer",
+        "test_view_faults.py::Tpch",
+    ] {
         let mut python = python(session.tools);
         python
             .env("KAFKA", &kafka.address)

@@ -1,0 +1,74 @@
+"""Views of the last release go on in this one. MAINSTEM_OLD_BINARY names that release."""
+
+import os
+import shutil
+from collections.abc import Callable
+
+from view_fixtures import accounts, command, difference, kafka, records, statuses
+
+from suitekit.processes import kill
+from suitekit.servers import MAINSTEM, SqlServer, until
+
+ROWS = 12_000
+QUERIES = {
+    "pairs": """SELECT a.team, count(*), max(b.n) FROM members a JOIN members b ON a.n = b.id
+        GROUP BY a.team""",
+    "leaders": "SELECT id, n FROM members ORDER BY n DESC, id LIMIT 5",
+}
+
+
+def has_chunks(group: str) -> bool:
+    """Whether a view's changelog has a manifest."""
+    options = ["-o", "beginning", "-e", "-f", "%k{hex}\n", "-X", "isolation.level=read_committed"]
+    return "0700" in command("consume", f"{group}-state-changelog", *options).split()
+
+
+def test_views_convert_after_a_rolling_upgrade_without_their_sources(
+    start_sql_server: Callable[..., SqlServer],
+) -> None:
+    old = os.environ["MAINSTEM_OLD_BINARY"]
+    first, second = (start_sql_server(kafka(), service="upgrade", binary=old) for _ in range(2))
+    table = accounts(first, "members", ROWS)
+    for partitions, (view, query) in enumerate(QUERIES.items(), start=1):
+        first.query(f"CREATE MATERIALIZED VIEW {view} WITH (partitions = {partitions}) AS {query}")
+    groups = [view["group"] for view in statuses(first).values()]
+
+    def change_and_compare(server: SqlServer, step: int) -> None:
+        upserts = [{"id": n, "team": "a", "n": n + step} for n in range(step, ROWS, 97)]
+        table.write(upserts, [{"id": ROWS - step}])
+        for view, query in QUERIES.items():
+            assert difference(server, view, query) == "", step
+
+    # The old server can take over what the new one has run.
+    first.stop()
+    first.binary = MAINSTEM
+    first.start()
+    change_and_compare(first, 1)
+    first.stop()
+    change_and_compare(second, 2)
+    assert not any(map(has_chunks, groups))
+
+    published = [records(view) for view in QUERIES]
+    second.stop()
+    command("topic", "alter", "members", "--config", "cleanup.policy=delete")
+    command("topic", "empty", "members", "--yes")
+
+    # The first manifest is committed early in a conversion.
+    first.start()
+    until(lambda: any(map(has_chunks, groups)))
+    kill(first.process)
+    shutil.rmtree(first.home / "state")
+    first.start()
+
+    until(lambda: all(map(has_chunks, groups)))
+    for view, before in zip(QUERIES, published, strict=True):
+        assert sorted(map(str, records(view))) == sorted(map(str, before))
+    change_and_compare(first, 3)
+
+    first.stop()
+    second.start()
+    until(lambda: all(view["state"] == "ERROR" for view in statuses(second).values()))
+    second.stop()
+    second.binary = MAINSTEM
+    second.start()
+    change_and_compare(second, 4)
