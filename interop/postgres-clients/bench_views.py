@@ -7,18 +7,24 @@ import random
 import socket
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass
 
 import tpch
 from servers import HERE
-from view_fixtures import Row, Table, command, kafka, produce, statuses
+from view_fixtures import Row, Table, broker, command, kafka, produce, statuses
 
 from suitekit.measurements import CpuTimer, report
 from suitekit.ports import free_port
 from suitekit.processes import kill, peak_memory_mib, start, stop
-from suitekit.servers import Server, SqlServer, folder
+from suitekit.servers import MAINSTEM, Server, SqlServer, folder
 
 STATE_BUDGET = 32 << 20
+PANELS = 20
+TPCH_QUERIES = [1, 3, 5, 10, 18]
+CHANGES_PER_SECOND = 5000
 
 
 def shop(server: SqlServer, name: str, size: int, partitions: int = 1) -> Table:
@@ -44,21 +50,114 @@ def settle(server: SqlServer) -> None:
             return
 
 
+@dataclass
+class Cost:
+    seconds: float = 0
+
+
+@contextmanager
+def measured(server: SqlServer) -> Iterator[Cost]:
+    """Counts the processor time of a server and of its broker."""
+    cost = Cost()
+    settle(server)
+    timers = [CpuTimer(it.process.pid) for it in [server, broker()]]
+    yield cost
+    settle(server)
+    cost.seconds = sum(timer.seconds() for timer in timers)
+
+
 def change(server: SqlServer, scale: float) -> None:
     count, rng = int(100_000 * scale), random.Random(1)
+    costs = []
     for size in [count, 10 * count]:
         orders = shop(server, f"size_{size}", size)
         updates = [
             {"id": n, "customer": rng.randrange(size // 10), "amount": 1}
             for n in rng.sample(range(size), count)
         ]
-        settle(server)
-        timer = CpuTimer(server.process.pid)
-        orders.write(updates)
-        server.query(f"FLUSH size_{size}")
-        settle(server)
-        report(f"CPU of an update among {size:,} orders", "µs", timer.seconds() / count * 1e6)
+        with measured(server) as cost:
+            orders.write(updates)
+            server.query(f"FLUSH size_{size}")
+        costs.append(cost.seconds)
+        report(f"CPU of an update among {size:,} orders", "µs", cost.seconds / count * 1e6)
         assert server.query(f"SELECT sum(total) FROM size_{size}") == [(count,)]
+    report("an update at ten times the size", "times", costs[1] / costs[0])
+
+
+def run_panels(server: SqlServer, name: str, count: int, size: int) -> float:
+    """Returns the cost of views with the same join and other filters, and of changes for them."""
+    buyers = Table(f"{name}_buyers", "id INT, area INT")
+    sales = Table(f"{name}_sales", "id INT, buyer INT, amount INT")
+    buyers.declare(server)
+    sales.declare(server)
+    buyers.write([{"id": n, "area": n % 100} for n in range(size // 10 + 1)])
+    rows = [{"id": n, "buyer": n // 10, "amount": n % 100} for n in range(size)]
+    sales.write(rows)
+    for row in rows[::4]:
+        row["amount"] += 1
+
+    with measured(server) as cost:
+        for n in range(count):
+            server.query(f"""CREATE MATERIALIZED VIEW {name}_{n} AS
+                SELECT area % {n + 2} AS part, sum(amount) AS total
+                FROM {sales.name} JOIN {buyers.name} b ON b.id = buyer
+                WHERE amount >= {n} GROUP BY 1""")
+        sales.write(rows[::4])
+        server.query("FLUSH")
+
+    for n in range(count):
+        total = sum(row["amount"] for row in rows if row["amount"] >= n)
+        assert server.query(f"SELECT sum(total) FROM {name}_{n}") == [(total,)]
+        server.query(f"DROP MATERIALIZED VIEW {name}_{n}")
+    return cost.seconds
+
+
+def panels(server: SqlServer, scale: float) -> None:
+    one, many = (run_panels(server, f"panel{it}", it, int(50_000 * scale)) for it in [1, PANELS])
+    report(f"{PANELS} views over the same tables", "CPU-s", many)
+    report(f"{PANELS} views, against one", "times", many / one)
+
+
+def servers(server: SqlServer, scale: float) -> None:
+    def busiest(name: str, service: list[SqlServer]) -> float:
+        timers = [CpuTimer(it.process.pid) for it in service]
+        run_panels(server, name, PANELS, int(50_000 * scale))
+        return max(timer.seconds() for timer in timers)
+
+    alone = busiest("alone", [server])
+    other = SqlServer(kafka(), service="servers")
+    shared = busiest("shared", [server, other])
+    report("the busier of two servers, against one", "times", shared / alone)
+    other.stop()
+
+
+def load(server: SqlServer, scale: float) -> None:
+    """Each change adds 1 to the view's total, which therefore tells how many have arrived."""
+    size, rate = int(100_000 * scale), CHANGES_PER_SECOND * min(scale, 1)
+    orders = shop(server, "loaded", size)
+    options = ["--raw", "-K", "|", "--bootstrap-server", kafka()]
+    producer = start(MAINSTEM, "produce", orders.name, *options, stdin=subprocess.PIPE)
+    keys = random.Random(1).sample(range(size), size)
+    began = time.monotonic() + 1
+
+    def write() -> None:
+        for number, key in enumerate(keys):
+            time.sleep(max(0, began + number / rate - time.monotonic()))
+            value = json.dumps({"customer": key // 10, "amount": 1})
+            print(f"{key}|{value}", file=producer.stdin, flush=True)
+        producer.stdin.close()
+
+    delays = []
+    with ThreadPoolExecutor() as pool, server.connect() as reader:
+        writer = pool.submit(write)
+        while len(delays) < size and not (writer.done() and writer.exception()):
+            (arrived,) = reader.execute("SELECT sum(total)::int FROM loaded").fetchone()
+            elapsed = time.monotonic() - began
+            delays += [elapsed - number / rate for number in range(len(delays), arrived)]
+            time.sleep(0.01)
+        writer.result()
+    p99 = sorted(delays)[size * 99 // 100]
+    report(f"p99 of the delay at {rate:,.0f} changes a second", "ms", p99 * 1000)
 
 
 def delay(server: SqlServer, scale: float) -> None:
@@ -149,20 +248,43 @@ def run_in_flink(port: int, tables: list[str], query: str) -> None:
     assert response == "done", response
 
 
+def backfills(server: SqlServer, tables: list[Table]) -> None:
+    """Another service asks each query once, and reads the same topics as streams."""
+    other = SqlServer(kafka(), service="streams")
+    for table in tables:
+        columns = ", ".join(f"{name} {kind}" for name, kind in table.columns.items())
+        other.query(
+            f"CREATE STREAM {table.name} ({columns}) "
+            f"WITH (KAFKA_TOPIC='{table.name}', VALUE_FORMAT='JSON')"
+        )
+
+    for number in TPCH_QUERIES:
+        query = tpch.statements(number)[-1]
+        with measured(other) as once:
+            rows = other.query(query)
+        with measured(server) as backfill:
+            server.query(f"CREATE MATERIALIZED VIEW backfill{number} AS {query}")
+        assert set(server.query(f"TABLE backfill{number}")) == set(rows)
+        server.query(f"DROP MATERIALIZED VIEW backfill{number}")
+        ratio = backfill.seconds / once.seconds
+        report(f"backfill of TPC-H {number}, against its query", "times", ratio)
+    other.stop()
+
+
 def queries(server: SqlServer, scale: float) -> None:
     """Both read the rows of TPC-H, and after them a change for every second one."""
     tables = tpch.generate(0.05 * scale, SharedTable)
     for table, rows in tables.items():
         table.declare(server, partitions=1)
         table.write(rows)
+    backfills(server, list(tables))
     tpch.change(tables, 0.5, random.Random(1))
 
-    texts = {f"TPC-H {it} under updates": tpch.statements(it)[-1] for it in [1, 3, 5, 10, 18]}
+    texts = {f"TPC-H {it} under updates": tpch.statements(it)[-1] for it in TPCH_QUERIES}
     for number, (name, query) in enumerate(texts.items()):
-        timer = CpuTimer(server.process.pid)
-        server.query(f"CREATE MATERIALIZED VIEW q{number} AS {query}")
-        settle(server)
-        report(name, "CPU-s", timer.seconds())
+        with measured(server) as cost:
+            server.query(f"CREATE MATERIALIZED VIEW q{number} AS {query}")
+        report(name, "CPU-s", cost.seconds)
 
     port, classes = free_port(), os.environ["FLINK_CLASSES"]
     flink = start(
@@ -188,13 +310,16 @@ def queries(server: SqlServer, scale: float) -> None:
         startup = timer.seconds()
 
         timer = CpuTimer(flink.pid)
+        of_broker = CpuTimer(broker().process.pid)
         run_in_flink(port, full, query)
-        report(name, "CPU-s", timer.seconds() - startup, "peer", timer.jit_share())
+        seconds = timer.seconds() - startup + of_broker.seconds()
+        report(name, "CPU-s", seconds, "peer", timer.jit_share())
     kill(flink)
 
 
 def main() -> None:
-    parts = {part.__name__: part for part in [change, delay, state, idle, queries]}
+    functions = [queries, change, panels, servers, load, delay, state, idle]
+    parts = {part.__name__: part for part in functions}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help=", ".join(parts))
     parser.add_argument("--scale", type=float, default=1.0)

@@ -15,8 +15,12 @@ Row = dict[str, Any]
 
 
 @cache
+def broker() -> Dev:
+    return Dev()
+
+
 def kafka() -> str:
-    return os.environ.get("KAFKA") or Dev().addresses["kafka"]
+    return os.environ.get("KAFKA") or broker().addresses["kafka"]
 
 
 @cache

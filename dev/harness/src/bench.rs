@@ -50,6 +50,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
     match name.as_str() {
         "adhoc" => adhoc::run(rest),
         "views" => views::run(rest),
+        "large-views" => views::run_large(rest),
         "all" => all::run(&all::Options::parse(rest)?),
         "broker" => peers::run(&peers::Options::parse(rest)?),
         "buckets" => buckets::run(rest),

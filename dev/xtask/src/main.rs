@@ -70,6 +70,7 @@ cargo xtask COMMAND
   bench adhoc            lookups beside PostgreSQL, scans and TPC-H beside DuckDB, and large queries
           --records N  --seconds N  --tpch-scale N  --only scans|tpch|large
   bench views            materialized views: cost of a change, delay, large state, TPC-H beside Flink
+  bench large-views      the backfill of a large join and reads by index, beside PostgreSQL
   bench sql-queries      SQL queries beside Apache Flink and DuckDB, and idle queries
           --runs N  --events N  --commit-ms N  --idle N  --idle-seconds N  --only TEXT,TEXT  --peers yes|no
           --format json|avro|protobuf  --bids narrow|wide

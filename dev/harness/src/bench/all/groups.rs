@@ -15,6 +15,22 @@ pub(super) struct Group {
 
 pub(super) const GROUPS: &[Group] = &[
     Group {
+        name: "views",
+        title: "Materialized views",
+        command: "views queries change panels servers load",
+        size: "--scale 1",
+        smoke_size: "--scale 0.02",
+        seconds: 600,
+    },
+    Group {
+        name: "large-views",
+        title: "Large materialized views",
+        command: "large-views",
+        size: "--rows 1000000",
+        smoke_size: "--rows 2000",
+        seconds: 600,
+    },
+    Group {
         name: "sql",
         title: "SQL",
         command: "sql-queries --only pass,filter,count,stream-table",
