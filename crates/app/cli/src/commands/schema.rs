@@ -1,6 +1,7 @@
 //! `mainstem schema`: the schemas in a registry.
 mod change;
 mod compare;
+mod copy;
 mod diff;
 pub(crate) mod files;
 mod show;
@@ -85,6 +86,13 @@ pub(crate) enum Command {
     #[command(before_help = "Examples:
   mainstem schema compare http://old:8081 http://new:8081")]
     Compare(Compare),
+    /// Copy all subjects of the first registry to the second, with their ids and versions.
+    ///
+    /// Use it for a hosted registry, whose topic no mirror can read. A second run copies what is
+    /// new. It stops at an id or a version that has another schema in the second registry.
+    #[command(before_help = "Examples:
+  mainstem schema copy https://KEY:SECRET@old.example.com http://new:8081")]
+    Copy(Compare),
 }
 
 #[derive(Debug, Args)]
@@ -263,5 +271,6 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::Compatibility(arguments) => change::compatibility(&arguments),
         Command::Delete(arguments) => change::delete(&arguments),
         Command::Compare(arguments) => compare::run(&arguments),
+        Command::Copy(arguments) => copy::run(&arguments),
     }
 }

@@ -14,7 +14,7 @@ use terminal::counted;
 use web::percent_encode;
 
 /// What a version has. Registries differ in what else they tell.
-const VERSION_FIELDS: [&str; 6] = [
+pub(super) const VERSION_FIELDS: [&str; 6] = [
     "id",
     "schemaType",
     "schema",
