@@ -3,9 +3,10 @@
 use crate::{Error, Role, RoleFuture, service::Threads};
 use config::{Properties, policy::Notice};
 use connect::{Connect, catalogue::Catalogue, control::Problem, herder::State};
+pub use connect_api::Error as FlowError;
 use connect_api::status::{Trace, loss_trace};
 use connectors::mirror::{self, Flow};
-pub use connectors::mirror::{Area, Comparison, Finding, Severity};
+pub use connectors::mirror::{Area, Comparison, Finding, OffsetMirror, Severity, Standby};
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
@@ -58,11 +59,16 @@ impl Settings {
 
     /// Connects to both clusters, in order to compare them.
     pub async fn comparison(&self) -> Result<Comparison, connect::Error> {
+        Box::pin(Comparison::connect(self.resolved()?)).await
+    }
+
+    /// Returns the flow with the values of its references to config providers.
+    pub fn resolved(&self) -> Result<Flow, connect::Error> {
         let mut flow = self.flow.clone();
         for settings in flow.connectors.iter_mut().chain([&mut flow.worker]) {
             *settings = connect::resolve_references(&self.flow.worker, settings)?;
         }
-        Box::pin(Comparison::connect(flow)).await
+        Ok(flow)
     }
 
     /// Returns the alias of the target.

@@ -3,15 +3,30 @@
 //! All is read from the clusters, so the mirror need not run. What cannot be read is a finding, and
 //! never counts as equal.
 
+mod cluster;
 mod copies;
-mod groups;
-mod records;
-mod schemas;
-mod setup;
+pub(crate) mod groups;
+pub(crate) mod records;
+pub(crate) mod schemas;
+pub(crate) mod setup;
 
-use super::{Flow, clusters::Side, logs::LogReader, settings, topics::Topics};
-use client::admin::AclBinding;
+use super::{
+    Flow,
+    clusters::Side,
+    logs::LogReader,
+    same_offsets::one_line,
+    settings,
+    topic_settings::Change,
+    topics::{Topics, alter},
+};
+use client::admin::{AclBinding, QuotaEntity, Resource};
 use connect_api::{Error, Result, config_def::Config, connector::Step};
+use connector_support::kafka::failure;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What MirrorMaker's connectors copy. Differences in the other areas are only named.
+const COPIED: [Area; 4] = [Area::Records, Area::Groups, Area::Settings, Area::Acls];
+const LEFT_BEHIND: [Area; 3] = [Area::Defaults, Area::Quotas, Area::Users];
 
 /// What a [`Finding`] is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +40,12 @@ pub enum Area {
     Settings,
     /// Access control lists.
     Acls,
+    /// The dynamic defaults of the cluster.
+    Defaults,
+    /// The quotas of users and clients.
+    Quotas,
+    /// SCRAM users.
+    Users,
 }
 
 impl Area {
@@ -35,6 +56,9 @@ impl Area {
             Self::Groups => "groups",
             Self::Settings => "settings",
             Self::Acls => "acls",
+            Self::Defaults => "defaults",
+            Self::Quotas => "quotas",
+            Self::Users => "users",
         }
     }
 }
@@ -86,27 +110,41 @@ pub struct Finding {
     pub message: String,
     /// Whether copying would corrupt data, so that the mirror must not start.
     pub is_fatal: bool,
-    repair: Option<Repair>,
+    pub(crate) repair: Option<Repair>,
 }
 
 #[derive(Debug)]
-enum Repair {
-    Setting {
-        topic: String,
-        key: String,
-        value: String,
-    },
+pub(crate) enum Repair {
+    Setting(Resource, Change),
+    Quota(QuotaEntity, String, f64),
     Acl(AclBinding),
 }
 
 /// The findings of one area.
-struct Report {
+pub(crate) struct Report {
     area: Area,
-    findings: Vec<Finding>,
+    pub(crate) findings: Vec<Finding>,
 }
 
 impl Report {
-    fn add(&mut self, severity: Severity, name: &str, message: &str) -> &mut Finding {
+    pub(crate) fn new(area: Area) -> Self {
+        Self {
+            area,
+            findings: Vec::new(),
+        }
+    }
+
+    /// Returns the findings, with the summary if all are safe, or with the error that ended them.
+    pub(crate) fn conclude(mut self, summary: Result<String>) -> Vec<Finding> {
+        match summary {
+            Ok(_) if self.findings.iter().any(|it| !it.severity.is_safe()) => {}
+            Ok(summary) => _ = self.add(Severity::Ok, "", &summary),
+            Err(error) => _ = self.add(Severity::Conflict, "", &one_line(&error)),
+        }
+        self.findings
+    }
+
+    pub(crate) fn add(&mut self, severity: Severity, name: &str, message: &str) -> &mut Finding {
         let name = name.to_owned();
         let message = message.to_owned();
         self.findings.push_mut(Finding {
@@ -119,7 +157,7 @@ impl Report {
         })
     }
 
-    fn add_left_out(&mut self, names: &[&str]) {
+    pub(crate) fn add_left_out(&mut self, names: &[&str]) {
         const MAX_NAMES: usize = 20;
         let (named, more) = names.split_at(names.len().min(MAX_NAMES));
         let more = if more.is_empty() {
@@ -138,7 +176,7 @@ impl Report {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
+pub(crate) enum Stage {
     /// What the mirror is about to do counts as done.
     Start,
     Cutover,
@@ -148,10 +186,10 @@ enum Stage {
 pub struct Comparison {
     flow: Flow,
     /// The settings of the connectors for records and for checkpoints.
-    config: Config,
-    checkpoints: Config,
-    topics: Topics,
-    source: LogReader,
+    pub(crate) config: Config,
+    pub(crate) checkpoints: Config,
+    pub(crate) topics: Topics,
+    pub(crate) source: LogReader,
     target: LogReader,
 }
 
@@ -198,7 +236,7 @@ impl Comparison {
     /// Gives the target the settings and ACLs that had to wait for the last record, and returns
     /// them.
     pub async fn finish(&self) -> Result<Vec<Finding>> {
-        let mut findings = self.status().await;
+        let findings = self.status().await;
         if let Some(open) = findings
             .iter()
             .find(|it| it.area == Area::Records && !it.severity.is_safe())
@@ -215,12 +253,21 @@ impl Comparison {
             ));
         }
 
+        self.repair(findings).await
+    }
+
+    /// Removes the differences that need no person, and returns their findings.
+    pub(crate) async fn repair(&self, mut findings: Vec<Finding>) -> Result<Vec<Finding>> {
+        let target = &self.topics.target;
         findings.retain(|finding| finding.repair.is_some());
         let mut acls = Vec::new();
         for finding in &mut findings {
             match finding.repair.take() {
-                Some(Repair::Setting { topic, key, value }) => {
-                    self.topics.alter(&topic, (key, Some(value))).await?;
+                Some(Repair::Setting(resource, change)) => alter(target, resource, change).await?,
+                Some(Repair::Quota(entity, key, value)) => {
+                    let change = BTreeMap::from([(entity, [(key, Some(value))].into())]);
+                    let altered = target.alter_quotas(&change, false).await.only();
+                    altered.map_err(|error| failure("copy a quota", error))?;
                 }
                 Some(Repair::Acl(acl)) => acls.push(acl),
                 None => {}
@@ -234,26 +281,29 @@ impl Comparison {
     fn compare(&self, stage: Stage) -> Step<'_, Vec<Finding>> {
         Box::pin(async move {
             let mut findings = Vec::new();
-            for area in [Area::Records, Area::Groups, Area::Settings, Area::Acls] {
-                let mut report = Report {
-                    area,
-                    findings: Vec::new(),
-                };
+            for area in COPIED.into_iter().chain(LEFT_BEHIND) {
+                let mut report = Report::new(area);
                 let summary = match area {
                     Area::Records => self.compare_records(stage, &mut report).await,
                     Area::Groups => self.compare_groups(stage, &mut report).await,
                     Area::Settings => self.compare_settings(stage, &mut report).await,
                     Area::Acls => self.compare_acls(stage, &mut report).await,
+                    Area::Defaults => self.compare_defaults(&BTreeSet::new(), &mut report).await,
+                    Area::Quotas => self.compare_quotas(&mut report).await,
+                    Area::Users => self.compare_users(&mut report).await,
                 };
 
-                match summary {
-                    Ok(_) if report.findings.iter().any(|it| !it.severity.is_safe()) => {}
-                    Ok(summary) => _ = report.add(Severity::Ok, "", &summary),
-                    Err(error) => {
-                        _ = report.add(Severity::Conflict, "", &error.trace().replace('\n', "; "));
-                    }
+                let found = report.conclude(summary).into_iter();
+                if COPIED.contains(&area) {
+                    findings.extend(found);
+                } else {
+                    let differences = found.filter(|it| it.severity != Severity::Ok);
+                    findings.extend(differences.map(|it| Finding {
+                        severity: Severity::Note,
+                        repair: None,
+                        ..it
+                    }));
                 }
-                findings.append(&mut report.findings);
             }
             findings
         })

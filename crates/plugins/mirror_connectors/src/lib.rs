@@ -8,6 +8,8 @@
 //!
 //! A [`Comparison`] reads both clusters, and says what a client would miss in the target.
 //!
+//! An [`OffsetMirror`] copies without these connectors, and keeps the offsets.
+//!
 //! Sources: KIP-382, KIP-545 (offsets of groups), KIP-690 (names of internal topics).
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
@@ -24,6 +26,7 @@ mod names;
 mod offset_syncs;
 mod position;
 mod records;
+mod same_offsets;
 mod settings;
 mod source;
 mod topic_settings;
@@ -33,6 +36,7 @@ mod translation;
 pub use comparison::{Area, Comparison, Finding, Severity};
 use connect_api::plugin::ConnectorPlugin;
 pub use flows::{Flow, flows};
+pub use same_offsets::{OffsetMirror, Standby};
 
 const PACKAGE: &str = "org.apache.kafka.connect.mirror";
 

@@ -36,7 +36,7 @@ pub(super) struct FirstRecord {
 /// Has connections of its own, so that no request waits behind a fetch for new records.
 #[derive(Clone)]
 pub(super) struct LogReader {
-    cluster: Cluster,
+    pub cluster: Cluster,
     consumer: consumer::Config,
     side: Side,
 }
@@ -151,6 +151,20 @@ impl LogReader {
                 .is_some_and(|it| it.offset == found.sample.offset && *it != found.sample)
         });
         Ok(found.into_keys().collect())
+    }
+
+    /// Returns the topics in which one of these records is the first with its timestamp.
+    pub(super) async fn topics_with(
+        &self,
+        records: &BTreeMap<TopicPartition, FirstRecord>,
+    ) -> Result<Vec<Arc<str>>> {
+        let starts: Vec<_> = records
+            .iter()
+            .map(|(at, it)| (at.clone(), Start::Timestamp(it.timestamp.max(0))))
+            .collect();
+        let mut found = self.first_records(&starts).await?;
+        found.retain(|at, it| records[at].sample.checksum == it.sample.checksum);
+        Ok(found.into_keys().map(|at| at.topic).collect())
     }
 
     pub(super) async fn first_records(

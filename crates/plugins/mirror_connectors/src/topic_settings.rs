@@ -110,6 +110,16 @@ impl Rules {
         source.iter().filter_map(lacking).collect()
     }
 
+    /// Returns all changes for a copy that none of them can hinder.
+    pub(super) fn at_once(&self, source: &[ConfigEntry], target: &[ConfigEntry]) -> Vec<Change> {
+        let mut changes = self.copied(source, target);
+        for (key, value) in self.after_move(source, target) {
+            changes.retain(|(other, _)| *other != key);
+            changes.push((key, Some(value)));
+        }
+        changes
+    }
+
     fn copied(&self, source: &[ConfigEntry], target: &[ConfigEntry]) -> Vec<Change> {
         let change = |entry: &ConfigEntry| {
             let key = entry.name.as_str();
@@ -134,10 +144,29 @@ impl Rules {
         };
 
         let is_copied = |entry: &&ConfigEntry| {
-            !entry.read_only && !entry.sensitive && !self.excluded.matches(&entry.name)
+            !entry.read_only
+                && !entry.sensitive
+                && entry.name != copies::COPY_OF
+                && !self.excluded.matches(&entry.name)
         };
         source.iter().filter(is_copied).filter_map(change).collect()
     }
+}
+
+/// Returns the settings that the target knows, apart from those for tiering, which each cluster
+/// decides for itself. A default of the source's cluster does not count as the topic's own.
+pub(super) fn portable(mut source: Vec<ConfigEntry>, target: &[ConfigEntry]) -> Vec<ConfigEntry> {
+    source.retain(|entry| {
+        let is_for_tiering = entry.name.starts_with("remote.") || entry.name.starts_with("local.");
+        !is_for_tiering && value_of(target, &entry.name).is_some()
+    });
+    for entry in source
+        .iter_mut()
+        .filter(|it| it.source != ConfigSource::Topic)
+    {
+        entry.source = ConfigSource::Default;
+    }
+    source
 }
 
 /// Returns the settings of a topic that could hinder the copying.

@@ -191,17 +191,8 @@ impl Topics {
         result
     }
 
-    pub(super) async fn alter(&self, remote: &str, (key, value): Change) -> Result<()> {
-        let what = format!("change {key} of {remote}");
-        let change = match value {
-            Some(value) => ConfigChange::Set(key, value),
-            None => ConfigChange::Delete(key),
-        };
-        let altered = self
-            .target
-            .alter_configs(&[(Resource::Topic(remote.to_owned()), vec![change])], false)
-            .await;
-        altered.only().map_err(|error| failure(&what, error))
+    pub(super) async fn alter(&self, remote: &str, change: Change) -> Result<()> {
+        alter(&self.target, Resource::Topic(remote.to_owned()), change).await
     }
 
     pub(super) async fn copy_acls(&self, topics: &PartitionCounts) -> Result<()> {
@@ -239,6 +230,19 @@ impl Topics {
         }
         Ok(())
     }
+}
+
+pub(super) async fn alter(admin: &Admin, resource: Resource, (key, value): Change) -> Result<()> {
+    let owner = Some(resource.name()).filter(|name| !name.is_empty());
+    let what = format!("change {key} of {}", owner.unwrap_or("the cluster"));
+    let change = match value {
+        Some(value) => ConfigChange::Set(key, value),
+        None => ConfigChange::Delete(key),
+    };
+    let altered = admin
+        .alter_configs(&[(resource, vec![change])], false)
+        .await;
+    altered.only().map_err(|error| failure(&what, error))
 }
 
 /// Returns `None` for a cluster without an authorizer.
@@ -287,7 +291,7 @@ pub(super) async fn partition_counts(admin: &Admin, what: &str) -> Result<Partit
         .collect_map())
 }
 
-fn partition_count(topic: &Topic) -> i32 {
+pub(super) fn partition_count(topic: &Topic) -> i32 {
     i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)
 }
 

@@ -1,15 +1,18 @@
-//! `mainstem mirror`: runs MirrorMaker's connectors without a Connect cluster.
+//! `mainstem mirror`: copies a cluster with its offsets, or runs MirrorMaker's connectors without
+//! a Connect cluster.
+mod same_offsets;
 mod status;
 
 use super::roles;
 use crate::{
     failure::{Exit, Failure},
     output::OutputArguments,
-    runtime::block_on,
+    runtime::{block_on, current_thread},
 };
 use clap::{Args, Subcommand};
 use config::Properties;
 use node::mirror::Settings;
+use same_offsets::OffsetArguments;
 use std::path::PathBuf;
 
 /// What `--from` and `--to` stand for: a move, in which topics keep their names and nothing is
@@ -43,14 +46,14 @@ const EXCLUDED: [(&str, &str); 2] = [("topics", "__.*"), ("groups", "console-con
 /// Copy topics and the offsets of groups from another cluster.
 ///
 /// With --from and --to, topics keep their names, each record is copied exactly once, and groups go
-/// on in the new cluster where they stopped in the old one. With a file, it is Kafka's
-/// MirrorMaker 2. It runs until it is stopped.
+/// on in the new cluster where they stopped in the old one. With --keep-offsets, each record also
+/// keeps its offset. With only a file, it is Kafka's MirrorMaker 2. It runs until it is stopped.
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true,
     before_help = "Examples:
-  mainstem mirror --from old:9092 --to new:9092
+  mainstem mirror --from old:9092 --to new:9092 --keep-offsets
   mainstem mirror --from old:9092 --to new:9092 --topics orders,payments
   mainstem mirror status --from old:9092 --to new:9092
   mainstem mirror mm2.properties"
@@ -84,13 +87,21 @@ enum Command {
         #[command(flatten)]
         output: OutputArguments,
     },
-    /// Copy the settings and ACLs that `status` lists as unfinished.
+    /// Copy what `status` lists as unfinished, and promote the copies.
     ///
-    /// They wait because they could hinder the mirror, or let others write to its topics. All
-    /// records must be copied, and the mirror must be stopped.
+    /// All records must be copied. With --keep-offsets, the topics then take writes, and --topics
+    /// promotes only some. Any other mirror must be stopped first.
     #[command(before_help = "Examples:
-  mainstem mirror finish --from old:9092 --to new:9092")]
-    Finish(FlowArguments),
+  mainstem mirror finish --from old:9092 --to new:9092
+  mainstem mirror finish --from old:9092 --to new:9092 --topics orders
+  mainstem mirror finish --from old:9092 --to new:9092 --force")]
+    Finish {
+        #[command(flatten)]
+        flows: FlowArguments,
+        /// Promote the copies of --keep-offsets as they are, without asking the source.
+        #[arg(long, requires = "from")]
+        force: bool,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -111,6 +122,8 @@ struct FlowArguments {
     /// Comma-separated regular expressions for the groups. Default: all.
     #[arg(long, value_name = "PATTERNS")]
     groups: Option<String>,
+    #[command(flatten)]
+    offsets: OffsetArguments,
     /// Run only the flows to the clusters with these aliases.
     #[arg(long, value_name = "ALIAS", num_args = 1..)]
     clusters: Vec<String>,
@@ -122,11 +135,36 @@ struct FlowArguments {
 pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.command {
         Some(Command::Status { flows, output }) => {
-            block_on(status::show(&review(flows)?, output.format))
+            let (flows, offsets) = choose_way(flows)?;
+            match offsets {
+                Some(offsets) => block_on(offsets.show(&flows[0], output.format)),
+                None => block_on(status::show(&flows, output.format)),
+            }
         }
-        Some(Command::Finish(flows)) => block_on(status::finish(&review(flows)?)),
+        Some(Command::Finish { flows, force: true }) => {
+            block_on(same_offsets::force(&review(flows)?[0]))
+        }
+        Some(Command::Finish { flows, .. }) => {
+            let (flows, offsets) = choose_way(flows)?;
+            match offsets {
+                Some(offsets) => block_on(offsets.finish(&flows[0])),
+                None => block_on(status::finish(&flows)),
+            }
+        }
         None => start(arguments),
     }
+}
+
+/// Returns the flows, and the arguments for keeping offsets if the only flow does that.
+fn choose_way(
+    arguments: FlowArguments,
+) -> Result<(Vec<Settings>, Option<OffsetArguments>), Failure> {
+    let offsets = arguments.offsets.clone();
+    let is_move = arguments.from.is_some();
+    let flows = review(arguments)?;
+    let keeps_offsets =
+        is_move && current_thread()?.block_on(Box::pin(offsets.applies_to(&flows)))?;
+    Ok((flows, keeps_offsets.then_some(offsets)))
 }
 
 fn start(arguments: Arguments) -> Result<(), Failure> {
@@ -137,7 +175,12 @@ fn start(arguments: Arguments) -> Result<(), Failure> {
         ..
     } = arguments;
     let compares = strict || flows.from.is_some();
-    let mut flows = review(flows)?;
+    let (mut flows, offsets) = choose_way(flows)?;
+    if let Some(offsets) = offsets {
+        roles::start_logging(None)?;
+        return block_on(offsets.run(&flows[0], strict, accept_loss));
+    }
+
     if accept_loss {
         flows.iter_mut().for_each(Settings::accept_loss);
     }
@@ -175,6 +218,7 @@ fn review(arguments: FlowArguments) -> Result<Vec<Settings>, Failure> {
         groups,
         clusters,
         overrides,
+        ..
     } = arguments;
     let mut properties = Properties::new();
     let is_move = from.is_some();

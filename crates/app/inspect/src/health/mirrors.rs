@@ -1,5 +1,7 @@
 //! Checks the mirrors that write to a cluster. They have no REST API, so their status topics are
 //! read.
+mod standby;
+
 use super::{
     CheckError, Part, Problem, ServerGroup, members::MIRROR_SUFFIX, report::REPAIR_AWAITED,
     results::Outcome, server_groups, trace_summary,
@@ -21,14 +23,25 @@ pub(super) async fn check(cluster: &Cluster) -> Outcome {
     let mut has_mirror = false;
     let mut problems = Vec::new();
 
-    for topic in cluster.all_topics().await? {
+    let topics = cluster.all_topics().await?;
+    for topic in &topics {
+        if *topic.name == *copies::ledger::TOPIC {
+            has_mirror = true;
+            match Box::pin(standby::check(cluster, topic, &topics)).await {
+                Ok(found) => problems.extend(found),
+                Err(error) => {
+                    problems.push(error.problem(Part::Mirrors, "mirrors that keep offsets"))
+                }
+            }
+        }
+
         let Some(source) = source_of(&topic.name) else {
             continue;
         };
         has_mirror = true;
 
         // A mirror that cannot be checked must not hide the others.
-        match check_mirror(cluster, source, &topic).await {
+        match check_mirror(cluster, source, topic).await {
             Ok(problem) => problems.extend(problem),
             Err(error) => problems.push(error.problem(Part::Mirrors, &subject(source))),
         }
@@ -53,13 +66,26 @@ async fn check_mirror(
 
 /// Returns the latest status of each connector and task.
 async fn statuses(cluster: &Cluster, topic: &Topic) -> Result<Vec<Value>, Error> {
+    let mut latest = latest_values(cluster, topic).await?;
+    latest.retain(|key, _| key.starts_with("status-task-") || key.starts_with("status-connector-"));
+    Ok(latest
+        .values()
+        .map(|value| serde_json::from_slice(value).unwrap_or_default())
+        .collect())
+}
+
+/// Reads a compacted topic.
+async fn latest_values(
+    cluster: &Cluster,
+    topic: &Topic,
+) -> Result<BTreeMap<String, Vec<u8>>, Error> {
     let starts = Vec::from_iter(topic.partitions.iter().map(|it| {
         (
             TopicPartition::new(topic.name.clone(), it.index),
             Start::Offset(0),
         )
     }));
-    let mut latest = BTreeMap::<String, Value>::new();
+    let mut latest = BTreeMap::new();
     let config = consumer::Config {
         on_out_of_range: OnOutOfRange::Earliest,
         allow_auto_create_topics: false,
@@ -75,15 +101,10 @@ async fn statuses(cluster: &Cluster, topic: &Topic) -> Result<Vec<Value>, Error>
         for record in batch.records() {
             let record = record?;
             let key = String::from_utf8_lossy(record.key.unwrap_or_default());
-            if key.starts_with("status-task-") || key.starts_with("status-connector-") {
-                latest.insert(
-                    key.into_owned(),
-                    serde_json::from_slice(record.value.unwrap_or_default()).unwrap_or_default(),
-                );
-            }
+            latest.insert(key.into_owned(), record.value.unwrap_or_default().to_vec());
         }
     }
-    Ok(latest.into_values().collect())
+    Ok(latest)
 }
 
 fn subject(source: &str) -> String {

@@ -21,7 +21,7 @@ use std::{collections::BTreeMap, ops::RangeInclusive};
 
 /// The protocols of schema registries and Connect workers. Each cluster can have such a group under
 /// the same name.
-const WITHOUT_OFFSETS: [&str; 2] = ["sr", "connect"];
+pub(crate) const WITHOUT_OFFSETS: [&str; 2] = ["sr", "connect"];
 
 /// What the offsets of all groups are compared with.
 #[derive(Default)]
@@ -255,7 +255,7 @@ fn safe_offsets(
 }
 
 /// Brokers before Kafka 2.6 list groups without their states.
-async fn groups_with_states(admin: &Admin, side: &str) -> Result<Vec<GroupListing>> {
+pub(crate) async fn groups_with_states(admin: &Admin, side: &str) -> Result<Vec<GroupListing>> {
     let mut groups = list_groups(admin, side).await?;
     for group in &mut groups {
         if group.state.is_none() {

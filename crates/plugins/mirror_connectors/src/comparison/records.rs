@@ -14,11 +14,16 @@ use client::{
     consumer::{ConsumedRecord, Start},
 };
 use connect_api::{Result, record::Document};
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 use tokio::time::sleep;
 
 /// How long the source is watched for producers.
-const QUIET_TIME: Duration = Duration::from_secs(2);
+pub(crate) const QUIET_TIME: Duration = Duration::from_secs(2);
+const OFFSETS_CHANGE: &str = "offsets change, so readers that store their own, such as Spark and \
+    Flink, skip or repeat records; a new mirror with --keep-offsets keeps them";
 
 pub(super) type Positions = BTreeMap<TopicPartition, Position>;
 
@@ -32,6 +37,7 @@ impl Comparison {
         let mut left_out = list(&self.topics.source, "list the topics of the source").await?;
         left_out.retain(|it| !self.topics.is_copied(&it.name) && !it.internal);
         report.add_left_out(&left_out.iter().map(|it| &*it.name).collect::<Vec<_>>());
+        report.add(Severity::Note, "", OFFSETS_CHANGE);
 
         // Offsets first, so that none lies behind the end of its log.
         let positions = self.positions().await?;
@@ -64,20 +70,7 @@ impl Comparison {
                 .map(|at| (at, Start::Earliest))
                 .collect();
 
-            for topic in self
-                .target
-                .first_records(&starts)
-                .await?
-                .into_keys()
-                .map(|at| at.topic)
-                .collect_set()
-            {
-                report.add(
-                    Severity::Conflict,
-                    &topic,
-                    "has records in the target already, and the copies would follow them",
-                );
-            }
+            self.find_existing_records(&starts, report).await?;
         } else {
             self.compare_positions(&positions, [&source, &target], report)
                 .await?;
@@ -89,6 +82,38 @@ impl Comparison {
             "partitions that are copied to their ends: {}",
             source.len()
         ))
+    }
+
+    /// Names the topics that have records in the target before their first copy. It is fatal if the
+    /// source has the same ones, as it does when a mirror is turned around.
+    async fn find_existing_records(
+        &self,
+        starts: &[(TopicPartition, Start)],
+        report: &mut Report,
+    ) -> Result<()> {
+        let existing = self.target.first_records(starts).await?;
+        let mut doubled = BTreeSet::new();
+        if self.topics.policy.keeps_names {
+            // Retention differs, so the oldest record of either side may be gone from the other.
+            let earliest: Vec<_> = existing
+                .keys()
+                .map(|at| (at.clone(), Start::Earliest))
+                .collect();
+            let originals = self.source.first_records(&earliest).await?;
+            doubled.extend(self.source.topics_with(&existing).await?);
+            doubled.extend(self.target.topics_with(&originals).await?);
+        }
+
+        for topic in existing.into_keys().map(|at| at.topic).collect_set() {
+            let is_doubled = doubled.contains(&topic);
+            let message = if is_doubled {
+                "has records of the source in the target already, and would get them twice"
+            } else {
+                "has records in the target already, and the copies would follow them"
+            };
+            report.add(Severity::Conflict, &topic, message).is_fatal = is_doubled;
+        }
+        Ok(())
     }
 
     /// Returns the partitions that are copied, and their copies.

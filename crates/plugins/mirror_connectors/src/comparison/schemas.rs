@@ -8,7 +8,7 @@ use crc_fast::{CrcAlgorithm::Crc64Nvme, checksum};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-pub(super) const TOPIC: &str = "_schemas";
+pub(crate) const TOPIC: &str = "_schemas";
 
 impl Comparison {
     pub(super) async fn compare_schemas(&self, report: &mut Report) -> Result<()> {

@@ -10,7 +10,7 @@ use crate::{
 use base::CollectOrdered;
 use client::{
     Topic,
-    admin::{AclBinding, AclResourceType, PatternType, ResourcePattern},
+    admin::{AclBinding, AclResourceType, PatternType, Resource, ResourcePattern},
 };
 use connect_api::Result;
 use std::{collections::BTreeSet, sync::Arc};
@@ -60,11 +60,10 @@ impl Comparison {
                 let message = format!("needs {key}={value} in place of {present}");
                 report
                     .add(Severity::Unfinished, &topic.name, &message)
-                    .repair = Some(Repair::Setting {
-                    topic: copy.name.to_string(),
-                    key,
-                    value,
-                });
+                    .repair = Some(Repair::Setting(
+                    Resource::Topic(copy.name.to_string()),
+                    (key, Some(value)),
+                ));
             }
             count += 1;
         }
@@ -79,7 +78,7 @@ impl Comparison {
         Ok(format!("topics that have their settings: {count}"))
     }
 
-    pub(super) async fn compare_acls(&self, stage: Stage, report: &mut Report) -> Result<String> {
+    pub(crate) async fn compare_acls(&self, stage: Stage, report: &mut Report) -> Result<String> {
         if !self.config.boolean("sync.topic.acls.enabled") {
             return Ok("not compared, because sync.topic.acls.enabled is false".to_owned());
         }
@@ -168,7 +167,7 @@ impl Comparison {
     }
 }
 
-fn compare_partitions(topic: &Topic, copy: &Topic, report: &mut Report) {
+pub(crate) fn compare_partitions(topic: &Topic, copy: &Topic, report: &mut Report) {
     let wanted = topic.partitions.len();
     let present = copy.partitions.len();
     if present > wanted {

@@ -3,7 +3,7 @@ use crate::{
     failure::{Exit, Failure},
     output::{self, Column, Format, Row},
 };
-use node::mirror::{Comparison, Finding, Settings, Severity};
+use node::mirror::{Comparison, Finding, FlowError, Settings, Severity};
 use serde::Serialize;
 use terminal::with_causes;
 
@@ -33,39 +33,61 @@ impl Row for FindingRow {
 pub(super) async fn check_start(flows: &[Settings], is_strict: bool) -> Result<(), Failure> {
     for flow in flows {
         let findings = connect(flow, Exit::Usage).await?.before_start().await;
-        for finding in &findings {
-            let level = if finding.severity == Severity::Conflict {
-                "warning"
-            } else {
-                "note"
-            };
-            note!("{level}: {}", line(finding));
-        }
+        judge_start(&findings, is_strict)?;
+    }
+    Ok(())
+}
 
-        let is_fatal = |it: &&Finding| is_strict || it.is_fatal;
-        if let Some(conflict) = findings
-            .iter()
-            .filter(|it| it.severity == Severity::Conflict)
-            .find(is_fatal)
-        {
-            return Err(Failure::new(Exit::Other, line(conflict))
-                .next_step("correct it, or leave it out of the mirror"));
-        }
+pub(super) fn judge_start(findings: &[Finding], is_strict: bool) -> Result<(), Failure> {
+    for finding in findings {
+        let level = if finding.severity == Severity::Conflict {
+            "warning"
+        } else {
+            "note"
+        };
+        note!("{level}: {}", line(finding));
+    }
+
+    let is_fatal = |it: &&Finding| is_strict || it.is_fatal;
+    if let Some(conflict) = findings
+        .iter()
+        .filter(|it| it.severity == Severity::Conflict)
+        .find(is_fatal)
+    {
+        return Err(Failure::new(Exit::Other, line(conflict))
+            .next_step("correct it, or leave it out of the mirror"));
     }
     Ok(())
 }
 
 pub(super) async fn show(flows: &[Settings], format: Format) -> Result<(), Failure> {
+    let mut findings = Vec::new();
+    for flow in flows {
+        findings.push((flow, connect(flow, Exit::Connection).await?.status().await));
+    }
+    print(
+        findings,
+        format,
+        "stop the mirror, and run `mainstem mirror finish` with its arguments",
+    )
+}
+
+/// Prints the findings of each flow, and fails unless all are safe.
+pub(super) fn print(
+    flows: Vec<(&Settings, Vec<Finding>)>,
+    format: Format,
+    how_to_finish: &str,
+) -> Result<(), Failure> {
     let mut rows = Vec::new();
     let mut open = Vec::new();
-    for flow in flows {
+    for (flow, findings) in flows {
         for Finding {
             area,
             severity,
             name,
             message,
             ..
-        } in connect(flow, Exit::Connection).await?.status().await
+        } in findings
         {
             open.extend(Some(severity).filter(|severity| !severity.is_safe()));
             rows.push(FindingRow {
@@ -84,7 +106,7 @@ pub(super) async fn show(flows: &[Settings], format: Format) -> Result<(), Failu
     } else if open.contains(&Severity::Waiting) {
         "stop the clients of the source, and let the mirror run"
     } else if !open.is_empty() {
-        "stop the mirror, and run `mainstem mirror finish` with its arguments"
+        how_to_finish
     } else if matches!(format, Format::Table) {
         return output::print("It is safe to cut over.\n");
     } else {
@@ -104,21 +126,25 @@ pub(super) async fn finish(flows: &[Settings]) -> Result<(), Failure> {
 }
 
 async fn connect(flow: &Settings, if_away: Exit) -> Result<Comparison, Failure> {
-    flow.comparison().await.map_err(|error| {
-        let exit = if error.is_retriable() {
-            if_away
-        } else {
-            Exit::Usage
-        };
-        let finding = error.into_finding();
-        Failure::new(
-            exit,
-            format!("{}: {} {}", flow.name(), finding.key, finding.message),
-        )
-    })
+    flow.comparison()
+        .await
+        .map_err(|error| unconnected(flow, error, if_away))
 }
 
-fn line(finding: &Finding) -> String {
+pub(super) fn unconnected(flow: &Settings, error: FlowError, if_away: Exit) -> Failure {
+    let exit = if error.is_retriable() {
+        if_away
+    } else {
+        Exit::Usage
+    };
+    let finding = error.into_finding();
+    Failure::new(
+        exit,
+        format!("{}: {} {}", flow.name(), finding.key, finding.message),
+    )
+}
+
+pub(super) fn line(finding: &Finding) -> String {
     let sentence = format!("{} {}", finding.name, finding.message);
     format!("{}: {}", finding.area.name(), sentence.trim_start())
 }
