@@ -26,6 +26,10 @@ use tokio::sync::OnceCell;
 /// behind.
 const SOURCE_BATCH_BYTES: usize = 256 << 10;
 
+/// How often a sink with `topics.regex` looks for new topics. With Kafka's five minutes, one that is
+/// created together with its source would do nothing for that long.
+const PATTERN_INTERVAL: Duration = Duration::from_secs(10);
+
 #[derive(Clone, Debug)]
 pub(crate) struct Clients {
     worker: Settings,
@@ -236,11 +240,20 @@ impl Clients {
             prefetch: 2 << 20,
             ..consumer::Config::default()
         };
+        let has_pattern = connector
+            .get("topics.regex")
+            .is_some_and(|it| !it.trim().is_empty());
+        if has_pattern {
+            config.metadata_max_age = PATTERN_INTERVAL;
+        }
         warn(properties.apply_to_consumer(&mut config, &mut own))?;
         own.auto_commit_interval = None;
 
         let cluster = self
-            .connect(config, is_own.then_some("connector-consumer"))
+            .connect(
+                config,
+                (is_own || has_pattern).then_some("connector-consumer"),
+            )
             .await?;
         Ok((cluster, own))
     }

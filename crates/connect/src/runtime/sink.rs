@@ -186,7 +186,11 @@ impl Sink {
         self.context.metrics.health().new_topics = new_topics;
         match config.string("topics.regex") {
             "" => consumer.subscribe(config.list("topics").to_vec())?,
-            pattern => consumer.subscribe_pattern(pattern)?,
+            pattern => {
+                let unmatched = Box::pin(logs::unmatched(&self.logs.cluster, pattern)).await;
+                self.context.metrics.health().new_topics.extend(unmatched);
+                consumer.subscribe_pattern(pattern)?;
+            }
         }
 
         self.context.metrics.waits(Some(JOINS.to_owned()));

@@ -215,3 +215,13 @@ pub(super) async fn unknown_topics(cluster: &Cluster, topics: &[String]) -> Vec<
     }
     unknown
 }
+
+/// Returns what a sink waits for, if its pattern matches no topic.
+pub(super) async fn unmatched(cluster: &Cluster, pattern: &str) -> Option<String> {
+    let compiled = client::TopicPattern::new(pattern).ok()?;
+    let topics = cluster.all_topics().await.ok()?;
+    let has_match = topics
+        .iter()
+        .any(|it| compiled.is_match(&it.name).unwrap_or(true));
+    (!has_match).then(|| format!("a topic that matches {pattern}"))
+}
