@@ -14,6 +14,7 @@
 
 mod absent;
 mod change_event;
+mod evolution;
 mod gate;
 mod group;
 mod plan;
@@ -24,6 +25,7 @@ mod sink;
 mod source;
 mod statements;
 mod stored_row;
+mod target;
 mod transactions;
 mod witness;
 mod write;

@@ -178,6 +178,17 @@ impl Address {
     }
 }
 
+/// Gives a URL as other clients take it, such as `postgres://host/shop`, the scheme of JDBC.
+pub(crate) fn with_jdbc_scheme(url: &str) -> String {
+    match url.trim().split_once(':') {
+        Some(("postgres", rest)) => format!("jdbc:postgresql:{rest}"),
+        Some((kind @ ("postgresql" | "mysql" | "mariadb" | "sqlite"), rest)) => {
+            format!("jdbc:{kind}:{rest}")
+        }
+        _ => url.to_owned(),
+    }
+}
+
 /// Returns how many of the hosts a failover mode may use. They are tried in their order.
 fn hosts_in_mode(dialect: Dialect, mode: &str) -> Result<usize, Error> {
     match (dialect, mode.to_ascii_lowercase().as_str()) {

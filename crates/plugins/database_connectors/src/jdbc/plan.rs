@@ -20,6 +20,7 @@ use connect_api::placeholder::is_placeholder;
 use connect_api::{connector::Finding, record::SinkRecord};
 use schema::data::{Schema, Value, View};
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
     sync::{Arc, LazyLock},
 };
@@ -169,6 +170,8 @@ pub(crate) struct Row<'a> {
     others: Vec<FieldValue<'a>>,
 }
 
+const SOURCE_PLACEHOLDER: &str = "${source.";
+
 /// The names of the columns for the place of a record in Kafka.
 const COORDINATES: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
 
@@ -193,18 +196,48 @@ impl Coordinates {
 }
 
 impl Rules {
-    /// The table for the records of a topic.
+    /// Whether each change event names its table, with a placeholder such as `${source.table}`.
+    pub(crate) fn names_by_source(&self) -> bool {
+        self.table_format.contains(SOURCE_PLACEHOLDER)
+    }
+
+    /// Returns `table.name.format` with the fields of a change event's `source` filled in.
+    pub(crate) fn format_for(&self, record: &SinkRecord) -> Result<Cow<'_, str>, Reason> {
+        let mut parts = self.table_format.split(SOURCE_PLACEHOLDER);
+        let mut format = Cow::Borrowed(parts.next().unwrap_or_default());
+        for part in parts {
+            let (name, rest) = part.split_once('}').unwrap_or((part, ""));
+            let source = record.record.value.get("source");
+            let value = source.and_then(|it| it.get(name)?.value.as_str()).ok_or_else(|| {
+                Reason::Table(format!(
+                    "the name of the table has {SOURCE_PLACEHOLDER}{name}}}, which a record of `{}` \
+                     lacks; send whole change events, or use ${{topic}}",
+                    record.record.topic
+                ))
+            })?;
+            format.to_mut().extend([value, rest]);
+        }
+        Ok(format)
+    }
+
+    /// The table for the records of a topic, unless each of them names its own.
     pub(crate) fn table(&self, topic: &str) -> Result<TableName, Reason> {
+        if self.names_by_source() {
+            return Err(Reason::Record("each event names its table".to_owned()));
+        }
+        self.table_by(&self.table_format, topic)
+    }
+
+    /// The table for a result of [`Rules::format_for`].
+    pub(crate) fn table_by(&self, format: &str, topic: &str) -> Result<TableName, Reason> {
         let mut name = match self
             .tables_of_topics
             .iter()
             .find(|(known, _)| known == topic)
         {
             Some((_, table)) => table.clone(),
-            None if self.is_debezium => self
-                .table_format
-                .replace("${topic}", &topic.replace('.', "_")),
-            None => self.table_format.replace("${topic}", topic),
+            None if self.is_debezium => format.replace("${topic}", &topic.replace('.', "_")),
+            None => format.replace("${topic}", topic),
         };
 
         if self.normalize {
@@ -551,6 +584,11 @@ fn fields<'a>(data: View<'a>, part: &str) -> Result<Vec<FieldValue<'a>>, Reason>
 impl<'a> Row<'a> {
     pub(crate) fn is_delete(&self) -> bool {
         self.change == Change::Delete
+    }
+
+    /// Whether it is the whole row of a change event.
+    pub(crate) fn is_captured_upsert(&self) -> bool {
+        self.is_event && self.change == Change::Upsert
     }
 
     /// The columns that a new table needs. A record without a schema has none.

@@ -7,7 +7,11 @@ mod source;
 mod tests;
 mod vendors;
 
-use crate::database::{address::Address, cell::Zone, names::Quoting};
+use crate::database::{
+    address::{Address, with_jdbc_scheme},
+    cell::Zone,
+    names::Quoting,
+};
 use connect_api::{
     config_def::{Config, Settings, with_prefix},
     connector::Finding,
@@ -18,6 +22,16 @@ pub(crate) use sink::Sink;
 pub(crate) use source::{Mode, Source};
 use std::time::Duration;
 pub(crate) use vendors::Vendor;
+
+/// Returns `connection.url`. A sink of SQL needs no `jdbc:` before it.
+fn url_of(settings: &connect_api::config_def::Settings) -> String {
+    let url = settings.get("connection.url").map_or("", String::as_str);
+    if settings.contains_key(connect_api::table_sink::MANIFEST) {
+        with_jdbc_scheme(url)
+    } else {
+        url.to_owned()
+    }
+}
 
 /// How to reach the database.
 #[derive(Clone, Debug)]
@@ -31,7 +45,7 @@ pub(crate) struct Access {
 
 impl Access {
     fn new(config: &Config) -> Result<Self, Finding> {
-        let address = Address::parse(config.string("connection.url"));
+        let address = Address::parse(&url_of(config.settings()));
         let mut address =
             address.map_err(|error| Finding::new("connection.url", error.to_string()))?;
         address

@@ -7,19 +7,22 @@
 
 use super::{
     change_event::ChangeEvent,
+    evolution::Evolution,
     group::{Group, append},
     plan::{Coordinates, InsertMode, KeyMode, Reason, Row, Tables},
     settings::{Sink, Vendor},
     source::{explain, finding},
     statements::statements,
     stored_row::{Comparison, StoredRow},
+    target::Target,
     write::{NewColumn, Shape, add_column, create_table},
 };
 use crate::database::{
+    address::Dialect,
     cell::Cell,
     column::Kind,
     driver::{self, Database, Error as DatabaseError, ErrorClass},
-    names::TableName,
+    names::{Quoting, TableName},
     table::Table,
 };
 use base::CollectOrdered;
@@ -32,6 +35,7 @@ use connect_api::{
     payload::Parts,
     progress::Progress,
     record::SinkRecord,
+    table_sink::{TARGETS, TableTarget},
 };
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, btree_map::Entry},
@@ -61,8 +65,22 @@ impl SinkConnector {
         })
     }
 
+    fn target(&self) -> Target {
+        Target::new(&self.settings.access.address, &self.written)
+    }
+
     /// Connects, and looks for the tables that the topics need.
     async fn examine(&self) -> Result<Vec<Finding>, DatabaseError> {
+        if let Some(targets) = self.written.get(TARGETS) {
+            let names: Vec<String> = serde_json::from_str(targets).unwrap_or_default();
+            let connector = self.written.get("name").map_or("", String::as_str);
+            let obstacles = self.target().obstacles(connector, &names).await?;
+            return Ok(obstacles
+                .into_iter()
+                .map(|it| Finding::new("connector.class", it))
+                .collect());
+        }
+
         let mut database =
             driver::connect(&self.settings.access.address, self.settings.auto_create).await?;
         let mut findings = Vec::new();
@@ -118,6 +136,10 @@ impl Connector for SinkConnector {
                 .await
                 .unwrap_or_else(|error| vec![finding(&error)])
         })
+    }
+
+    fn table_target(&mut self) -> Option<Box<dyn TableTarget>> {
+        Some(Box::new(self.target()))
     }
 
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
@@ -440,6 +462,11 @@ impl Task {
                     return Err(error.into());
                 }
                 (Err(error), [record]) => {
+                    if Box::pin(self.evolve(database, record)).await? {
+                        parts.push(part);
+                        continue;
+                    }
+
                     let is_repeated = error.class == ErrorClass::Duplicate
                         && self.settings.rules.insert_mode == InsertMode::Insert;
                     let advice = if is_repeated {
@@ -493,14 +520,23 @@ impl Task {
         let mut skipped = 0;
         let mut groups = Vec::<Group>::new();
         let rules = Arc::clone(&self.settings.rules);
-        let mut names: BTreeMap<&str, TableName> = BTreeMap::new();
+        let mut names = BTreeMap::new();
+        let names_by_source = rules.names_by_source();
         for record in batch {
+            // A tombstone has no source, and only repeats the delete event before it.
+            if names_by_source && record.record.value.value.is_null() {
+                continue;
+            }
+
             let topic = &*record.record.topic;
-            let table = &*match names.entry(topic) {
+            let format = rules
+                .format_for(record)
+                .map_err(|reason| Failure::Settings(reason.to_string()))?;
+            let table = &*match names.entry((topic, format.clone())) {
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(new) => new.insert(
                     rules
-                        .table(topic)
+                        .table_by(&format, topic)
                         .map_err(|reason| Failure::Settings(reason.to_string()))?,
                 ),
             };
@@ -544,8 +580,13 @@ impl Task {
                     continue;
                 }
                 Ok(row) => {
-                    self.fit(database, &row, groups.last().map(|group| &group.shape))
-                        .await?
+                    self.fit_exactly(
+                        database,
+                        record,
+                        &row,
+                        groups.last().map(|group| &group.shape),
+                    )
+                    .await?
                 }
                 Err(reason) => Err(reason),
             };
@@ -564,7 +605,7 @@ impl Task {
                 Err(reason) => refused.push((*record, reason.to_string())),
             }
 
-            if !self.is_tolerant && !refused.is_empty() {
+            if self.has_changed || !self.is_tolerant && !refused.is_empty() {
                 break;
             }
         }
@@ -575,6 +616,107 @@ impl Task {
             refused,
             skipped,
         })
+    }
+
+    /// Like [`Task::fit`], but first lets the table evolve if it would refuse or round the row.
+    async fn fit_exactly(
+        &mut self,
+        database: &mut dyn Database,
+        record: &SinkRecord,
+        row: &Row<'_>,
+        last: Option<&Shape>,
+    ) -> Result<Result<(Option<Shape>, Vec<Cell>), Reason>, Failure> {
+        let fitted = self.fit(database, row, last).await;
+        let (shape, parameters) = match &fitted {
+            Ok(Ok((shape, parameters))) => (shape.as_ref().or(last), parameters),
+            Err(Failure::Database(_)) => return fitted,
+            _ if Box::pin(self.evolve(database, record)).await? => {
+                self.has_changed = true;
+                return self.fit(database, row, None).await;
+            }
+            _ => return fitted,
+        };
+
+        let table = self
+            .tables
+            .get(row.table)
+            .filter(|_| self.settings.rules.dialect != Dialect::Sqlite);
+        let Some(column) = shape
+            .zip(table)
+            .and_then(|(shape, table)| shape.rounded_column(table, parameters))
+        else {
+            return fitted;
+        };
+        let warning = format!(
+            "the column `{column}` of `{}` has fewer places than its values, which are rounded; widen it, or let CREATE SINK keep the table",
+            row.table
+        );
+        if !self.progress.warnings.contains(&warning)
+            && Box::pin(self.evolve(database, record)).await?
+        {
+            self.has_changed = true;
+        } else {
+            self.warn(warning);
+        }
+        fitted
+    }
+
+    /// Returns whether the table of a change event was altered for it.
+    async fn evolve(
+        &mut self,
+        database: &mut dyn Database,
+        record: &SinkRecord,
+    ) -> Result<bool, Failure> {
+        let rules = Arc::clone(&self.settings.rules);
+        let name = rules
+            .format_for(record)
+            .and_then(|format| rules.table_by(&format, &record.record.topic));
+        let Some((name, table)) = name
+            .ok()
+            .filter(|_| self.settings.auto_evolve)
+            .and_then(|it| self.tables.get_key_value(&it))
+        else {
+            return Ok(false);
+        };
+        let coordinates = Coordinates::new(record, rules.key_mode);
+        let row = rules.row(name, record, rules.event(record, Some(table)), &coordinates);
+        let Some(fields) = row
+            .ok()
+            .filter(Row::is_captured_upsert)
+            .and_then(|it| it.columns())
+        else {
+            return Ok(false);
+        };
+
+        let evolution = Evolution {
+            quoting: Quoting {
+                dialect: rules.dialect,
+                always: true,
+            },
+            name,
+            table,
+            fields: &fields,
+            follows_key: self.settings.auto_create
+                && rules.key_mode == KeyMode::RecordKey
+                && rules.key_fields.is_empty(),
+        };
+        let Some(sql) = evolution.statement(database).await? else {
+            return Ok(false);
+        };
+
+        tracing::info!("{sql}");
+        let name = name.clone();
+        match database.define(&sql).await {
+            Ok(()) => {}
+            Err(error) if error.is_retriable() => return Err(error.into()),
+            Err(error) => self.warn(format!("`{name}` cannot follow a migration, as it would with CREATE SOURCE and CREATE SINK: {error}")),
+        }
+
+        let before = self.tables.remove(&name);
+        let after = database.describe(&name).await?;
+        let has_changed = before != after;
+        self.tables.extend(after.map(|table| (name, table)));
+        Ok(has_changed)
     }
 
     /// Fits a row to its table. The inner error is about this record alone.

@@ -3,8 +3,10 @@
 use super::{change_event, select::placeholder};
 use crate::database::{
     address::Dialect,
+    cell::Cell,
+    column,
     names::{Quoting, TableName},
-    table::ElementType,
+    table::{ElementType, Table},
 };
 use schema::data::{Kind, Logical, Schema};
 
@@ -109,13 +111,47 @@ impl Shape {
         self.keys.iter().chain(&self.others).map(String::as_str)
     }
 
-    fn insert(&self, quoting: Quoting, rows: &str) -> String {
-        let table = quoting.table(&self.table);
-        let columns = quoting.list(self.columns());
+    /// The part of an INSERT before its rows.
+    pub(crate) fn insert_head(&self, quoting: Quoting) -> String {
         format!(
-            "INSERT INTO {table} ({columns}) {rows}{}",
+            "INSERT INTO {} ({}) ",
+            quoting.table(&self.table),
+            quoting.list(self.columns())
+        )
+    }
+
+    fn insert(&self, quoting: Quoting, rows: &str) -> String {
+        format!(
+            "{}{rows}{}",
+            self.insert_head(quoting),
             self.on_conflict(quoting)
         )
+    }
+
+    /// Returns a column that has fewer places than its parameter, which the database then rounds.
+    pub(crate) fn rounded_column(&self, table: &Table, parameters: &[Cell]) -> Option<String> {
+        let skipped = if self.change == Change::Update {
+            self.keys.len()
+        } else {
+            0
+        };
+        self.columns()
+            .skip(skipped)
+            .zip(parameters)
+            .find_map(|(name, cell)| {
+                let Cell::Decimal(number) = cell else {
+                    return None;
+                };
+                let column::Kind::Numeric {
+                    precision: 1..,
+                    scale,
+                } = table.column(name)?.kind
+                else {
+                    return None;
+                };
+                (number.scale() > scale && number.with_scale(scale).is_none())
+                    .then(|| name.to_owned())
+            })
     }
 
     /// The statements that write a row one after the other, each with the places of its parameters
@@ -309,7 +345,11 @@ fn can_be_null(schema: &Schema) -> bool {
 /// MySQL's texts say their character set, because that of the server or of an older table may lack
 /// characters. Those of keys are compared as they are, as Kafka compares keys: `a` and `A` are two
 /// rows.
-fn type_name(dialect: Dialect, column: &NewColumn<'_>, texts: usize) -> Result<String, NoType> {
+pub(super) fn type_name(
+    dialect: Dialect,
+    column: &NewColumn<'_>,
+    texts: usize,
+) -> Result<String, NoType> {
     use Dialect::{Mysql, Postgres, Sqlite};
     let schema = column.schema;
     let no_type = || NoType {

@@ -1,7 +1,12 @@
 //! Declares the settings of the source and the sink, and judges the parameters for the driver.
 
 use super::{Mode, driver_settings, zone};
-use crate::database::{address::Address, cell::Granularity, column::NumericMapping, parameters};
+use crate::database::{
+    address::{Address, with_jdbc_scheme},
+    cell::Granularity,
+    column::NumericMapping,
+    parameters,
+};
 use connect_api::config_def::{
     ConfigDef,
     Importance::{High, Low},
@@ -300,7 +305,7 @@ pub(super) fn review_parameters(settings: &Settings) -> Vec<Verdict> {
     // Creating the connector reports a wrong URL.
     let Some(Ok(address)) = settings
         .get("connection.url")
-        .map(|url| Address::parse(url))
+        .map(|url| Address::parse(&with_jdbc_scheme(url)))
     else {
         return Vec::new();
     };

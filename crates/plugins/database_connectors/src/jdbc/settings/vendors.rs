@@ -148,7 +148,8 @@ fn debezium_definition() -> ConfigDef {
         ),
         optional(
             "collection.name.format",
-            "The table for a topic. `${topic}` is the topic's name, with `_` for each dot.",
+            "The table for a topic. `${topic}` is the topic's name, with `_` for each dot. \
+             `${source.table}` and the like are fields of a change event.",
         ),
         optional(
             "use.time.zone",

@@ -1,0 +1,292 @@
+//! Pure: the statements that create, alter, replace and read the tables of a sink.
+
+use super::columns;
+use crate::{
+    database::{
+        address::Dialect,
+        cell::Cell,
+        driver::{Error, Write},
+        names::{Quoting, TableName},
+    },
+    jdbc::{select::placeholder, write::Shape},
+};
+use connect_api::table_sink::{Alteration, TableLayout, TargetColumn};
+
+/// Finds MariaDB's or MySQL's collation in which case and trailing spaces count.
+pub(super) const KEY_COLLATION: &str = "SELECT collation_name FROM information_schema.collations \
+    WHERE collation_name IN ('utf8mb4_nopad_bin', 'utf8mb4_0900_bin')";
+
+/// PostgreSQL cuts longer names off.
+const MAX_NAME_BYTES: usize = 63;
+/// All columns of a key share 3072 bytes in MySQL, and a character can have four.
+const MYSQL_KEY_CHARACTERS: usize = 700;
+const OWN_PREFIX: &str = "_mainstem_";
+
+pub(super) struct Definitions {
+    pub quoting: Quoting,
+    pub namespace: Option<String>,
+    /// For texts in the keys of MySQL.
+    pub key_collation: String,
+}
+
+/// Returns a statement without parameters.
+pub(super) fn plain(sql: String) -> Write {
+    Write::new(sql, Vec::new())
+}
+
+impl Definitions {
+    pub(super) fn name(&self, table: &str) -> TableName {
+        let is_catalog = self.quoting.dialect == Dialect::Mysql;
+        TableName {
+            catalog: self.namespace.clone().filter(|_| is_catalog),
+            schema: self.namespace.clone().filter(|_| !is_catalog),
+            name: table.to_owned(),
+        }
+    }
+
+    pub(super) fn staging_name(&self, layout: &TableLayout) -> TableName {
+        self.own_name("new", layout)
+    }
+
+    pub(super) fn check_names(&self, layout: &TableLayout) -> Result<(), Error> {
+        let mut names = layout
+            .columns
+            .iter()
+            .map(|it| &it.name)
+            .chain([&layout.name]);
+        let too_long =
+            names.find(|it| self.quoting.dialect == Dialect::Postgres && it.len() > MAX_NAME_BYTES);
+        let reserved = Some(&layout.name).filter(|it| it.starts_with(OWN_PREFIX));
+        match too_long.or(reserved) {
+            Some(name) => Err(Error::permanent(format!(
+                "the name {name} is too long or reserved in the target; choose another in a view"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn create_namespace(&self) -> Option<String> {
+        Some(format!(
+            "CREATE SCHEMA IF NOT EXISTS {}",
+            self.quoting.identifier(self.namespace.as_ref()?)
+        ))
+    }
+
+    pub(super) fn create_table(&self, name: &TableName, layout: &TableLayout) -> String {
+        format!(
+            "CREATE TABLE {} ({})",
+            self.quoting.table(name),
+            self.table_body(layout)
+        )
+    }
+
+    pub(super) fn table_body(&self, layout: &TableLayout) -> String {
+        let columns = Vec::from_iter(layout.columns.iter().map(|it| self.column(layout, it)));
+        let key = self
+            .quoting
+            .list(layout.key_columns().map(|it| it.name.as_str()));
+        format!("{}, PRIMARY KEY ({key})", columns.join(", "))
+    }
+
+    /// The staging table gets the types that the table has, which somebody else may have chosen.
+    pub(super) fn create_staging_alike(&self, layout: &TableLayout) -> Write {
+        let [table, staging] = self.both_names(layout);
+        plain(match self.quoting.dialect {
+            Dialect::Mysql => format!("CREATE TABLE {staging} LIKE {table}"),
+            _ => format!(
+                "CREATE TABLE {staging} AS SELECT {} FROM {table} WHERE 1 = 0",
+                self.column_list(layout)
+            ),
+        })
+    }
+
+    pub(super) fn drop_table(&self, name: &TableName) -> Write {
+        plain(format!("DROP TABLE IF EXISTS {}", self.quoting.table(name)))
+    }
+
+    pub(super) fn alter(
+        &self,
+        layout: &TableLayout,
+        alteration: Alteration<'_>,
+    ) -> Result<Vec<Write>, Error> {
+        let dialect = self.quoting.dialect;
+        let table = self.quoting.table(&self.name(&layout.name));
+        let name = |column: &TargetColumn| self.quoting.identifier(&column.name);
+        let action = match (alteration, dialect) {
+            (Alteration::Drop(old), _) => format!("DROP COLUMN {}", name(old)),
+            (Alteration::Rename(old, new), _) => {
+                format!("RENAME COLUMN {} TO {}", name(old), name(new))
+            }
+            (Alteration::Add(new), _) => format!("ADD COLUMN {}", self.column(layout, new)),
+            (Alteration::Widen(..), Dialect::Sqlite) => return Ok(Vec::new()),
+            (Alteration::Widen(_, new), Dialect::Mysql) => {
+                format!("MODIFY COLUMN {}", self.column(layout, new))
+            }
+            (Alteration::Widen(_, new), Dialect::Postgres) => format!(
+                "ALTER COLUMN {} TYPE {}",
+                name(new),
+                columns::postgres_type(new)
+            ),
+        };
+
+        let mut writes = vec![plain(format!("ALTER TABLE {table} {action}"))];
+        if let Alteration::Add(new) = alteration
+            && new.missing_value.is_some()
+        {
+            let update = format!(
+                "UPDATE {table} SET {} = {}",
+                name(new),
+                placeholder(dialect, 1)
+            );
+            writes.push(Write::new(
+                update,
+                vec![columns::cell(dialect, new, new.missing_value.clone())?],
+            ));
+        }
+        Ok(writes)
+    }
+
+    pub(super) fn replace_rows(&self, layout: &TableLayout) -> Vec<Write> {
+        let [table, staging] = self.both_names(layout);
+        let columns = self.column_list(layout);
+        vec![
+            plain(format!("DELETE FROM {table}")),
+            plain(format!(
+                "INSERT INTO {table} ({columns}) {}SELECT {columns} FROM {staging}",
+                self.overriding()
+            )),
+            plain(format!("DROP TABLE {staging}")),
+        ]
+    }
+
+    pub(super) fn replace_table(&self, layout: &TableLayout) -> Vec<Write> {
+        let [table, staging] = self.both_names(layout);
+        if self.quoting.dialect != Dialect::Mysql {
+            let name = self.quoting.identifier(&layout.name);
+            return vec![
+                plain(format!("DROP TABLE {table}")),
+                plain(format!("ALTER TABLE {staging} RENAME TO {name}")),
+            ];
+        }
+
+        // Only a single statement is atomic there.
+        let old = self.own_name("old", layout);
+        let swap = format!(
+            "RENAME TABLE {table} TO {}, {staging} TO {table}",
+            self.quoting.table(&old)
+        );
+        vec![self.drop_table(&old), plain(swap), self.drop_table(&old)]
+    }
+
+    /// Lets an INSERT set a column that is `GENERATED ALWAYS AS IDENTITY`.
+    pub(super) fn override_identity(&self, shape: &Shape, write: &mut Write) {
+        let head = shape.insert_head(self.quoting);
+        if write.sql.starts_with(&head) {
+            write.sql.insert_str(head.len(), self.overriding());
+        }
+    }
+
+    pub(super) fn select_all(&self, layout: &TableLayout) -> String {
+        let table = self.quoting.table(&self.name(&layout.name));
+        if self.quoting.dialect != Dialect::Postgres {
+            return format!("SELECT {} FROM {table}", self.column_list(layout));
+        }
+
+        // `format` prints any type. The condition runs first, and its settings end with the query.
+        let names = layout
+            .columns
+            .iter()
+            .map(|it| self.quoting.identifier(&it.name));
+        let texts = Vec::from_iter(
+            names.map(|it| format!("CASE WHEN num_nonnulls({it}) = 1 THEN format('%s', {it}) END")),
+        );
+        format!(
+            "SELECT {} FROM {table} WHERE (SELECT set_config('TimeZone', 'UTC', true) || \
+             set_config('DateStyle', 'ISO', true) || set_config('IntervalStyle', 'postgres', true) \
+             || set_config('extra_float_digits', '3', true)) <> ''",
+            texts.join(", ")
+        )
+    }
+
+    /// Returns a query that has a row if a foreign key leads from a table or to it.
+    pub(super) fn foreign_keys(&self, name: &TableName) -> Write {
+        let table = Cell::Text(name.name.as_str().into());
+        let (query, parameters) = match self.quoting.dialect {
+            Dialect::Postgres => (
+                "SELECT 1 FROM pg_catalog.pg_constraint WHERE contype = 'f' AND $1::regclass::oid \
+                 IN (conrelid, confrelid)",
+                vec![Cell::Text(self.quoting.table(name).into())],
+            ),
+            Dialect::Mysql => (
+                "SELECT 1 FROM information_schema.referential_constraints WHERE constraint_schema \
+                 = COALESCE(?, DATABASE()) AND ? IN (table_name, referenced_table_name)",
+                vec![
+                    name.catalog
+                        .as_deref()
+                        .map_or(Cell::Null, |it| Cell::Text(it.into())),
+                    table,
+                ],
+            ),
+            Dialect::Sqlite => (
+                "SELECT 1 FROM sqlite_master t, pragma_foreign_key_list(t.name) k \
+                 WHERE ? IN (t.name, k.\"table\")",
+                vec![table],
+            ),
+        };
+        Write::new(query.to_owned(), parameters)
+    }
+
+    fn column(&self, layout: &TableLayout, column: &TargetColumn) -> String {
+        let kind = match self.quoting.dialect {
+            Dialect::Postgres => columns::postgres_type(column),
+            Dialect::Sqlite => columns::sqlite_type(column).to_owned(),
+            Dialect::Mysql => {
+                columns::mysql_type(column).unwrap_or_else(|| self.mysql_string(layout, column))
+            }
+        };
+        format!("{} {kind}", self.quoting.identifier(&column.name))
+    }
+
+    fn mysql_string(&self, layout: &TableLayout, column: &TargetColumn) -> String {
+        let strings_in_key = layout
+            .key_columns()
+            .filter(|it| columns::mysql_type(it).is_none())
+            .count();
+        let length = MYSQL_KEY_CHARACTERS / strings_in_key.max(1);
+        let is_in_key = layout.key_columns().any(|it| it == column);
+        match column.type_name.as_str() {
+            "bytea" if is_in_key => format!("VARBINARY({length})"),
+            "bytea" => "LONGBLOB".to_owned(),
+            _ if is_in_key => format!(
+                "VARCHAR({length}) CHARACTER SET utf8mb4 COLLATE {}",
+                self.key_collation
+            ),
+            _ => "LONGTEXT CHARACTER SET utf8mb4".to_owned(),
+        }
+    }
+
+    fn overriding(&self) -> &'static str {
+        if self.quoting.dialect == Dialect::Postgres {
+            "OVERRIDING SYSTEM VALUE "
+        } else {
+            ""
+        }
+    }
+
+    fn column_list(&self, layout: &TableLayout) -> String {
+        self.quoting
+            .list(layout.columns.iter().map(|it| it.name.as_str()))
+    }
+
+    /// Returns the table and its staging table, in quotes.
+    fn both_names(&self, layout: &TableLayout) -> [String; 2] {
+        [self.name(&layout.name), self.staging_name(layout)].map(|it| self.quoting.table(&it))
+    }
+
+    fn own_name(&self, purpose: &str, layout: &TableLayout) -> TableName {
+        self.name(&format!(
+            "{OWN_PREFIX}{purpose}_{:08x}",
+            client::murmur2(layout.name.as_bytes())
+        ))
+    }
+}

@@ -1,0 +1,104 @@
+//! Pure: the row that a database has about each table of a sink. This is a stored format.
+
+use super::definitions::Definitions;
+use crate::{
+    database::{
+        cell::Cell,
+        driver::{Error, Write},
+    },
+    jdbc::{
+        select::placeholder,
+        write::{Change, Shape},
+    },
+};
+use connect_api::table_sink::{TableLayout, TargetColumn};
+use serde::{Deserialize, Serialize};
+
+pub(super) const TABLE: &str = "_mainstem_sinks";
+const NAME: &str = "table_name";
+const STATE: &str = "state";
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct State {
+    pub layout: TableLayout,
+    pub custody: Custody,
+    /// `None` until a copy is complete.
+    pub bookmark: Option<String>,
+    /// Whether it is sure to have rows. If it has none then, somebody has emptied it.
+    pub has_rows: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Custody {
+    /// The sink has created it, with the columns of the layout.
+    #[default]
+    Created,
+    /// The sink has created it with other columns, and must replace it.
+    Outdated,
+    /// Somebody else has created it.
+    Adopted,
+}
+
+impl State {
+    pub(super) fn new(layout: &TableLayout, custody: Custody) -> Self {
+        Self {
+            layout: layout.clone(),
+            custody,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn read(table: &str, json: &Cell) -> Result<Self, Error> {
+        serde_json::from_str(&json.to_string()).map_err(|_| Error::permanent(format!("the row for `{table}` in {TABLE} is damaged; drop `{table}`, and it is copied again")))
+    }
+
+    pub(super) fn write(&self, sql: &Definitions) -> Write {
+        let shape = Shape {
+            table: sql.name(TABLE),
+            change: Change::Upsert,
+            keys: vec![NAME.to_owned()],
+            others: vec![STATE.to_owned()],
+            has_other_key: false,
+        };
+        let values = [
+            self.layout.name.clone(),
+            serde_json::json!(self).to_string(),
+        ];
+        Write::new(
+            shape.statement(sql.quoting, 1),
+            values.map(|it| Cell::Text(it.into())).into(),
+        )
+    }
+
+    pub(super) fn foreign(&self) -> Error {
+        Error::permanent(format!(
+            "the table `{}` belongs to {}; drop it, or choose another table or schema",
+            self.layout.name, self.layout.owner
+        ))
+    }
+}
+
+pub(super) fn select(sql: &Definitions, table: &str) -> Write {
+    let query = format!(
+        "SELECT {STATE} FROM {} WHERE {NAME} = {}",
+        sql.quoting.table(&sql.name(TABLE)),
+        placeholder(sql.quoting.dialect, 1)
+    );
+    Write::new(query, vec![Cell::Text(table.into())])
+}
+
+/// Returns the columns of [`TABLE`].
+pub(super) fn layout() -> TableLayout {
+    let column = |name: &str| TargetColumn {
+        name: name.to_owned(),
+        type_name: "text".to_owned(),
+        modifier: -1,
+        ..TargetColumn::default()
+    };
+    TableLayout {
+        columns: vec![column(NAME), column(STATE)],
+        key: vec![0],
+        ..TableLayout::default()
+    }
+}
