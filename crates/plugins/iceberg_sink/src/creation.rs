@@ -96,11 +96,23 @@ pub(super) fn define(
     }
 
     Row::new(&schema, row, plan.rules, plan.has_upserts).map_err(Error::new)?;
-    let fields: Vec<_> = options
+    with_schema(plan, name, &schema, field_ids, evolution.last_id)
+}
+
+/// Adds the partitions and the properties that the settings ask for.
+pub(super) fn with_schema(
+    plan: &Plan,
+    name: &str,
+    schema: &Type,
+    field_ids: Vec<i32>,
+    last_column_id: i32,
+) -> Result<Definition> {
+    let fields: Vec<_> = plan
+        .options(name)
         .partition_by
         .iter()
         .enumerate()
-        .map(|(index, term)| term.to_json(index, &schema))
+        .map(|(index, term)| term.to_json(index, schema))
         .collect::<Result<_>>()?;
     let mut properties = plan.creation_properties.clone();
     let version = properties
@@ -120,7 +132,7 @@ pub(super) fn define(
     Ok(Definition {
         version,
         schema,
-        last_column_id: evolution.last_id,
+        last_column_id,
         spec: json!({ "spec-id": 0, "fields": fields }),
         properties,
     })

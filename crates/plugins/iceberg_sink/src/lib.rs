@@ -37,6 +37,7 @@ mod spec;
 mod splice;
 mod storage;
 mod table;
+mod target;
 mod task;
 #[cfg(test)]
 mod testing;

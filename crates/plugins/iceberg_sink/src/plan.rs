@@ -11,6 +11,7 @@ use connect_api::{
     config_def::{Config, Settings, tolerates_errors},
     loss::AcceptedLosses,
     record::Record,
+    table_sink::MANIFEST,
 };
 use file_io::{format::excerpt, settings::refusal};
 use java::regex::AnchoredPattern;
@@ -70,8 +71,10 @@ impl Plan {
         let cdc_field = config
             .non_empty_string("iceberg.tables.cdc-field")
             .map(str::to_owned);
-        let has_upserts =
-            config.boolean("iceberg.tables.upsert-mode-enabled") || cdc_field.is_some();
+        let keeps_tables = config.settings().contains_key(MANIFEST);
+        let has_upserts = config.boolean("iceberg.tables.upsert-mode-enabled")
+            || cdc_field.is_some()
+            || keeps_tables;
         let plan = Self {
             name: config.settings().get("name").cloned().unwrap_or_default(),
             catalog: catalog::open(config)?,
@@ -127,7 +130,7 @@ impl Plan {
             options: TableOptions::all(config)?,
         };
 
-        if plan.is_dynamic() != config.boolean("iceberg.tables.dynamic-enabled") {
+        if plan.is_dynamic() != (keeps_tables || config.boolean("iceberg.tables.dynamic-enabled")) {
             return Err(refusal(
                 TABLES,
                 "or iceberg.tables.dynamic-enabled must be set, and not both",
@@ -145,7 +148,10 @@ impl Plan {
                 "is 3; upserts need 2",
             ));
         }
-        plan.check_routes().map(|()| plan)
+        if !keeps_tables {
+            plan.check_routes()?;
+        }
+        Ok(plan)
     }
 
     fn check_routes(&self) -> Result<()> {

@@ -6,6 +6,7 @@ use super::{
     plan::{Plan, TASK_ID},
     sink::Sink,
     table::Table,
+    target::{self, Target},
     writer::id_columns,
     writers::missing_table,
 };
@@ -19,6 +20,7 @@ use connect_api::{
     progress::Progress,
     record::SinkRecord,
     resets::OffsetResets,
+    table_sink::{MANIFEST, NAMESPACE, TARGETS, TableTarget},
     tables::ServedTable,
 };
 use file_io::blocking::Blocking;
@@ -27,6 +29,8 @@ use std::{collections::BTreeMap, time::Instant};
 pub(super) struct Task {
     state: Blocking<State>,
     settings: Settings,
+    /// Set for a sink of SQL, until the worker takes it.
+    target: Option<Target>,
     has_upserts: bool,
     identities: BTreeMap<String, TopicIdentity>,
     committed: BTreeMap<TopicPartition, CommittedPosition>,
@@ -43,6 +47,14 @@ struct State {
 impl Task {
     pub(super) fn new(config: &Config) -> Result<Self> {
         let plan = Plan::new(config)?;
+        let target = match config
+            .settings()
+            .get(MANIFEST)
+            .and(config.settings().get(NAMESPACE))
+        {
+            Some(namespace) => Some(Target::new(Plan::new(config)?, namespace)),
+            None => None,
+        };
         Ok(Self {
             has_upserts: plan.has_upserts,
             state: Blocking::new(State {
@@ -50,6 +62,7 @@ impl Task {
                 sink: Sink::new(),
             }),
             settings: config.settings().clone(),
+            target,
             identities: BTreeMap::new(),
             committed: BTreeMap::new(),
             resets: OffsetResets::default(),
@@ -68,11 +81,22 @@ impl Connector for Task {
         Box::pin(async { Ok(tasks) })
     }
 
+    fn table_target(&mut self) -> Option<Box<dyn TableTarget>> {
+        Some(Box::new(self.target.take()?))
+    }
+
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
+        let setting = |key: &str| self.settings.get(key).map_or("", String::as_str);
+        let names: Vec<String> = serde_json::from_str(setting(TARGETS)).unwrap_or_default();
+        let targets = Vec::from_iter(
+            names
+                .iter()
+                .map(|name| format!("{}.{name}", setting(NAMESPACE))),
+        );
         Box::pin(async {
             Vec::from_iter(
                 self.state
-                    .run(|state| check(&state.plan))
+                    .run(move |state| check(&state.plan, &targets))
                     .await
                     .err()
                     .map(Error::into_finding),
@@ -202,7 +226,12 @@ impl SinkTask for Task {
     }
 }
 
-fn check(plan: &Plan) -> Result<()> {
+/// `targets` are the tables of a sink of SQL.
+fn check(plan: &Plan, targets: &[String]) -> Result<()> {
+    targets
+        .iter()
+        .try_for_each(|name| target::check_vacancy(plan, name))?;
+
     let key = if plan.catalog.is_service() {
         URI
     } else {
@@ -237,7 +266,8 @@ fn served_tables(plan: &Plan, only: Option<String>) -> Result<Vec<ServedTable>> 
         .filter(|name| catalog::check_name(name, &*plan.catalog).is_ok())
     {
         if let Some(version) = plan.catalog.load(&name)? {
-            let topics = offsets::topics(&version.metadata);
+            let mut topics = offsets::topics(&version.metadata);
+            topics.extend(target::topic(&version.metadata));
             tables.push(ServedTable {
                 name,
                 topics,

@@ -171,7 +171,13 @@ impl Upserts {
     }
 
     pub(super) fn truncate(&mut self) {
-        (self.memory, self.replaced, self.is_truncated) = (0, Vec::new(), true);
+        self.forget_changes();
+        self.is_truncated = true;
+    }
+
+    pub(super) fn forget_changes(&mut self) {
+        self.memory = 0;
+        self.replaced = Vec::new();
         (self.changes, self.partial, self.moved) = Default::default();
     }
 

@@ -21,9 +21,9 @@ use std::{
 };
 
 /// The memory for changed keys at which a commit comes early.
-const MAX_CHANGE_MEMORY: usize = 32 << 20;
+pub(super) const MAX_CHANGE_MEMORY: usize = 32 << 20;
 /// After this time, upkeep begins nothing new until the next commit.
-const UPKEEP_TIME: Duration = Duration::from_secs(5);
+pub(super) const UPKEEP_TIME: Duration = Duration::from_secs(5);
 
 pub(super) type Assignments = BTreeMap<TopicPartition, Assignment>;
 

@@ -1,0 +1,147 @@
+//! Keeps tables equal for SQL's `CREATE SINK ... INTO ICEBERG`.
+//!
+//! A round is one snapshot, which also sets a property with the sink's name, the columns and the
+//! bookmark. The snapshot of a copy removes all earlier files.
+
+mod columns;
+mod copy;
+mod state;
+
+use super::{
+    index::{Index, IndexStore},
+    plan::Plan,
+};
+use connect_api::{
+    Error, Result,
+    connector::Step,
+    table_sink::{CopyMode, CopyReason, RowOperation, TableLayout, TableTarget, TextRow},
+};
+use copy::TableCopy;
+use file_io::blocking::Blocking;
+use std::{collections::BTreeMap, sync::Arc};
+use tokio::sync::mpsc;
+
+pub(super) use state::{check_vacancy, topic};
+
+pub(super) struct Target(Blocking<Tables>);
+
+struct Tables {
+    plan: Plan,
+    namespace: String,
+    index_store: Option<Arc<IndexStore>>,
+    /// By the names in their layouts.
+    open: BTreeMap<String, TableCopy>,
+}
+
+impl Target {
+    pub(super) fn new(plan: Plan, namespace: &str) -> Self {
+        Self(Blocking::new(Tables {
+            plan,
+            namespace: namespace.to_owned(),
+            index_store: None,
+            open: BTreeMap::new(),
+        }))
+    }
+
+    /// Runs a step of the round that `open` has begun.
+    fn in_round<'a, T: Send + 'static>(
+        &'a self,
+        table: &TableLayout,
+        step: impl FnOnce(&mut TableCopy, &Plan) -> Result<T> + Send + 'static,
+    ) -> Step<'a, Result<T>> {
+        let name = table.name.clone();
+        Box::pin(self.0.run(move |tables| {
+            let copy = tables
+                .open
+                .get_mut(&name)
+                .ok_or_else(|| Error::retriable("the table is not open"))?;
+            step(copy, &tables.plan)
+        }))
+    }
+}
+
+impl Tables {
+    fn open(&mut self, layout: &TableLayout) -> Result<Option<String>> {
+        let known = match self.open.remove(&layout.name) {
+            Some(known) => known.reuse(layout)?,
+            None => None,
+        };
+        let copy = match known {
+            Some(known) => known,
+            None => {
+                let index = self.new_index()?;
+                TableCopy::open(
+                    &self.plan,
+                    &format!("{}.{}", self.namespace, layout.name),
+                    layout,
+                    index,
+                )?
+            }
+        };
+
+        let bookmark = copy.bookmark();
+        self.open.insert(layout.name.clone(), copy);
+        Ok(bookmark)
+    }
+
+    fn new_index(&mut self) -> Result<Index> {
+        let store = match self.index_store.take() {
+            Some(store) => store,
+            None => Arc::new(IndexStore::create()?),
+        };
+        Ok(Index::new(Arc::clone(self.index_store.insert(store))))
+    }
+}
+
+impl TableTarget for Target {
+    fn open<'a>(&'a mut self, table: &'a TableLayout) -> Step<'a, Result<Option<String>>> {
+        let layout = table.clone();
+        Box::pin(self.0.run(move |tables| tables.open(&layout)))
+    }
+
+    fn begin_copy<'a>(
+        &'a mut self,
+        table: &'a TableLayout,
+        _: CopyReason,
+    ) -> Step<'a, Result<CopyMode>> {
+        self.in_round(table, |copy, _| {
+            copy.begin_replacement();
+            Ok(CopyMode::Replace)
+        })
+    }
+
+    fn write<'a>(
+        &'a mut self,
+        table: &'a TableLayout,
+        operation: RowOperation,
+        rows: Vec<TextRow>,
+    ) -> Step<'a, Result<()>> {
+        self.in_round(table, move |copy, plan| copy.write(plan, operation, &rows))
+    }
+
+    fn commit<'a>(&'a mut self, table: &'a TableLayout, bookmark: &'a str) -> Step<'a, Result<()>> {
+        let bookmark = bookmark.to_owned();
+        self.in_round(table, move |copy, plan| copy.finish(plan, bookmark))
+    }
+
+    fn read_back<'a>(
+        &'a mut self,
+        table: &'a TableLayout,
+        rows: mpsc::Sender<Vec<TextRow>>,
+    ) -> Step<'a, Result<()>> {
+        self.in_round(table, move |copy, _| {
+            copy.read_back(&|page| {
+                rows.blocking_send(page)
+                    .map_err(|_| Error::new("the comparison has ended"))
+            })
+        })
+    }
+
+    fn warnings(&self, table: &str) -> Vec<String> {
+        Vec::from_iter(
+            self.0
+                .try_lock()
+                .and_then(|tables| tables.open.get(table)?.upkeep.failure.clone()),
+        )
+    }
+}
