@@ -24,6 +24,7 @@ pub mod preview;
 pub(crate) mod requests;
 pub(crate) mod sink;
 pub(crate) mod source;
+mod table_sink;
 pub(crate) mod task;
 pub(crate) mod topics;
 pub(crate) mod worker;

@@ -223,6 +223,12 @@ impl SinkTask for Task {
         )
     }
 
+    fn close_batches(&mut self) {
+        if let Some(mut sink) = self.sink.try_lock() {
+            sink.partitions.values_mut().for_each(Partition::make_due);
+        }
+    }
+
     fn flush(&mut self) -> Step<'_, Result<Durable>> {
         // A call that took too long may still run.
         let durable = self

@@ -182,7 +182,7 @@ impl Api {
             ),
             (
                 "tables",
-                json!(Some(&health.progress.tables).filter(|it| !it.is_empty())),
+                json!(Some(health.tables(now)).filter(|it| !it.is_empty())),
             ),
         ];
         state.extend(

@@ -2,7 +2,7 @@
 
 use super::failures::Stage;
 use crate::progress::{Progress, SILENCE_TIMEOUT};
-use connect_api::status::WaitKind;
+use connect_api::{managed::TableStatus, status::WaitKind};
 use std::time::{Duration, Instant};
 
 /// Attempts that fail for so long are no hiccup.
@@ -254,6 +254,15 @@ impl Health {
     pub(crate) fn is_healthy(&self, now: Instant) -> Option<bool> {
         self.activity
             .map(|_| self.problem(now).is_none() && self.urgent().next().is_none())
+    }
+
+    /// Returns the tables of a source or a sink. A task that does not work does not know their delay.
+    pub(crate) fn tables(&self, now: Instant) -> Vec<TableStatus> {
+        let mut tables = self.progress.tables.clone();
+        if self.activity.is_none() || self.problem(now).is_some() {
+            tables.iter_mut().for_each(|table| table.delay_ms = None);
+        }
+        tables
     }
 
     /// Returns what the other workers of a group are told that the task waits for.

@@ -1,6 +1,7 @@
 //! The metrics of a worker, under Kafka Connect's names as the usual rules of the JMX exporter
 //! spell them.
 
+mod tables;
 mod worker;
 
 use super::{budget::Budget, health::Health, requests::RequestQueue};
@@ -465,6 +466,7 @@ impl Metrics {
         }
 
         health(&mut page, herder, &tasks, now);
+        tables::write(&mut page, &tasks, now);
         telemetry::collect_process(&mut page);
         with_strimzi_names(page.into_text())
     }

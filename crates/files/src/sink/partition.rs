@@ -288,6 +288,13 @@ impl Partition {
         }
     }
 
+    /// Lets the next commit close the open files.
+    pub(super) fn make_due(&mut self) {
+        if self.open.records > 0 {
+            self.open.due_ms = Some(0);
+        }
+    }
+
     pub(super) fn bookmark(&self) -> Option<String> {
         origin::bookmark(&self.log)
     }

@@ -29,6 +29,7 @@ mod description;
 mod directory;
 mod draft;
 mod error;
+pub mod feed;
 mod follower;
 mod indexes;
 pub mod journal;
@@ -37,6 +38,7 @@ pub mod log_id;
 pub mod manifest;
 mod reader;
 mod replace;
+pub mod results;
 mod rows;
 mod snapshot;
 pub mod source;
@@ -55,7 +57,7 @@ pub use reader::{CopySpace, OpenSpace, Reader};
 pub use replace::{Difference, Part, Replacement, RowCounts, Workspace};
 pub use rows::{
     Cell, EncodedRow, MAX_RECORD_BYTES, PinnedCodec, RowCodec, RowRecord, VERSION_HEADER,
-    header_version,
+    canonical_text, header_version,
 };
 pub use snapshot::Snapshot;
 pub use spool::Spool;

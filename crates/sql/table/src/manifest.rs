@@ -3,7 +3,9 @@
 //! A service has one compacted topic for that. A key is the id of a sink, and its value is a
 //! [`Manifest`] in JSON. So a sink gets new tables and columns without a change of its connector,
 //! for which a server would need the login of its owner.
-use crate::{Loss, Result, TableColumn, TableId, TopicIdentity, journal::to_json, log::Log};
+use crate::{
+    Loss, Result, TableColumn, TableId, TopicIdentity, journal::to_json, log::Log, source::topics,
+};
 use client::{Cluster, admin::IsolationLevel::ReadCommitted, consumer::ConsumedRecord};
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +62,13 @@ impl Manifest {
     }
 }
 
+/// Whether a topic is a result log of the service that has this topic of manifests.
+pub fn is_result_log_of(log: &str, manifest_topic: &str) -> bool {
+    let service = manifest_topic.strip_suffix(TOPIC_SUFFIX);
+    let rest = service.and_then(|prefix| log.strip_prefix(prefix)?.strip_prefix("view."));
+    log.starts_with("_confluent-ksql-") && rest.is_some_and(|it| it.ends_with(".results"))
+}
+
 /// Follows the manifest of one sink.
 #[derive(Debug)]
 pub struct ManifestReader {
@@ -71,25 +80,34 @@ pub struct ManifestReader {
 
 impl ManifestReader {
     /// Returns a reader that has read nothing.
-    pub fn new(cluster: &Cluster, topic: &TopicIdentity, sink: &str) -> Self {
+    pub fn new(cluster: &Cluster, topic: &str, sink: &str) -> Self {
+        let topic = TopicIdentity {
+            name: topic.to_owned(),
+            id: String::new(),
+        };
         Self {
-            log: Log::new(cluster, topic),
+            log: Log::new(cluster, &topic),
             sink: sink.to_owned(),
             position: 0,
             latest: None,
         }
     }
 
-    /// Fails if the topic was deleted, also if another one has its name now.
-    pub async fn check_identity(&self) -> Result<()> {
-        self.log.check_identity().await
+    /// Returns the name of its topic.
+    pub fn topic(&self) -> &str {
+        &self.log.topic.name
     }
 
     /// Reads to the end of the topic. Returns `None` if no server lists the sink.
     pub async fn latest(&mut self) -> Result<Option<&Manifest>> {
+        let Some(topic) = topics::find(&self.log.cluster, self.topic()).await? else {
+            return Ok(None);
+        };
         let end = self.log.end(ReadCommitted).await?;
-        if end < self.position {
-            return Err(self.log.shortened());
+        if topic != self.log.topic || end < self.position {
+            self.log.topic = topic;
+            self.position = 0;
+            self.latest = None;
         }
 
         let apply = |records: &[ConsumedRecord]| {

@@ -16,6 +16,7 @@ pub(crate) mod topics;
 mod writer;
 
 pub use self::table::{Mismatch, RowChange, SourceTable};
+pub use scratch::Scratch;
 pub use writer::{Comparison, SourceWriter};
 
 /// The maximum size of a row with its key.

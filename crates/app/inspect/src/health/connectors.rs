@@ -70,6 +70,8 @@ pub(super) fn problems(status: &Value, groups: &[ServerGroup], now_ms: i64) -> V
     for task in iter::once(&status["connector"]).chain(tasks(status)) {
         diagnoses.extend(fault(task, &quoted_name, groups));
         diagnoses.extend(warnings(task));
+        diagnoses.extend(repairs(task));
+        diagnoses.extend(table_warnings(task));
     }
     diagnoses.extend(unread_topics(tasks(status)));
     diagnoses.extend(inactivity(status, &quoted_name));
@@ -122,6 +124,7 @@ fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<Diagnosis> 
             format!("may not run: {reason}"),
             format!("grant the right or hand it over, then run `mainstem connect resume {name}`"),
         ),
+        _ if task["waits_for"].is_null() && repairs(task).next().is_some() => return None,
         _ if is_unhealthy => Diagnosis::new(
             Broken,
             format!("gets no work done: {reason}"),
@@ -145,6 +148,45 @@ fn fault(task: &Value, name: &str, groups: &[ServerGroup]) -> Option<Diagnosis> 
             _ => return None,
         },
     })
+}
+
+/// Returns what somebody must act on although the task works. Each text has its remedy.
+fn repairs(task: &Value) -> impl Iterator<Item = Diagnosis> {
+    let urgent = elements(&task["urgent"]).iter().filter_map(|text| {
+        let what = format!("needs a repair: {}", text.as_str()?);
+        Some(Diagnosis::new(Broken, what, "do what it says now"))
+    });
+    let stopped = elements(&task["tables"]).iter().filter_map(|table| {
+        let what = format!(
+            "has stopped the table `{}`: {}",
+            table["name"].as_str()?,
+            table["error"].as_str()?
+        );
+        Some(Diagnosis::new(
+            Broken,
+            what,
+            "remove the cause; its other tables go on",
+        ))
+    });
+    urgent.chain(stopped)
+}
+
+fn table_warnings(task: &Value) -> Vec<Diagnosis> {
+    let mut diagnoses = Vec::new();
+    for table in elements(&task["tables"]) {
+        let name = table["name"].as_str().unwrap_or_default();
+        for text in elements(&table["warnings"])
+            .iter()
+            .filter_map(Value::as_str)
+        {
+            diagnoses.push(Diagnosis::new(
+                Warning,
+                format!("warns of the table `{name}`: {text}"),
+                "check whether its rows are what you expect",
+            ));
+        }
+    }
+    diagnoses
 }
 
 /// Names a sink whose tasks all wait for the first record of a new topic. One task alone may just

@@ -21,6 +21,7 @@ use crate::{
         source::{
             Source, lost_tails::TailCheck, restored_topics::TopicWatch, restores::RestoreCheck,
         },
+        table_sink::TableSink,
         task::{Command, Context, Event, Reports, stop_requested},
         topics::Topics,
     },
@@ -32,7 +33,7 @@ use crate::{
     },
 };
 use client::{Admin, Cluster, Consumer, admin::DescribeClusterOptions};
-use connect_api::{plugin::Task, transactions::ExactlyOnceSupport};
+use connect_api::{plugin::Task, table_sink::MANIFEST, transactions::ExactlyOnceSupport};
 use std::{
     convert::Infallible,
     sync::Arc,
@@ -188,6 +189,15 @@ impl TaskRun {
                 };
                 let run = self.sources.run(shared, source, &config);
                 (Box::pin(watch.beside(run, written)), cluster)
+            }
+            Task::Sink(_) if settings.contains_key(MANIFEST) => {
+                let (cluster, _) = shared
+                    .clients
+                    .consumer_config(&self.id.connector, &settings)
+                    .await?;
+                let sink =
+                    Box::pin(TableSink::new(shared, context, &cluster, &settings, &own)).await?;
+                (Box::pin(sink.run()), cluster)
             }
             Task::Sink(mut task) => {
                 let losses = Losses::new(&*shared.offsets, &self.id.connector);

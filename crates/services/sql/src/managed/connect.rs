@@ -60,7 +60,8 @@ impl ConnectorClient<'_> {
         for value in items(&report["configs"]).iter().map(|it| &it["value"]) {
             let key = value["name"].as_str().unwrap_or_default();
             for message in items(&value["errors"]).iter().filter_map(Value::as_str) {
-                let is_whole = key == "connector.class"
+                let is_whole = self.connector.is_source()
+                    || key == "connector.class"
                     || key.starts_with("mainstem.")
                     || message.contains(key);
                 problems.push(if is_whole {

@@ -20,8 +20,9 @@ const PAGE_BYTES: usize = 1 << 20;
 const FOLDER_PREFIX: &str = "mainstem-source-";
 const LOCK_FILE: &str = "in-use";
 
+/// Its keys must not begin with the byte 255. Its calls block on the disk.
 #[derive(Debug, Default)]
-pub(super) struct Scratch {
+pub struct Scratch {
     /// `None` hides an entry on the disk.
     recent: BTreeMap<Bytes, Option<Bytes>>,
     recent_bytes: usize,
@@ -37,14 +38,16 @@ struct Disk {
 }
 
 impl Scratch {
-    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+    /// Returns the value of a key.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         match (self.recent.get(key), &self.disk) {
             (None, Some(disk)) => disk.state.backend().get(key).map_err(Error::Disk),
             (found, _) => Ok(found.cloned().flatten()),
         }
     }
 
-    pub(super) fn set(&mut self, key: &[u8], value: Option<Bytes>) -> Result<()> {
+    /// Gives a key its value, or removes it.
+    pub fn set(&mut self, key: &[u8], value: Option<Bytes>) -> Result<()> {
         let size = |value: &Option<Bytes>| {
             ENTRY_OVERHEAD_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len)
         };
@@ -63,7 +66,7 @@ impl Scratch {
     }
 
     /// Returns the first entries from a key on, and moves that key past them.
-    pub(super) fn next_page(&mut self, from: &mut Bytes) -> Result<Vec<(Bytes, Bytes)>> {
+    pub fn next_page(&mut self, from: &mut Bytes) -> Result<Vec<(Bytes, Bytes)>> {
         if self.disk.is_some() && !self.recent.is_empty() {
             self.spill().map_err(Error::Disk)?;
         }

@@ -94,6 +94,7 @@ pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
         "GET /connector-plugins",
         "GET /connector-plugins/{plugin}/config",
         "POST /connectors",
+        "POST /connectors/{name}/tables",
         "PUT /connector-plugins/{plugin}/config/validate",
         "PUT /connector-plugins/{plugin}/config/preview",
     ];

@@ -6,6 +6,7 @@ use super::{
     tree::{self, Node, Shape},
 };
 use crate::format::{DECIMAL_PRECISION, Writer, or_default};
+use connect_api::table_sink::{INSTANT_MICROS, LOCAL_MICROS};
 use parquet::{
     basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical},
     errors::ParquetError,
@@ -158,6 +159,13 @@ fn column_type(name: &str, schema: &Schema, is_optional: bool) -> Result<Arc<Typ
         (_, Kind::Int8) => (Physical::INT32, Some(LogicalType::integer(8, true))),
         (_, Kind::Int16) => (Physical::INT32, Some(LogicalType::integer(16, true))),
         (_, Kind::Int32) => (Physical::INT32, None),
+        (_, Kind::Int64) if let Some(name @ (INSTANT_MICROS | LOCAL_MICROS)) = schema.name() => (
+            Physical::INT64,
+            Some(LogicalType::timestamp(
+                name == INSTANT_MICROS,
+                TimeUnit::MICROS,
+            )),
+        ),
         (_, Kind::Int64) => (Physical::INT64, None),
         (_, Kind::Float32) => (Physical::FLOAT, None),
         (_, Kind::Float64) => (Physical::DOUBLE, None),

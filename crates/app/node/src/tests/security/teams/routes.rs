@@ -139,7 +139,11 @@ fn of_connect(platform: &Platform<'_>, team: &str, route: &Route) -> Option<Acti
         ("PUT" | "PATCH", "config" | "validate" | "preview") => (Access::Team, config),
         _ if !route.path.contains("{name}") => return None,
         ("PUT", "owner") => (Access::Administrator, json!({ "owner": team })),
-        ("GET", "status" | "offsets" | "topics") => (Access::Status, Value::Null),
+        ("GET", "status" | "offsets" | "topics" | "tables") => (Access::Status, Value::Null),
+        ("POST", "tables") => (
+            Access::Team,
+            json!({ "id": 1, "request": { "action": "check" } }),
+        ),
         ("PATCH", "offsets") => {
             let partition = json!({ "kafka_topic": config["topics"], "kafka_partition": 0 });
             (

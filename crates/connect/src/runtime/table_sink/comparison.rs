@@ -1,0 +1,158 @@
+//! `CHECK SINK`: compares what a target has with its table, at the moment of the last round.
+
+use super::{
+    inputs::Input,
+    session::{Session, read_error},
+};
+use crate::{Result, runtime::task::Context};
+use bytes::Bytes;
+use connect_api::{
+    managed::{Mismatch, TableComparison},
+    table_sink::{TableLayout, TextRow},
+};
+use query::{Type, Value, Zone, algebra::canonical_number};
+use table::{
+    feed::{Feed, Selection},
+    source::Scratch,
+};
+use tokio::sync::mpsc;
+use xxhash_rust::xxh3::Xxh3;
+
+/// `end` is the offset before which the target has all records.
+pub(super) async fn compare(
+    session: &mut Session,
+    input: &Input,
+    end: i64,
+) -> Result<TableComparison> {
+    let mut comparison = Comparison::new(&input.layout);
+    let mut feed = Feed::from_start(&session.cluster, &input.log, Selection::Changes)
+        .await
+        .map_err(read_error)?;
+    while feed.read(&input.format, end).await.map_err(read_error)? {
+        session.step().await?;
+    }
+
+    let mut cursor = Bytes::new();
+    while let Some(rows) = feed
+        .next_rows(&input.format, &mut cursor)
+        .map_err(read_error)?
+    {
+        rows.iter()
+            .try_for_each(|row| comparison.expect(row))
+            .map_err(read_error)?;
+        session.step().await?;
+    }
+    drop(feed);
+
+    let (sender, mut pages) = mpsc::channel::<Vec<TextRow>>(1);
+    let Session {
+        target, context, ..
+    } = session;
+    let take_pages = async {
+        while let Some(rows) = Context::within(context.stall, "reading the target", async {
+            Ok(pages.recv().await)
+        })
+        .await?
+        {
+            rows.iter()
+                .try_for_each(|row| comparison.find(row))
+                .map_err(read_error)?;
+            context.command();
+        }
+        Ok(())
+    };
+    tokio::try_join!(target.read_back(&input.layout, sender), take_pages)?;
+    comparison.finish().map_err(read_error)
+}
+
+struct Comparison<'a> {
+    layout: &'a TableLayout,
+    types: Vec<Type>,
+    utc: Zone,
+    /// The hash of each row that the target has not shown yet, by its key.
+    unseen: Scratch,
+    result: TableComparison,
+}
+
+impl<'a> Comparison<'a> {
+    fn new(layout: &'a TableLayout) -> Self {
+        Self {
+            layout,
+            types: layout
+                .columns
+                .iter()
+                .map(|it| Type::from_name(&it.type_name).unwrap_or(Type::Text))
+                .collect(),
+            utc: Zone::utc(),
+            unseen: Scratch::default(),
+            result: TableComparison::new(&layout.name),
+        }
+    }
+
+    fn expect(&mut self, row: &TextRow) -> table::Result<()> {
+        let (key, hash) = self.summary(row);
+        self.result.rows += 1;
+        self.unseen.set(key.as_bytes(), Some(hash))
+    }
+
+    fn find(&mut self, row: &TextRow) -> table::Result<()> {
+        let (key, hash) = self.summary(row);
+        match self.unseen.get(key.as_bytes())? {
+            None => self.result.note(Mismatch::Extra, &key),
+            Some(expected) if expected != hash => self.result.note(Mismatch::Different, &key),
+            Some(_) => {}
+        }
+        self.unseen.set(key.as_bytes(), None)
+    }
+
+    fn finish(mut self) -> table::Result<TableComparison> {
+        let mut cursor = Bytes::new();
+        loop {
+            let page = self.unseen.next_page(&mut cursor)?;
+            if page.is_empty() {
+                return Ok(self.result);
+            }
+            for (key, _) in page {
+                self.result
+                    .note(Mismatch::Missing, String::from_utf8_lossy(&key));
+            }
+        }
+    }
+
+    /// Returns the key of a row as a condition in SQL, and the hash of its values.
+    fn summary(&self, row: &TextRow) -> (String, Bytes) {
+        let mut conditions = Vec::new();
+        let mut hash = Xxh3::new();
+        for (position, (cell, kind)) in row.iter().zip(&self.types).enumerate() {
+            let text = cell.as_deref().map(|text| self.canonical(text, *kind));
+            hash.update(&text.as_ref().map_or(usize::MAX, String::len).to_le_bytes());
+
+            let text = text.unwrap_or_default();
+            hash.update(text.as_bytes());
+            if self.layout.key.contains(&position) {
+                conditions.push(format!(
+                    "{} = '{}'",
+                    self.layout.columns[position].name,
+                    text.replace('\'', "''")
+                ));
+            }
+        }
+        (
+            conditions.join(" AND "),
+            Bytes::copy_from_slice(&hash.digest128().to_le_bytes()),
+        )
+    }
+
+    /// Returns one text for all spellings of a value. What SQL cannot read must be spelled alike.
+    fn canonical(&self, text: &str, kind: Type) -> String {
+        if kind == Type::Bpchar {
+            return text.trim_end_matches(' ').to_owned();
+        }
+        let value = match Value::parse(text, kind, &self.utc) {
+            Ok(Value::Array(items)) => Value::array(items.iter().map(canonical_number).collect()),
+            Ok(value) => canonical_number(&value),
+            Err(_) => return text.to_owned(),
+        };
+        value.to_text(kind, &self.utc)
+    }
+}

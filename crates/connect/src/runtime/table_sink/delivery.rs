@@ -1,0 +1,421 @@
+//! Brings the changes of one table to the target, in rounds that end at moments.
+
+use super::{
+    comparison,
+    inputs::{Input, Inputs},
+    records::RecordKind,
+    session::{Session, one_line, read_error},
+};
+use crate::{Error, Result, runtime::task::Context};
+use bytes::Bytes;
+use connect_api::{
+    managed::{TableAction, TableComparison, TablePhase},
+    table_sink::{CopyMode, CopyReason, RowOperation},
+};
+use host::clock::now_ms;
+use std::time::{Duration, Instant};
+use table::{
+    Loss, TableState,
+    feed::{Bookmark, Feed, Selection},
+    manifest::Relation,
+};
+use tokio::time::sleep;
+
+/// A table without changes has a round so often, which finds a target that was dropped or restored.
+const IDLE_INTERVAL: Duration = Duration::from_secs(15);
+/// Its bookmark is renewed at this age, so that it never looks older than the log's tombstones.
+const BOOKMARK_RENEWAL_MS: i64 = 6 * 3_600_000;
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// How long a request waits for a view to end its epoch, and how often it looks.
+const EPOCH_TIMEOUT: Duration = Duration::from_secs(30);
+const EPOCH_BACKOFF: Duration = Duration::from_millis(100);
+
+pub(super) struct Delivery {
+    pub relation: Relation,
+    input: Option<Input>,
+    backlog: Option<Backlog>,
+    /// When the last round ended.
+    last_round: Option<Instant>,
+    last_commit: Option<Instant>,
+    retry: Option<Retry>,
+    is_refresh_requested: bool,
+}
+
+/// What the target lacks.
+struct Backlog {
+    feed: Feed,
+    /// What the target had stored when the feed began, or after the last round.
+    stored: Option<String>,
+    /// Set while the feed has all rows.
+    copy: Option<CopyReason>,
+}
+
+/// When a round follows one that has failed.
+#[derive(Clone, Copy)]
+enum Retry {
+    After(Duration),
+    OnRequest,
+}
+
+impl Delivery {
+    pub(super) fn new(relation: Relation) -> Self {
+        Self {
+            relation,
+            input: None,
+            backlog: None,
+            last_round: None,
+            last_commit: None,
+            retry: None,
+            is_refresh_requested: false,
+        }
+    }
+
+    /// Makes a round if one is due. Its error goes into the status.
+    pub(super) async fn advance(&mut self, session: &mut Session, inputs: &mut Inputs) {
+        let outcome = match self.is_due(session, inputs).await {
+            Ok(false) => return,
+            Ok(true) => self.round(session, inputs).await,
+            Err(error) => Err(error),
+        };
+        self.note(session, outcome.as_ref().err());
+    }
+
+    pub(super) async fn answer(
+        &mut self,
+        action: TableAction,
+        session: &mut Session,
+        inputs: &mut Inputs,
+    ) -> Result<TableComparison> {
+        if action == TableAction::Refresh {
+            self.backlog = None;
+            self.is_refresh_requested = true;
+        }
+
+        let began = Instant::now();
+        loop {
+            let outcome = self.round(session, inputs).await;
+            self.note(session, outcome.as_ref().err());
+            if outcome? {
+                break;
+            }
+            if began.elapsed() > EPOCH_TIMEOUT {
+                return Err(Error::new(
+                    "the view has no whole result yet; run FLUSH, and try again",
+                ));
+            }
+            sleep(EPOCH_BACKOFF).await;
+        }
+
+        match (action, &self.input, &self.backlog) {
+            (TableAction::Check, Some(input), Some(backlog)) => {
+                Box::pin(comparison::compare(session, input, backlog.feed.position())).await
+            }
+            _ => Ok(TableComparison::new(&self.relation.name)),
+        }
+    }
+
+    async fn is_due(&mut self, session: &mut Session, inputs: &mut Inputs) -> Result<bool> {
+        let idle_time = self.last_round.map_or(Duration::MAX, |at| at.elapsed());
+        let (input, backlog) = match (self.retry, &self.input, &self.backlog) {
+            (Some(Retry::OnRequest), ..) => return Ok(false),
+            (Some(Retry::After(backoff)), ..) => return Ok(idle_time >= backoff),
+            (None, Some(input), Some(backlog)) => (input, backlog),
+            _ => return Ok(true),
+        };
+
+        let state = inputs.state(&self.relation).await?;
+        if input.describes(state.as_ref())
+            && backlog.end(state.as_ref()).await? == backlog.feed.position()
+        {
+            return Ok(idle_time >= IDLE_INTERVAL);
+        }
+        session
+            .table(&self.relation)
+            .behind_since_ms
+            .get_or_insert_with(now_ms);
+        Ok(self
+            .last_commit
+            .is_none_or(|at| at.elapsed() >= session.interval))
+    }
+
+    /// Returns whether the target has reached a moment. A view may be within an epoch.
+    async fn round(&mut self, session: &mut Session, inputs: &mut Inputs) -> Result<bool> {
+        let state = inputs.state(&self.relation).await?;
+        let input = match self.input.take().filter(|it| it.describes(state.as_ref())) {
+            Some(known) => known,
+            None => {
+                self.backlog = None;
+                session.context.report_topic(&self.relation.topic);
+                inputs.describe(&self.relation)?
+            }
+        };
+        let input = &*self.input.insert(input);
+
+        let stall = session.context.stall;
+        let stored = Context::within(
+            stall,
+            "opening the table",
+            session.target.open(&input.layout),
+        )
+        .await?;
+        let mut backlog = match self.backlog.take().filter(|it| it.stored == stored) {
+            Some(known) => known,
+            None => {
+                Box::pin(Backlog::begin(
+                    session,
+                    input,
+                    stored,
+                    self.is_refresh_requested,
+                ))
+                .await?
+            }
+        };
+        if backlog.copy.is_some() && self.retry.is_none() {
+            session.table(&self.relation).status.phase = TablePhase::Copying;
+        }
+
+        Box::pin(backlog.read(session, input, state.as_ref())).await?;
+        let backlog = self.backlog.insert(backlog);
+        let progress = session.table(&self.relation);
+        match backlog.copy {
+            Some(_) => progress.behind_since_ms = progress.behind_since_ms.or(Some(now_ms())),
+            None => progress.behind_since_ms = backlog.feed.pending_since_ms(),
+        }
+        if !backlog
+            .feed
+            .is_at_moment(&input.format)
+            .map_err(read_error)?
+        {
+            return Ok(false);
+        }
+
+        let rows = state.as_ref().map(|it| it.partition().rows);
+        if backlog.needs_commit() {
+            Box::pin(backlog.deliver(session, input, rows)).await?;
+            self.last_commit = Some(Instant::now());
+            self.is_refresh_requested = false;
+        }
+
+        let mut warnings = session.target.warnings(&self.relation.name);
+        warnings.extend(state.and_then(|it| it.warning).or(backlog.feed.warning()));
+        let progress = session.table(&self.relation);
+        progress.behind_since_ms = None;
+        progress.status.rows = rows;
+        progress.status.warnings = warnings;
+        Ok(true)
+    }
+
+    /// Notes how a round has ended.
+    fn note(&mut self, session: &mut Session, error: Option<&Error>) {
+        self.last_round = Some(Instant::now());
+        self.retry = error.map(|error| match self.retry {
+            _ if !error.allows_restart() => Retry::OnRequest,
+            Some(Retry::After(backoff)) => Retry::After((2 * backoff).min(MAX_BACKOFF)),
+            _ => Retry::After(MIN_BACKOFF),
+        });
+
+        let name = &self.relation.name;
+        let reason = error
+            .filter(|it| !it.is_retriable())
+            .map(|error| match self.retry {
+                Some(Retry::OnRequest) => format!(
+                    "{}; to send all rows again, run REFRESH SINK {} TABLE {}",
+                    one_line(error),
+                    session.name,
+                    query::quote_identifier(name)
+                ),
+                _ => one_line(error),
+            });
+        if reason.is_some() && session.table(&self.relation).status.error.is_none() {
+            tracing::error!(task = %session.context.id, table = name, "the table has stopped; SHOW SINK says why");
+        }
+
+        let progress = session.table(&self.relation);
+        progress.status.phase = match &self.backlog {
+            _ if reason.is_some() => TablePhase::Stopped,
+            Some(Backlog { copy: None, .. }) => TablePhase::Following,
+            _ => TablePhase::Copying,
+        };
+        progress.status.error = reason;
+        progress.outage = error.filter(|it| it.is_retriable()).map(one_line);
+    }
+}
+
+impl Backlog {
+    async fn begin(
+        session: &mut Session,
+        input: &Input,
+        stored: Option<String>,
+        is_refresh: bool,
+    ) -> Result<Self> {
+        let selection = match session.record_kind {
+            Some(RecordKind::Alerts) => Selection::NewRows,
+            // The key of a view's row means nothing to a reader of events.
+            Some(RecordKind::Events) if input.format.is_view() => Selection::ChangesWithOldRows,
+            _ => Selection::Changes,
+        };
+        let feed = Feed::from_start(&session.cluster, &input.log, selection)
+            .await
+            .map_err(read_error)?;
+
+        let mut backlog = Self {
+            feed,
+            stored,
+            copy: None,
+        };
+        backlog.copy = match backlog.bookmark() {
+            _ if is_refresh => Some(CopyReason::Refresh),
+            None => Some(CopyReason::NoBookmark),
+            Some(bookmark) => {
+                let resumed = backlog
+                    .feed
+                    .resume(&bookmark, &input.format, now_ms())
+                    .await;
+                (!resumed.map_err(read_error)?).then_some(CopyReason::LostPosition)
+            }
+        };
+        Ok(backlog)
+    }
+
+    fn bookmark(&self) -> Option<Bookmark> {
+        serde_json::from_str(self.stored.as_deref()?).ok()
+    }
+
+    fn needs_commit(&self) -> bool {
+        self.copy.is_some()
+            || self.feed.pending_since_ms().is_some()
+            || self
+                .bookmark()
+                .is_none_or(|it| now_ms() - it.time_ms > BOOKMARK_RENEWAL_MS)
+    }
+
+    async fn end(&self, state: Option<&TableState>) -> Result<i64> {
+        match state {
+            Some(table) => Ok(table.partition().end),
+            None => self.feed.end().await.map_err(read_error),
+        }
+    }
+
+    async fn read(
+        &mut self,
+        session: &mut Session,
+        input: &Input,
+        state: Option<&TableState>,
+    ) -> Result<()> {
+        self.feed.check_log().await.map_err(read_error)?;
+        let end = self.end(state).await?;
+        if end < self.feed.position() {
+            return Err(Error::retriable(format!(
+                "the target is ahead of the last moment of {}",
+                input.layout.name
+            )));
+        }
+
+        while self
+            .feed
+            .read(&input.format, end)
+            .await
+            .map_err(read_error)?
+        {
+            session.step().await?;
+        }
+        Ok(())
+    }
+
+    /// `rows` is how many the table has at this moment, if its journal says so.
+    async fn deliver(
+        &mut self,
+        session: &mut Session,
+        input: &Input,
+        rows: Option<u64>,
+    ) -> Result<()> {
+        let stall = session.context.stall;
+        let mode = match self.copy {
+            Some(reason) => {
+                Context::within(
+                    stall,
+                    "the start of a copy",
+                    session.target.begin_copy(&input.layout, reason),
+                )
+                .await?
+            }
+            None => CopyMode::Merge,
+        };
+        if mode == CopyMode::Merge {
+            self.send(session, input, RowOperation::Delete).await?;
+        }
+
+        // If compaction has removed rows of this moment, the next round has their successors.
+        let sent = self.send(session, input, RowOperation::Upsert).await?;
+        if self.copy.is_some() && rows.is_some_and(|rows| rows != sent) {
+            return Err(read_error(Loss::Shortened(input.log.name.clone()).into()));
+        }
+
+        let bookmark = serde_json::json!(self.feed.bookmark(now_ms())).to_string();
+        let began = Instant::now();
+        // Swapping a large copy takes as long as it takes.
+        let limit = stall.filter(|_| self.copy.is_none());
+        let committed = Context::within(
+            limit,
+            "the commit",
+            session.target.commit(&input.layout, &bookmark),
+        )
+        .await;
+        session
+            .context
+            .metrics
+            .committed(committed.is_ok(), began.elapsed());
+        committed?;
+
+        self.feed.mark_delivered();
+        self.stored = Some(bookmark);
+        self.copy = None;
+        Ok(())
+    }
+
+    /// Returns how many rows it has sent.
+    async fn send(
+        &mut self,
+        session: &mut Session,
+        input: &Input,
+        operation: RowOperation,
+    ) -> Result<u64> {
+        let next_page = match operation {
+            RowOperation::Delete => Feed::next_deletions,
+            RowOperation::Upsert => Feed::next_rows,
+        };
+
+        let mut sent = 0;
+        let mut cursor = Bytes::new();
+        while let Some(rows) =
+            next_page(&mut self.feed, &input.format, &mut cursor).map_err(read_error)?
+        {
+            session.step().await?;
+            let count = rows.len();
+            if count == 0 {
+                continue;
+            }
+
+            let began = Instant::now();
+            session.context.metrics.read.add(count as u64);
+            Context::within(
+                session.context.stall,
+                "a write",
+                session.target.write(&input.layout, operation, rows),
+            )
+            .await?;
+            session.context.metrics.put(count, began.elapsed());
+
+            sent += count as u64;
+            if let Some(progress) = session
+                .tables
+                .get_mut(&input.layout.name)
+                .filter(|_| self.copy.is_some())
+            {
+                progress.status.rows = Some(sent);
+            }
+        }
+        Ok(sent)
+    }
+}

@@ -1,0 +1,179 @@
+//! Pure: the rows of tables and views as a sink gets them, which always have a key without NULL.
+use crate::{
+    Loss, Result, RowCodec, RowRecord, TableColumn, VERSION_HEADER, header_version,
+    results::LoggedRow,
+};
+use base::hex::to_hex;
+use bytes::{Buf, BufMut, Bytes};
+use client::consumer::ConsumedRecord;
+use query::{Type, Zone, algebra::decode_row};
+use xxhash_rust::xxh3::xxh3_128;
+
+/// A longer key of a view is replaced by its hash, because targets limit the length of keys.
+const MAX_PLAIN_KEY_BYTES: usize = 64;
+
+/// PostgreSQL's text for each of [`RowFormat::columns`]. `None` is NULL.
+pub type TextRow = Vec<Option<String>>;
+
+/// How the records of a log have their rows.
+#[derive(Debug)]
+pub enum RowFormat {
+    /// The topic of a table.
+    Table(Box<RowCodec>),
+    /// A result log.
+    View {
+        /// The generation since which it has these columns.
+        layout: u64,
+        /// The columns of its rows.
+        columns: Vec<TableColumn>,
+    },
+}
+
+/// A record of either log, as a feed keeps it.
+#[derive(Clone, Copy)]
+pub(super) struct Entry<'a> {
+    pub is_deletion: bool,
+    pub version: u32,
+    pub key: &'a [u8],
+    /// It is empty if only the key is known.
+    pub row: &'a [u8],
+}
+
+impl RowFormat {
+    /// Whether the log is a view's.
+    pub fn is_view(&self) -> bool {
+        matches!(self, Self::View { .. })
+    }
+
+    /// Returns the visible columns. Without a primary key, the text column `_key` follows them.
+    pub fn columns(&self) -> Vec<TableColumn> {
+        let mut columns = Vec::from_iter(self.visible_columns().cloned());
+        if self.primary_key().is_empty() {
+            let mut name = "_key".to_owned();
+            while columns.iter().any(|it| it.name == name) {
+                name.push('_');
+            }
+            columns.push(TableColumn::new(0, &name, Type::Text));
+        }
+        columns
+    }
+
+    /// Returns the positions of the key among those columns.
+    pub fn key(&self) -> Vec<usize> {
+        let key = self.primary_key();
+        if key.is_empty() {
+            vec![self.visible_columns().count()]
+        } else {
+            key
+        }
+    }
+
+    pub(super) fn entry<'a>(&self, record: &'a ConsumedRecord) -> Result<Entry<'a>, Loss> {
+        let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
+        let version = header.and_then(|it| header_version(it.value.as_deref()?));
+        let (Some(version), Some(key)) = (version.or(self.is_view().then_some(0)), &record.key)
+        else {
+            return Err(Loss::ForeignRecords(record.at.topic.to_string()));
+        };
+        Ok(Entry {
+            is_deletion: record.value.is_none(),
+            version,
+            key,
+            row: record.value.as_deref().unwrap_or_default(),
+        })
+    }
+
+    /// `stored` has the bytes from which the entry was read.
+    pub(super) fn texts(&self, entry: &Entry<'_>, stored: &Bytes) -> Result<TextRow> {
+        let (mut row, key) = match self {
+            Self::Table(codec) => {
+                let record = RowRecord {
+                    version: entry.version,
+                    key: stored.slice_ref(entry.key),
+                    value: (!entry.row.is_empty()).then(|| stored.slice_ref(entry.row)),
+                };
+                (codec.texts(&record)?, codec.key_texts(entry.key)?)
+            }
+            Self::View { layout, columns } => (
+                view_texts(entry, *layout, columns)?,
+                vec![Some(view_key(entry.key))],
+            ),
+        };
+
+        // A row can have 1.50 where its deletion has 1.5, so both get the texts of the record's key.
+        row.resize(self.visible_columns().count(), None);
+        for (position, text) in self.key().into_iter().zip(key) {
+            match row.get_mut(position) {
+                Some(cell) => *cell = text,
+                None => row.push(text),
+            }
+        }
+        Ok(row)
+    }
+
+    fn visible_columns(&self) -> impl Iterator<Item = &TableColumn> {
+        let columns = match self {
+            Self::Table(codec) => &codec.versions().current().columns,
+            Self::View { columns, .. } => columns,
+        };
+        columns.iter().filter(|it| !it.is_hidden)
+    }
+
+    fn primary_key(&self) -> Vec<usize> {
+        match self {
+            Self::Table(codec) => codec.versions().current().key_positions(),
+            Self::View { .. } => Vec::new(),
+        }
+    }
+}
+
+fn view_texts(entry: &Entry<'_>, layout: u64, columns: &[TableColumn]) -> Result<TextRow, Loss> {
+    let logged = LoggedRow::read(entry.row).filter(|it| it.layout == layout);
+    let values = match logged.and_then(|it| decode_row(it.columns)) {
+        Some(values) => values,
+        None if entry.is_deletion => return Ok(Vec::new()),
+        None => return Err(Loss::Unreadable),
+    };
+
+    let utc = Zone::utc();
+    let texts = values
+        .iter()
+        .zip(columns)
+        .map(|(value, column)| (!value.is_null()).then(|| value.to_text(column.kind(), &utc)));
+    Ok(texts.collect())
+}
+
+/// A short key has the text that `SUBSCRIBE` shows.
+fn view_key(key: &[u8]) -> String {
+    if key.len() <= MAX_PLAIN_KEY_BYTES {
+        to_hex(key)
+    } else {
+        format!("h{:032x}", xxh3_128(key))
+    }
+}
+
+impl<'a> Entry<'a> {
+    pub(super) fn read(mut bytes: &'a [u8]) -> Option<Self> {
+        let is_deletion = bytes.try_get_u8().ok()? == 1;
+        let version = bytes.try_get_u32().ok()?;
+        let key_length = bytes.try_get_u32().ok()?;
+        let (key, row) = bytes.split_at_checked(key_length as usize)?;
+        Some(Self {
+            is_deletion,
+            version,
+            key,
+            row,
+        })
+    }
+
+    pub(super) fn to_bytes(self) -> Bytes {
+        let mut bytes =
+            Vec::with_capacity(1 + 2 * size_of::<u32>() + self.key.len() + self.row.len());
+        bytes.put_u8(self.is_deletion.into());
+        bytes.put_u32(self.version);
+        bytes.put_u32(self.key.len() as u32);
+        bytes.put_slice(self.key);
+        bytes.put_slice(self.row);
+        bytes.into()
+    }
+}
