@@ -9,12 +9,17 @@
 //! `reader` decides what is read next, from a `database`. `snapshot` and `incremental` read rows,
 //! `table` and `field` convert them, and `events` makes the records. `signals` steer the
 //! incremental snapshots.
+//!
+//! For `CREATE SOURCE`, `tables` takes the place of `reader` and `events`. `shape` classifies
+//! migrations for it, and for the warnings of `drift`.
 
 mod connector;
 mod database;
+mod drift;
 mod events;
 mod field;
 mod flavor;
+mod form;
 #[doc(hidden)]
 pub mod fuzz;
 mod incremental;
@@ -27,17 +32,25 @@ mod reader;
 mod report;
 mod scan;
 mod settings;
+mod shape;
 #[doc(hidden)]
 pub mod signals;
 mod snapshot;
 mod table;
 mod table_set;
+mod tables;
 mod task;
 
-use connect_api::plugin::ConnectorPlugin;
+use connect_api::{
+    Result,
+    config_def::Config,
+    connector::{Connector, SourceTask},
+    plugin::{ConnectorPlugin, Plugin, TaskPlugin},
+};
 pub(crate) use database::Operation;
 pub(crate) use field::parse_iso_timestamp;
 use flavor::Flavor;
+use std::sync::Arc;
 
 // The source for MongoDB shares Debezium's envelope, names and signals.
 #[doc(hidden)]
@@ -65,8 +78,21 @@ pub fn mysql() -> [ConnectorPlugin; 2] {
 
 fn plugin(flavor: Flavor, name: &str) -> ConnectorPlugin {
     let class = format!("io.debezium.connector.{}.{name}", flavor.name());
-    ConnectorPlugin::source(class, settings::definition(flavor), move |config| {
-        task::Task::new(config, flavor)
-    })
-    .with_connector(move |config| connector::CaptureConnector::new(config, flavor))
+    let connector = move |config: &Config| -> Result<Box<dyn Connector>> {
+        if tables::is_source(config) {
+            return Ok(Box::new(tables::SourceConnector::new(config, flavor)?));
+        }
+        Ok(Box::new(connector::CaptureConnector::new(config, flavor)?))
+    };
+    let task = move |config: &Config| -> Result<Box<dyn SourceTask>> {
+        if tables::is_source(config) {
+            return Ok(Box::new(tables::Task::new(config, flavor)?));
+        }
+        Ok(Box::new(task::Task::new(config, flavor)?))
+    };
+
+    ConnectorPlugin {
+        connector: Plugin::new(class, settings::definition(flavor), connector),
+        task: TaskPlugin::Source(Arc::new(task)),
+    }
 }

@@ -4,7 +4,8 @@ use super::{
     flavor::Flavor,
     names::TableId,
     settings::Settings,
-    table::{Description, Row},
+    shape::{Alteration, Cascade, Shape},
+    table::{Description, Raw, Row},
 };
 use crate::database::driver::{self, ErrorClass};
 use bytes::Bytes;
@@ -40,6 +41,10 @@ pub(super) enum Entry {
         table: TableId,
         ddl: String,
     },
+    /// The same for a source.
+    Alteration(Box<Alteration>),
+    /// A source skips changes of this table.
+    Unreadable(TableId),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +76,22 @@ pub(super) struct Change {
     pub(super) after: Option<Row>,
 }
 
+impl Change {
+    /// Gives the new row the large values that only the old one has.
+    pub(super) fn fill_unchanged(&mut self) {
+        for (new, old) in self
+            .after
+            .iter_mut()
+            .flatten()
+            .zip(self.before.iter().flatten())
+        {
+            if *new == Raw::Unchanged && matches!(old, Raw::Text(_)) {
+                *new = old.clone();
+            }
+        }
+    }
+}
+
 /// The part of an event's `source` that the database knows.
 #[derive(Debug)]
 pub(super) struct Origin {
@@ -91,6 +112,8 @@ pub(super) const IMPASSABLE_GAP: &str = "impassable-gap";
 #[derive(Debug, Default)]
 pub(super) struct Review {
     pub(super) findings: Vec<Finding>,
+    /// Which writes of the application the database refuses for the sake of the connector.
+    pub(super) blocked_writes: Option<String>,
     pub(super) lag_bytes: Option<u64>,
     /// The size of the log that the server keeps.
     pub(super) retained_bytes: Option<u64>,
@@ -112,6 +135,19 @@ pub(super) trait Database: Send + Sync {
     /// Describes a table, or returns `None` if it is gone. In a snapshot, it fails with a retriable
     /// error if the snapshot cannot see its rows.
     fn describe<'a>(&'a mut self, table: &'a TableId) -> Step<'a, Result<Option<Description>>>;
+
+    /// Returns the shapes of all captured tables, or only of one. Partitions are merged.
+    fn shapes<'a>(&'a mut self, only: Option<&'a TableId>) -> Step<'a, Result<Vec<Shape>>>;
+
+    /// Makes the log have the changes of a source's tables. Returns whether their shapes change.
+    fn publish<'a>(&'a mut self, _shapes: &'a [Shape]) -> Step<'a, Result<bool>> {
+        Box::pin(async { Ok(false) })
+    }
+
+    /// Returns the foreign keys whose changes the log lacks.
+    fn cascades(&mut self) -> Step<'_, Result<Vec<Cascade>>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
 
     /// Returns why the log does not have all changes behind an offset, if that is so.
     fn gap<'a>(&'a mut self, offset: &'a Document) -> Step<'a, Result<Option<String>>>;

@@ -15,6 +15,8 @@ pub(super) mod log;
 mod lookahead;
 mod position;
 #[cfg(feature = "mariadb")]
+mod shapes;
+#[cfg(feature = "mariadb")]
 mod snapshot_watch;
 mod statement;
 mod table_map;

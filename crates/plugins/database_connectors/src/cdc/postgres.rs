@@ -13,6 +13,10 @@ mod inventory;
 pub(super) mod pgoutput;
 mod position;
 #[cfg(feature = "postgres")]
+mod publication;
+#[cfg(feature = "postgres")]
 mod review;
 #[cfg(feature = "postgres")]
 mod setup;
+#[cfg(feature = "postgres")]
+mod shapes;

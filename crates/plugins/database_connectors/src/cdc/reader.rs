@@ -3,12 +3,13 @@
 
 use super::{
     database::{self, Change, Database, Entry, GAP, Operation, Review, rows},
+    drift,
     events::Events,
     incremental::{Incremental, is_watermark},
     settings::{Settings, SnapshotMode},
     signals::{Signal, SignalChannel, SignalTopic},
     snapshot::{Progress, Snapshot},
-    table::{Raw, Table, size},
+    table::{Table, size},
 };
 use connect_api::{Error, Result, progress, record::Document};
 use futures_util::FutureExt;
@@ -101,6 +102,10 @@ impl Reader {
             }
             (_, Some(offset)) => Progress::of(offset),
         };
+        if settings.follows_log() {
+            drift::note_migrations(&mut *database, settings).await?;
+            drift::note_cascades(&mut *database, settings).await?;
+        }
         database.start(offset, progress.is_some()).await?;
 
         let tables = database.tables().await?;
@@ -163,6 +168,7 @@ impl Reader {
 
     pub(super) fn add_to(&self, progress: &mut progress::Progress) {
         (progress.lag_time, progress.lag_bytes) = (self.lag, self.review.lag_bytes);
+        progress.urgent.extend(self.review.blocked_writes.clone());
         progress.gauges.extend([
             (
                 "snapshot_remaining_tables",
@@ -186,6 +192,7 @@ impl Reader {
         if self.snapshot.is_none() && self.review_at <= began {
             self.review = self.database.review().await?;
             self.settings.report.set_findings(&self.review.findings);
+            drift::note_migrations(&mut *self.database, &self.settings).await?;
             self.review_at =
                 Instant::now() + REVIEW_INTERVAL.max(began.elapsed() * REVIEW_PAUSE_FACTOR);
         }
@@ -328,7 +335,7 @@ impl Reader {
         let count = self.events.ready.len();
         let database = &mut *self.database;
         match entry {
-            Entry::Nothing => {}
+            Entry::Nothing | Entry::Alteration(_) | Entry::Unreadable(_) => {}
             Entry::Table(number, description) => {
                 if !self.tables.contains_key(&number)
                     && self
@@ -367,12 +374,13 @@ impl Reader {
         Ok(())
     }
 
-    async fn change(&mut self, change: Change) -> Result<()> {
+    async fn change(&mut self, mut change: Change) -> Result<()> {
+        change.fill_unchanged();
         let Change {
             table: number,
             operation,
             before,
-            mut after,
+            after,
         } = change;
         let unknown = || {
             Error::new(format!(
@@ -387,12 +395,6 @@ impl Reader {
             .any(|row| row.len() != table.description.columns.len())
         {
             return Err(unknown());
-        }
-
-        for (new, old) in after.iter_mut().flatten().zip(before.iter().flatten()) {
-            if *new == Raw::Unchanged && matches!(old, Raw::Text(_)) {
-                *new = old.clone();
-            }
         }
 
         let before = before.as_ref();

@@ -1,15 +1,20 @@
 //! Collects what the status of a task shows although the task goes on: warnings, and the number of
 //! dropped changes.
 
-use super::names::TableId;
+use super::{names::TableId, shape::Shape};
 use connect_api::{connector::Finding, progress::Progress};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::{
+    collections::HashMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
 
 const MAX_WARNINGS: usize = 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Report {
     connector: String,
+    /// Whether the connector is a source, which copies its tables again after a divergence.
+    repairs: bool,
     state: Mutex<State>,
 }
 
@@ -21,13 +26,23 @@ struct State {
     findings: Vec<String>,
     divergence: Option<String>,
     dropped: u64,
+    /// The catalog at the last look for migrations.
+    shapes: HashMap<TableId, Shape>,
 }
 
 impl Report {
     pub(super) fn new(connector: String) -> Self {
         Self {
             connector,
+            repairs: false,
             state: Mutex::default(),
+        }
+    }
+
+    pub(super) fn of_source(connector: String) -> Self {
+        Self {
+            repairs: true,
+            ..Self::new(connector)
         }
     }
 
@@ -53,7 +68,9 @@ impl Report {
         self.state()
             .divergence
             .get_or_insert_with(|| reason.clone());
-        self.warn(reason);
+        if !self.repairs {
+            self.warn(reason);
+        }
     }
 
     pub(super) fn note_moved_rows(&self, table: &TableId) {
@@ -88,6 +105,12 @@ impl Report {
             tracing::warn!(connector = self.connector, "{text}");
         }
         state.findings = texts;
+    }
+
+    /// Stores the present catalog, and returns the one before.
+    pub(super) fn replace_shapes(&self, shapes: &[Shape]) -> HashMap<TableId, Shape> {
+        let shapes = shapes.iter().map(|it| (it.id(), it.clone())).collect();
+        std::mem::replace(&mut self.state().shapes, shapes)
     }
 
     pub(super) fn count_dropped(&self) {

@@ -11,6 +11,7 @@ use super::{
     mask::{self, Mask},
     names::{self, Adjustment, Filter, Patterns, TableId},
     report::Report,
+    tables::Source,
 };
 use crate::database::address::{Address, Dialect};
 use base::hex::from_hex;
@@ -54,6 +55,8 @@ pub(super) struct Settings {
     /// The name of the connector.
     pub(super) name: String,
     pub(super) report: Arc<Report>,
+    /// Set if it writes the tables of `CREATE SOURCE`.
+    pub(super) source: Option<Source>,
     pub(super) fails_on_divergence: bool,
     pub(super) address: Address,
     pub(super) initial_statements: Vec<String>,
@@ -173,6 +176,7 @@ impl Settings {
         Ok(Self {
             flavor,
             report: Arc::new(Report::new(name.clone())),
+            source: None,
             fails_on_divergence: config.boolean("mainstem.fail.on.divergence"),
             name,
             address: address(config, flavor),
@@ -272,6 +276,10 @@ impl Settings {
     }
 
     pub(super) fn captures(&self, id: &TableId) -> bool {
+        if let Some(source) = &self.source {
+            return source.captures(id, self.flavor);
+        }
+
         let is_system = self.flavor != Flavor::Postgres
             && matches!(
                 id.namespace.as_str(),
@@ -313,6 +321,10 @@ impl Settings {
 
     /// Whether the connector needs the changes of a table.
     pub(super) fn reads(&self, id: &TableId) -> bool {
+        if let Some(source) = &self.source {
+            return source.reads(id, self.flavor);
+        }
+
         self.signal_table.as_ref() == Some(id) || self.captures(id)
     }
 }

@@ -237,7 +237,8 @@ impl Mysql {
         tables.retain(|id| settings.reads(id));
 
         // Without an include list, the server's filter chooses the databases.
-        let is_demanded = !settings.namespaces.include.is_empty()
+        let is_demanded = settings.source.is_some()
+            || !settings.namespaces.include.is_empty()
             || !settings.tables.include.is_empty()
             || !tables.iter().any(is_logged);
         Ok(tables.iter().find(|id| !is_logged(id)).and_then(|id| {
@@ -277,7 +278,8 @@ impl Mysql {
              information_schema.tables WHERE table_type = 'SYSTEM VERSIONED' UNION SELECT \
              table_schema, table_name, 'whose compressed columns cannot be read' FROM \
              information_schema.columns WHERE column_type LIKE '%COMPRESSED*/'";
-        let tables = if self.is_mariadb {
+        // A source stops only those tables.
+        let tables = if self.is_mariadb && self.settings.source.is_none() {
             records(self, TABLES).await?
         } else {
             Vec::new()
@@ -382,7 +384,7 @@ pub(super) fn unless_denied<T: Default>(result: Result<T>) -> Result<T> {
     })
 }
 
-fn kind(name: &str, full_type: &str, length: i32, scale: i32, is_mariadb: bool) -> Kind {
+pub(super) fn kind(name: &str, full_type: &str, length: i32, scale: i32, is_mariadb: bool) -> Kind {
     let digits = u8::try_from(length).unwrap_or(0);
     let is_unsigned = full_type.contains("unsigned");
     match name {
@@ -448,7 +450,7 @@ fn literals(text: &str) -> Vec<String> {
 
 /// MariaDB shows a default as an expression, and MySQL as its value. As in Debezium, the current
 /// time counts as 1970.
-fn default_value(
+pub(super) fn default_value(
     kind: &Kind,
     shown: &str,
     is_mariadb: bool,

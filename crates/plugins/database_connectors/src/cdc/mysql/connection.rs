@@ -9,6 +9,7 @@ use super::{
         flavor::Flavor,
         names::TableId,
         settings::Settings,
+        shape::{Cascade, Shape},
         table::{Description, Raw},
     },
     gtid::GtidSet,
@@ -463,6 +464,14 @@ impl Database for Mysql {
             self.pin(table).await?;
             self.describe_table(table).await
         })
+    }
+
+    fn shapes<'a>(&'a mut self, only: Option<&'a TableId>) -> Step<'a, Result<Vec<Shape>>> {
+        Box::pin(self.read_shapes(only))
+    }
+
+    fn cascades(&mut self) -> Step<'_, Result<Vec<Cascade>>> {
+        Box::pin(self.read_cascades())
     }
 
     fn gap<'a>(&'a mut self, offset: &'a Document) -> Step<'a, Result<Option<String>>> {

@@ -157,6 +157,7 @@ impl Mysql {
             .map(bytes_from);
         Ok(Review {
             findings: self.check_server().await?,
+            blocked_writes: None,
             lag_bytes: unread.map(|bytes| bytes.saturating_sub(position.pos)),
             retained_bytes: (!files.is_empty()).then(|| bytes_from(0)),
         })

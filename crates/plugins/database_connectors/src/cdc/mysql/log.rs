@@ -7,13 +7,14 @@ use super::{
     super::{
         database::{Change, Entry, Operation},
         names::TableId,
+        report::Report,
         settings::{OnFailure, Settings},
         table::{Column, Description},
     },
     Input,
     gtid::Gtid,
     position::{Position, RowId},
-    statement::{Query, Statement, classify, moved_tables},
+    statement::{Query, Statement, alteration, classify, moved_tables},
     table_map,
     values::{Charset, Encoding, Labels, RowDecoder},
 };
@@ -342,6 +343,13 @@ impl Log {
 
     /// Fails because the log lacks changes, unless the settings say otherwise.
     fn refuse(&self, reason: &str) -> Option<Outcome> {
+        if self.settings.source.is_some() {
+            self.settings
+                .report
+                .note_divergence(format!("the log cannot be followed: {reason}"));
+            return Some(Ok(Entry::Nothing));
+        }
+
         if self.settings.on_bad_event == OnFailure::Fail {
             return Some(Err(format!(
                 "{reason}. event.processing.failure.handling.mode=warn goes on without these \
@@ -385,10 +393,19 @@ impl Log {
             let subject = table.map_or("that calls a function".to_owned(), |table| {
                 format!("on `{table}`")
             });
-            self.settings.report.note_divergence(format!(
-                "the log has a statement {subject} in place of its rows, and lacks what that has \
+            // Tools write such statements every second, which is too often for a new snapshot.
+            let note = if self.settings.source.is_some() {
+                Report::warn
+            } else {
+                Report::note_divergence
+            };
+            note(
+                &self.settings.report,
+                format!(
+                    "the log has a statement {subject} in place of its rows, and lacks what that has \
                  changed in captured tables; keep binlog_format at ROW in all sessions"
-            ));
+                ),
+            );
         }
     }
 
@@ -457,6 +474,12 @@ impl Log {
             }
             Statement::Truncate(table) if self.settings.captures(&table) => {
                 self.number(&table).map_or(Entry::Nothing, Entry::Truncate)
+            }
+            Statement::Definition(table) if self.settings.source.is_some() => {
+                for known in &mut self.tables {
+                    known.described_by.clear();
+                }
+                Entry::Alteration(Box::new(alteration(table, &database, &sql)))
             }
             Statement::Definition(table) => {
                 // Its defaults may have changed, which the log does not have.
@@ -590,6 +613,9 @@ impl Log {
             }
             Err(problem) => {
                 self.transaction.as_mut()?.tables.insert(logged, None);
+                if self.settings.source.is_some() {
+                    return Some(Ok(Entry::Unreadable(id)));
+                }
                 self.refuse(&format!("the table `{id}` {problem}"))?
             }
         })

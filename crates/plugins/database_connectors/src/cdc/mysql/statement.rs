@@ -1,5 +1,9 @@
 //! Pure: tells from its first words what a statement in the binary log is about.
 
+mod alteration;
+
+pub(super) use alteration::{alteration, defined_names};
+
 use super::{super::names::TableId, Input};
 
 #[derive(Debug, PartialEq, Eq)]

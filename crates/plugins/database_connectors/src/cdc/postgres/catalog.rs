@@ -216,7 +216,7 @@ impl Postgres {
             .filter(|it| it.is_generated && columns.iter().all(|column| column.0 != it.name))
         {
             let name = format!("{}.{}", relation.id, attribute.name);
-            if self.settings.columns.allows(&name) {
+            if self.settings.columns.allows(&name) && self.settings.source.is_none() {
                 self.settings.report.warn(format!(
                     "only snapshots have the generated column `{name}`, so a copy of it gets \
                      stale; name it in column.exclude.list"

@@ -9,6 +9,7 @@ use super::{
         flavor::Flavor,
         names::{Filter, Patterns, TableId},
         settings::Settings,
+        shape::Shape,
         table::Description,
     },
     coverage::Coverage,
@@ -220,28 +221,11 @@ impl Postgres {
 
         let stored = offset.and_then(|offset| History::of(offset, self.read.commit));
         let stored = stored.filter(|stored| stored.publication == self.history.publication);
-        self.coverage = stored
-            .and(offset)
-            .and_then(Coverage::of)
-            .unwrap_or_default();
-
-        let missing = self.compare_publication().await?;
-        self.prepare().await?;
-        let still_missing = self.compare_publication().await?;
-        self.inventory = stored
-            .and(offset)
-            .and_then(Inventory::of)
-            .unwrap_or_default();
-        self.compare_inventory().await?;
-
-        for id in missing
-            .iter()
-            .filter(|id| offset.is_some() && !snapshot && !still_missing.contains(id))
-        {
-            self.settings.report.warn(format!(
-                "`{id}` is captured from now on; its earlier rows come only with an incremental \
-                 snapshot"
-            ));
+        if self.settings.source.is_none() {
+            self.prepare_plain(stored.and(offset), offset.is_some() && !snapshot)
+                .await?;
+        } else if let Some(finding) = self.check_replication().await?.0.into_iter().next() {
+            return Err(finding.into());
         }
 
         self.confirmed = match self.slot().await? {
@@ -271,6 +255,29 @@ impl Postgres {
             lsn: self.read.commit,
             micros: 0,
         });
+        Ok(())
+    }
+
+    /// Completes the publication of a plain connector, and compares it with that of the offset.
+    async fn prepare_plain(&mut self, offset: Option<&Document>, only_follows: bool) -> Result<()> {
+        self.coverage = offset.and_then(Coverage::of).unwrap_or_default();
+
+        let missing = self.compare_publication().await?;
+        self.prepare().await?;
+        let still_missing = self.compare_publication().await?;
+        self.inventory = offset.and_then(Inventory::of).unwrap_or_default();
+        self.compare_inventory().await?;
+
+        for id in missing
+            .iter()
+            .filter(|id| only_follows && !still_missing.contains(id))
+        {
+            self.settings.report.warn(format!(
+                "`{id}` is captured from now on; its earlier rows come only with an incremental \
+                 snapshot"
+            ));
+        }
+
         Ok(())
     }
 
@@ -446,6 +453,9 @@ impl Postgres {
             show_lsn(slot.confirmed),
             show_lsn(known)
         );
+        if self.settings.source.is_some() {
+            return Ok(Some(moved));
+        }
         if self.settings.config.lowercase("offset.mismatch.strategy") == "trust_offset" {
             return Ok(Some(format!(
                 "{moved}; if nothing was lost, set offset.mismatch.strategy=trust_slot"
@@ -670,6 +680,14 @@ impl Database for Postgres {
         Box::pin(self.describe_table(table))
     }
 
+    fn shapes<'a>(&'a mut self, only: Option<&'a TableId>) -> Step<'a, Result<Vec<Shape>>> {
+        Box::pin(self.read_shapes(only))
+    }
+
+    fn publish<'a>(&'a mut self, shapes: &'a [Shape]) -> Step<'a, Result<bool>> {
+        Box::pin(self.align_publication(shapes))
+    }
+
     fn gap<'a>(&'a mut self, offset: &'a Document) -> Step<'a, Result<Option<String>>> {
         Box::pin(self.find_gap(offset))
     }
@@ -837,17 +855,20 @@ impl Database for Postgres {
     fn remove(&mut self) -> Step<'_, Result<Vec<String>>> {
         Box::pin(async {
             let name = self.slot_name().to_owned();
+            self.drop_publication().await?;
+            let mut left = Vec::from_iter(self.leftover_publication().await?);
+
             let sql = self.drop_slot();
             if self.slot().await?.is_none()
                 || self.settings.config.boolean("slot.drop.on.stop")
                     && self.drop_when_free(&sql).await
             {
-                return Ok(Vec::new());
+                return Ok(left);
             }
-            Ok(vec![format!(
+            left.insert(0, format!(
                 "the replication slot `{name}` stays, and the server keeps its log for it until \
-                 you run: {sql};"
-            )])
+                 you run: {sql};"));
+            Ok(left)
         })
     }
 }

@@ -192,7 +192,7 @@ impl Postgres {
         Ok(())
     }
 
-    pub(super) async fn review_all(&mut self, position: u64) -> Result<Review> {
+    async fn review_coverage(&mut self) -> Result<Vec<Finding>> {
         let missing = self.compare_publication().await?;
         self.compare_inventory().await?;
         self.warn_of_unlogged().await?;
@@ -222,6 +222,17 @@ impl Postgres {
             )
         }));
 
+        Ok(findings)
+    }
+
+    pub(super) async fn review_all(&mut self, position: u64) -> Result<Review> {
+        // A source compares the shapes of its tables instead.
+        let findings = if self.settings.source.is_none() {
+            self.review_coverage().await?
+        } else {
+            Vec::new()
+        };
+
         let sql = format!(
             "SELECT restart_lsn - '0/0' FROM pg_catalog.pg_replication_slots WHERE slot_name = \
              '{}'",
@@ -234,6 +245,7 @@ impl Postgres {
         let end = self.end_of_log("flush").await?;
         Ok(Review {
             findings,
+            blocked_writes: self.blocked_writes().await?,
             lag_bytes: Some(end.saturating_sub(position)),
             retained_bytes: start.map(|lsn| end.saturating_sub(lsn)),
         })

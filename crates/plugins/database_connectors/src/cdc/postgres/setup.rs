@@ -108,7 +108,7 @@ impl Postgres {
 
     /// Returns the statement that creates or completes the publication, and the tables that it
     /// adds.
-    fn publish<'a>(
+    fn publishing_statement<'a>(
         &self,
         tables: &'a [Candidate],
         exists: bool,
@@ -176,6 +176,9 @@ impl Postgres {
         if self.settings.follows_log() {
             findings = self.check_replication().await?.0;
             findings.extend(self.check_slot_is_free().await?);
+        }
+        if self.settings.source.is_some() {
+            findings.extend(self.check_source().await?);
         }
         findings.extend(self.check_tables().await?);
         Ok(findings)
@@ -261,6 +264,11 @@ impl Postgres {
             None => {}
         }
 
+        // A source looks after its publication all the time.
+        if self.settings.source.is_some() {
+            return Ok((findings, None));
+        }
+
         let tables = self.candidates().await?;
         let exists = self.has_publication().await?;
         let foreign: Vec<_> = tables
@@ -276,7 +284,7 @@ impl Postgres {
             );
         }
 
-        let Some((sql, added)) = self.publish(&tables, exists) else {
+        let Some((sql, added)) = self.publishing_statement(&tables, exists) else {
             return Ok((findings, None));
         };
         let mode = self
@@ -392,7 +400,7 @@ impl Postgres {
             ));
         }
 
-        if !settings.follows_log() {
+        if !settings.follows_log() || settings.source.is_some() {
             return Ok(findings);
         }
         let is_signal = |table: &Candidate| settings.signal_table.as_ref() == Some(&table.id);

@@ -20,7 +20,8 @@ pub(crate) fn definition(flavor: Flavor) -> ConfigDef {
         .define_group("Filters", filters(flavor))
         .define_group("Snapshots", snapshots())
         .define_group("Events", events())
-        .define_group("Types", types(flavor));
+        .define_group("Types", types(flavor))
+        .define_group("Sources in SQL", crate::cdc::tables::keys());
     policy::apply(definition, flavor)
 }
 

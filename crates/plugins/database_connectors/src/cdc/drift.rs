@@ -1,0 +1,57 @@
+//! Warns of what leaves a copy wrong although a plain connector sends all of Debezium's events.
+
+use super::{database::Database, settings::Settings};
+use connect_api::Result;
+
+/// Compares the catalog with that of the last call, also of an earlier connection.
+pub(super) async fn note_migrations(
+    database: &mut dyn Database,
+    settings: &Settings,
+) -> Result<()> {
+    let Some(mut shapes) = unless_refused(database.shapes(None).await, settings)? else {
+        return Ok(());
+    };
+    for shape in &mut shapes {
+        let id = shape.id();
+        shape.retain_columns(|name| settings.columns.allows(&format!("{id}.{name}")));
+    }
+
+    let earlier = settings.report.replace_shapes(&shapes);
+    for shape in &shapes {
+        let id = shape.id();
+        if let Some(effect) = earlier.get(&id).and_then(|it| it.effect_on_events(shape)) {
+            settings.report.warn(format!(
+                "copies of `{id}` can be wrong, because {effect}, which gives no events for its \
+                 rows; take an incremental snapshot, or use CREATE SOURCE, which follows migrations"
+            ));
+        }
+    }
+    Ok(())
+}
+
+pub(super) async fn note_cascades(database: &mut dyn Database, settings: &Settings) -> Result<()> {
+    let cascades = unless_refused(database.cascades().await, settings)?.unwrap_or_default();
+    let children =
+        std::collections::BTreeSet::from_iter(cascades.iter().map(|it| format!("`{}`", it.child)));
+    if !children.is_empty() {
+        let tables = Vec::from_iter(children).join(", ");
+        settings.report.warn(format!(
+            "the binary log lacks what foreign keys cascade into {tables:.2000}, so copies can be \
+             wrong; CREATE SOURCE tells when that happens, and REFRESH repairs it"
+        ));
+    }
+    Ok(())
+}
+
+/// A server that answers the connector's other queries may still refuse these.
+fn unless_refused<T>(result: Result<T>, settings: &Settings) -> Result<Option<T>> {
+    match result {
+        Err(error) if !error.is_retriable() => {
+            settings
+                .report
+                .warn(format!("migrations cannot be noticed: {error}"));
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}

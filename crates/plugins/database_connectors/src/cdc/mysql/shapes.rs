@@ -1,0 +1,274 @@
+//! Reads the shapes of tables and their cascades from `information_schema`. MySQL's types widen to
+//! PostgreSQL's.
+
+use super::{
+    super::{
+        database::{records, rows},
+        field::Kind,
+        flavor::Flavor,
+        names::TableId,
+        shape::{Cascade, ColumnShape, Form, OlderRows, Shape},
+    },
+    catalog::{default_value, kind, unless_denied},
+    connection::Mysql,
+};
+use connect_api::Result;
+use std::collections::BTreeMap;
+
+const SQL: Flavor = Flavor::Mysql;
+/// PostgreSQL adds this to a length or a scale in a type's modifier.
+const MODIFIER_OFFSET: i32 = 4;
+
+impl Mysql {
+    pub(super) async fn read_shapes(&mut self, only: Option<&TableId>) -> Result<Vec<Shape>> {
+        let place = self.place(only);
+        let mut shapes = BTreeMap::new();
+
+        let sql = format!(
+            "SELECT table_schema, table_name, table_type, (SELECT transactions FROM \
+             information_schema.engines e WHERE e.engine = t.engine) FROM \
+             information_schema.tables t WHERE {place} AND table_type IN ('BASE TABLE', 'SYSTEM \
+             VERSIONED')"
+        );
+        for [namespace, name, table_type, has_transactions] in records(self, &sql).await? {
+            let id = TableId::new(&namespace, &name);
+            let error = match (table_type.as_str(), has_transactions.as_str()) {
+                ("SYSTEM VERSIONED", _) => Some(format!(
+                    "the table {id} has its history in the log; leave it out with FOR TABLES"
+                )),
+                (_, "NO") => Some(format!(
+                    "the table {id} has no transactions; in the database, run: ALTER TABLE {} \
+                     ENGINE = InnoDB;",
+                    SQL.table(&id)
+                )),
+                _ => None,
+            };
+            if self.settings.captures(&id) && only.is_none_or(|it| *it == id) {
+                shapes.insert(
+                    id,
+                    Shape {
+                        namespace,
+                        name,
+                        error,
+                        ..Shape::default()
+                    },
+                );
+            }
+        }
+
+        self.add_columns(&place, &mut shapes).await?;
+        self.order_keys(&place, &mut shapes).await?;
+        Ok(shapes
+            .into_values()
+            .filter(|it| !it.columns.is_empty())
+            .collect())
+    }
+
+    /// Returns the condition for one table, or else for the databases that can have captured ones.
+    fn place(&self, only: Option<&TableId>) -> String {
+        match (only, &self.settings.source) {
+            (Some(id), _) => format!(
+                "table_schema = {} AND table_name = {}",
+                SQL.text(&id.namespace),
+                SQL.text(&id.name)
+            ),
+            (None, Some(source)) => format!(
+                "table_schema IN ({})",
+                Vec::from_iter(source.namespaces().map(|it| SQL.text(it))).join(", ")
+            ),
+            (None, None) => {
+                "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
+                    .to_owned()
+            }
+        }
+    }
+
+    async fn add_columns(
+        &mut self,
+        place: &str,
+        shapes: &mut BTreeMap<TableId, Shape>,
+    ) -> Result<()> {
+        let sql = format!(
+            "SELECT table_schema, table_name, column_key, column_name, data_type, column_type, \
+             is_nullable, column_default IS NULL, column_default, CONCAT(extra, \
+             COALESCE(generation_expression, '')), COALESCE(datetime_precision, \
+             numeric_precision, character_maximum_length), numeric_scale, character_set_name \
+             FROM information_schema.columns WHERE {place} ORDER BY ordinal_position"
+        );
+        for [namespace, table, key, facts @ ..] in records::<13>(self, &sql).await? {
+            let id = TableId::new(&namespace, &table);
+            let Some(shape) = shapes.get_mut(&id) else {
+                continue;
+            };
+
+            let [name, _, full_type, ..] = &facts;
+            if full_type.ends_with("COMPRESSED*/") {
+                shape.error = Some(format!(
+                    "the column {id}.{name} is compressed in the log; define it without COMPRESSED"
+                ));
+            }
+            shape
+                .key
+                .extend((key == "PRI").then_some(shape.columns.len()));
+            shape.columns.push(column(facts, self.is_mariadb));
+        }
+        Ok(())
+    }
+
+    async fn order_keys(
+        &mut self,
+        place: &str,
+        shapes: &mut BTreeMap<TableId, Shape>,
+    ) -> Result<()> {
+        let sql = format!(
+            "SELECT table_schema, table_name, column_name FROM information_schema.statistics \
+             WHERE {place} AND index_name = 'PRIMARY' ORDER BY seq_in_index"
+        );
+        for [namespace, table, name] in records(self, &sql).await? {
+            if let Some(Shape { key, columns, .. }) =
+                shapes.get_mut(&TableId::new(&namespace, &table))
+            {
+                // Each column moves to the end in its turn.
+                key.sort_by_key(|it| columns[*it].name == name);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn read_cascades(&mut self) -> Result<Vec<Cascade>> {
+        let sql = format!(
+            "SELECT table_schema, table_name, constraint_name, referenced_table_schema, \
+             referenced_table_name, referenced_column_name FROM \
+             information_schema.key_column_usage WHERE {} AND referenced_table_name IS NOT NULL",
+            self.place(None)
+        );
+
+        let mut cascades = Vec::new();
+        for [
+            namespace,
+            table,
+            constraint,
+            parent_namespace,
+            parent,
+            column,
+        ] in records(self, &sql).await?
+        {
+            let child = TableId::new(&namespace, &table);
+            if !self.settings.reads(&child) {
+                continue;
+            }
+
+            // MariaDB hides `referential_constraints` from a user who may only read.
+            let sql = format!("SHOW CREATE TABLE {}", SQL.table(&child));
+            let definition = unless_denied(rows(self, &sql).await)?.concat().concat();
+            let start = format!("CONSTRAINT {} FOREIGN KEY", SQL.quote(&constraint));
+            let clause = definition.lines().find(|it| it.contains(&start));
+            let acts_on = |event: &str| {
+                clause.is_none_or(|it| {
+                    ["CASCADE", "SET"]
+                        .iter()
+                        .any(|action| it.contains(&format!("ON {event} {action}")))
+                })
+            };
+
+            cascades.push(Cascade {
+                child,
+                parent: TableId::new(&parent_namespace, &parent),
+                column,
+                on_delete: acts_on("DELETE"),
+                on_update: acts_on("UPDATE"),
+            });
+        }
+        cascades.retain(|it| it.on_delete || it.on_update);
+        Ok(cascades)
+    }
+}
+
+fn column(facts: [String; 10], is_mariadb: bool) -> ColumnShape {
+    let [
+        name,
+        data_type,
+        full_type,
+        is_nullable,
+        has_no_default,
+        default,
+        extra,
+        length,
+        scale,
+        charset,
+    ] = facts;
+    let length = length.parse().unwrap_or(0);
+    let kind = kind(
+        &data_type,
+        &full_type,
+        length,
+        scale.parse().unwrap_or(0),
+        is_mariadb,
+    );
+    let (type_name, modifier, form) = widened(&kind, &data_type, length);
+    let is_required = is_nullable != "YES";
+
+    // The catalog rounds floats, and shows `?` for some characters.
+    let is_exact = matches!(form, Form::Same | Form::Number | Form::Bit | Form::Local)
+        && !default.contains(['?', '\\', '(']);
+    let older_rows = match default_value(&kind, &default, is_mariadb, false) {
+        _ if !extra.is_empty() => OlderRows::Unknown,
+        _ if has_no_default == "1" || is_mariadb && default == "NULL" => {
+            if is_required {
+                OlderRows::Unknown
+            } else {
+                OlderRows::Null
+            }
+        }
+        Some(raw) if is_exact => OlderRows::Constant(form.text(&raw).into_owned()),
+        _ => OlderRows::Unknown,
+    };
+
+    // The modifier has the length of a `varchar`, which may grow.
+    let declared = if data_type == "varchar" {
+        data_type
+    } else {
+        full_type
+    };
+    ColumnShape {
+        identity: name.to_lowercase(),
+        name,
+        type_name: type_name.to_owned(),
+        modifier,
+        details: format!("{declared} {charset} {extra}"),
+        is_required,
+        older_rows,
+        form,
+        ..ColumnShape::default()
+    }
+}
+
+/// Returns the type of PostgreSQL that has all values, with its modifier.
+fn widened(kind: &Kind, data_type: &str, length: i32) -> (&'static str, i32, Form) {
+    let decimal = |precision: i32, scale: i32| (precision << 16 | scale) + MODIFIER_OFFSET;
+    match *kind {
+        Kind::Int8 | Kind::Int16 | Kind::Year => ("int2", -1, Form::Number),
+        Kind::Int32 => ("int4", -1, Form::Number),
+        Kind::Int64 => ("int8", -1, Form::Number),
+        Kind::Unsigned64 => ("numeric", decimal(20, 0), Form::Number),
+        Kind::Decimal { precision, scale } => ("numeric", decimal(precision, scale), Form::Number),
+        Kind::Float32 => ("float4", -1, Form::Float),
+        Kind::Float64 => ("float8", -1, Form::Double),
+        Kind::BitBytes(1) => ("bool", -1, Form::Bit),
+        Kind::BitBytes(64) => ("numeric", decimal(20, 0), Form::Bits),
+        Kind::BitBytes(_) => ("int8", -1, Form::Bits),
+        Kind::Date => ("date", -1, Form::Local),
+        // It can be negative, and longer than a day.
+        Kind::Time(_) => ("interval", -1, Form::Local),
+        Kind::Timestamp(_) => ("timestamp", -1, Form::Local),
+        Kind::ZonedTimestamp(_) => ("timestamptz", -1, Form::Instant),
+        Kind::Named("Json") => ("jsonb", -1, Form::Json),
+        Kind::Named("Uuid") => ("uuid", -1, Form::Same),
+        Kind::Text if data_type.starts_with("inet") => ("text", -1, Form::Address),
+        Kind::Text if data_type.ends_with("char") && length > 0 => {
+            ("varchar", length + MODIFIER_OFFSET, Form::Same)
+        }
+        Kind::Text | Kind::Enum(_) | Kind::Set(_) => ("text", -1, Form::Same),
+        _ => ("bytea", -1, Form::Bytes),
+    }
+}

@@ -1,0 +1,194 @@
+//! Keeps publications from blocking the application.
+//!
+//! PostgreSQL refuses to update a published table that has no replica identity. So the publication
+//! of a source lists only the other tables. A plain connector reports such a table.
+
+use super::{
+    super::{
+        database::{records, rows, scalar},
+        flavor::Flavor,
+        shape::Shape,
+    },
+    connection::Postgres,
+    setup::run,
+};
+use connect_api::{Result, connector::Finding};
+use std::collections::BTreeSet;
+
+const SQL: Flavor = Flavor::Postgres;
+/// Autovacuum gives way after a second. Writers do not queue behind this lock.
+const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = 1500";
+
+impl Postgres {
+    /// Whether it is a source that has made its publication.
+    pub(super) fn owns_publication(&self) -> bool {
+        self.settings
+            .source
+            .as_ref()
+            .is_some_and(|it| it.owns_publication)
+    }
+
+    /// Makes a source's publication list the tables that it can have. Returns whether it changed.
+    pub(super) async fn align_publication(&mut self, shapes: &[Shape]) -> Result<bool> {
+        if !self.owns_publication() {
+            return Ok(false);
+        }
+        let name = SQL.quote(self.publication());
+        if !self.has_publication().await? {
+            rows(
+                self,
+                &format!("CREATE PUBLICATION {name} WITH (publish_via_partition_root)"),
+            )
+            .await?;
+        }
+
+        let mut actions = Vec::new();
+        let mut wanted = Vec::new();
+        for shape in shapes {
+            let Some(relation) = shape.relation.as_ref().filter(|it| it.is_publishable) else {
+                continue;
+            };
+            wanted.push(relation.oid.to_string());
+            if relation.entry.is_none() && relation.is_owned {
+                actions.push(format!("ADD TABLE ONLY {}", SQL.table(&shape.id())));
+            }
+        }
+        let unwanted = format!(
+            "SELECT 'DROP TABLE ONLY ' || prrelid::regclass FROM pg_catalog.pg_publication_rel \
+             JOIN pg_catalog.pg_publication p ON p.oid = prpubid WHERE pubname = {} AND prrelid \
+             <> ALL ('{{{}}}'::oid[])",
+            SQL.text(self.publication()),
+            wanted.join(",")
+        );
+        actions.extend(rows(self, &unwanted).await?.concat());
+
+        let mut has_changed = false;
+        for action in actions {
+            let sql = format!("ALTER PUBLICATION {name} {action}");
+            match rows(self, &format!("{LOCK_TIMEOUT}; {sql}")).await {
+                Ok(_) => has_changed = true,
+                // The table is locked or gone. It has an error until the next review succeeds.
+                Err(error) => {
+                    tracing::warn!(connector = self.settings.name, "{sql} has failed: {error}")
+                }
+            }
+        }
+        Ok(has_changed)
+    }
+
+    pub(super) async fn drop_publication(&mut self) -> Result<()> {
+        if self.owns_publication() {
+            let sql = format!(
+                "DROP PUBLICATION IF EXISTS {}",
+                SQL.quote(self.publication())
+            );
+            rows(self, &sql).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks what a source needs beyond a plain connector.
+    pub(super) async fn check_source(&mut self) -> Result<Vec<Finding>> {
+        const FACTS: &str = "SELECT pg_catalog.has_database_privilege(current_database(), 'CREATE'), \
+             current_database(), current_user, current_setting('max_replication_slots')::int - \
+             count(*), count(*) + 10 FROM pg_catalog.pg_replication_slots";
+        let [may_create, database, user, free_slots, more_slots] =
+            records(self, FACTS).await?.pop().unwrap_or_default();
+        let name = SQL.quote(self.publication());
+
+        let mut problems = Vec::new();
+        if self.version < 13 {
+            problems.push("a source needs PostgreSQL 13 or later".to_owned());
+        }
+        if free_slots == "1" && self.slot().await?.is_none() {
+            problems.push(format!(
+                "a source needs a second slot for its snapshots; run: ALTER SYSTEM SET \
+                 max_replication_slots = {more_slots}; and restart the server"
+            ));
+        }
+
+        if self.has_publication().await? {
+            // Its tables report their own problems.
+        } else if self.owns_publication() {
+            let mut grants = self.missing_memberships().await?;
+            if may_create != "t" {
+                grants.insert(format!("CREATE ON DATABASE {}", SQL.quote(&database)));
+            }
+            if !grants.is_empty() {
+                let remedy = run(grants
+                    .iter()
+                    .map(|it| format!("GRANT {it} TO {}", SQL.quote(&user))));
+                problems.push(format!(
+                    "the user may not publish the tables; create a publication and name it in the \
+                     option publication, or {remedy}"
+                ));
+            }
+        } else {
+            problems.push(format!(
+                "the publication {name} does not exist; run: CREATE PUBLICATION {name} FOR TABLE \
+                 ... WITH (publish_via_partition_root);"
+            ));
+        }
+        Ok(problems
+            .into_iter()
+            .map(|it| Finding::new(super::super::tables::URL, it))
+            .collect())
+    }
+
+    /// Returns the owners of captured tables whose rights the user lacks.
+    async fn missing_memberships(&mut self) -> Result<BTreeSet<String>> {
+        let shapes = self.read_shapes(None).await?;
+        let foreign = shapes
+            .iter()
+            .flat_map(|it| &it.relation)
+            .filter(|it| !it.is_owned);
+        let sql = format!(
+            "SELECT relowner::regrole FROM pg_catalog.pg_class WHERE oid = ANY ('{{{}}}'::oid[])",
+            Vec::from_iter(foreign.map(|it| it.oid.to_string())).join(",")
+        );
+        Ok(rows(self, &sql).await?.into_iter().flatten().collect())
+    }
+
+    /// Says which writes the publication makes PostgreSQL refuse, also in tables that are not
+    /// captured.
+    pub(super) async fn blocked_writes(&mut self) -> Result<Option<String>> {
+        if !self.publication_is("pubupdate OR pubdelete").await? {
+            return Ok(None);
+        }
+        let mut tables = self.candidates().await?;
+        tables.retain(|it| it.is_covered && !it.is_partitioned && !it.has_identity);
+
+        Ok(tables.first().map(|first| {
+            format!(
+                "PostgreSQL refuses the application's updates and deletes in `{}`, because the \
+                 publication `{}` has tables without a key; {} CREATE SOURCE publishes no such \
+                 tables",
+                first.id,
+                self.publication(),
+                run(tables.iter().map(|it| SQL.full_rows(&it.id)))
+            )
+        }))
+    }
+
+    /// Warns of a publication that a deleted connector leaves, if it takes in all future tables.
+    pub(super) async fn leftover_publication(&mut self) -> Result<Option<String>> {
+        let name = SQL.quote(self.publication());
+        let is_harmful = self
+            .publication_is("puballtables AND (pubupdate OR pubdelete)")
+            .await?;
+        Ok(is_harmful.then(|| {
+            format!(
+                "the publication {name} stays, and PostgreSQL refuses updates of each table \
+                 without a key; unless others use it, run: DROP PUBLICATION {name};"
+            )
+        }))
+    }
+
+    async fn publication_is(&mut self, condition: &str) -> Result<bool> {
+        let sql = format!(
+            "SELECT {condition} FROM pg_catalog.pg_publication WHERE pubname = {}",
+            SQL.text(self.publication())
+        );
+        Ok(scalar(self, &sql).await? == "t")
+    }
+}

@@ -1,0 +1,181 @@
+//! Reads the shapes of tables from PostgreSQL's catalog, with one query that locks none of them.
+
+use super::{
+    super::{
+        database::rows,
+        flavor::Flavor,
+        names::TableId,
+        shape::{ColumnShape, OlderRows, Relation, Shape},
+    },
+    connection::Postgres,
+    setup::run,
+};
+use connect_api::{Error, Result};
+use serde::Deserialize;
+
+const SQL: Flavor = Flavor::Postgres;
+const QUERY: &str = include_str!("shapes.sql");
+
+/// A row of the query.
+#[derive(Deserialize)]
+struct Facts {
+    namespace: String,
+    name: String,
+    oid: u32,
+    file: String,
+    attributes: usize,
+    partitions: Option<String>,
+    entry: Option<String>,
+    is_filtered: bool,
+    is_owned: bool,
+    owner: String,
+    may_select: bool,
+    key: Option<Vec<i32>>,
+    /// These two have the table or some of its partitions.
+    without_identity: Option<Vec<String>>,
+    unlogged: Option<Vec<String>>,
+    columns: Option<Vec<Attribute>>,
+}
+
+#[derive(Deserialize)]
+struct Attribute {
+    number: i32,
+    name: String,
+    type_name: String,
+    modifier: i32,
+    details: Option<String>,
+    revision: String,
+    is_required: bool,
+    is_generated: bool,
+    missing_value: Option<String>,
+}
+
+impl Postgres {
+    pub(super) async fn read_shapes(&mut self, only: Option<&TableId>) -> Result<Vec<Shape>> {
+        let condition = only.map_or("true".to_owned(), |id| {
+            format!(
+                "nspname = {} AND relname = {}",
+                SQL.text(&id.namespace),
+                SQL.text(&id.name)
+            )
+        });
+        let sql = QUERY
+            .replace(":owns_publication", &self.owns_publication().to_string())
+            .replace(":publication", &SQL.text(self.publication()))
+            .replace(":condition", &condition);
+
+        // Without a list of tables, a publication of the user's own chooses them.
+        let has_publication = self.settings.source.is_some() || self.has_publication().await?;
+        let needs_entry = self.settings.source.as_ref().map_or(has_publication, |it| {
+            !it.owns_publication && it.tables.is_empty()
+        });
+        let mut shapes = Vec::new();
+        for json in rows(self, &sql).await?.concat() {
+            let facts: Facts = serde_json::from_str(&json)
+                .map_err(|error| Error::new("the catalog cannot be read").because(error))?;
+            let id = TableId::new(&facts.namespace, &facts.name);
+            if self.settings.captures(&id) && (facts.entry.is_some() || !needs_entry) {
+                shapes.push(Shape {
+                    error: self.obstacle(&id, &facts),
+                    ..shape(facts)
+                });
+            }
+        }
+        Ok(shapes)
+    }
+
+    fn obstacle(&self, id: &TableId, facts: &Facts) -> Option<String> {
+        let table = SQL.table(id);
+        let user = SQL.quote(self.settings.address.user.as_deref().unwrap_or_default());
+        let publication = SQL.quote(self.publication());
+        let alter = |tables: &[String], action: &str| {
+            run(tables.iter().map(|it| format!("ALTER TABLE {it} {action}")))
+        };
+
+        let (problem, remedy) = if let Some(tables) = &facts.unlogged {
+            ("is unlogged", alter(tables, "SET LOGGED"))
+        } else if let Some(tables) = &facts.without_identity {
+            (
+                "has no key in the log",
+                alter(tables, "REPLICA IDENTITY FULL"),
+            )
+        } else if !facts.may_select {
+            let schema = SQL.quote(&id.namespace);
+            (
+                "may not be read",
+                format!(
+                    "run: GRANT USAGE ON SCHEMA {schema} TO {user}; GRANT SELECT ON {table} TO {user};"
+                ),
+            )
+        } else if facts.entry.is_none() && self.owns_publication() && !facts.is_owned {
+            (
+                "can be published only by its owner",
+                format!("run: GRANT {} TO {user};", facts.owner),
+            )
+        } else if facts.entry.is_none() {
+            (
+                "is not published yet",
+                format!("run: ALTER PUBLICATION {publication} ADD TABLE {table};"),
+            )
+        } else if facts.is_filtered {
+            (
+                "is published only in part",
+                format!(
+                    "give {publication} all its rows, columns and operations, and set publish_via_partition_root"
+                ),
+            )
+        } else {
+            return None;
+        };
+        Some(format!("the table {id} {problem}; in PostgreSQL, {remedy}"))
+    }
+}
+
+fn shape(facts: Facts) -> Shape {
+    let (generated, logged): (Vec<_>, Vec<_>) = facts
+        .columns
+        .into_iter()
+        .flatten()
+        .partition(|it| it.is_generated);
+    let position = |number: &i32| logged.iter().position(|it| it.number == *number);
+    let generated = Vec::from_iter(generated.into_iter().map(|it| it.name)).join(", ");
+
+    Shape {
+        warning: (!generated.is_empty()).then(|| {
+            format!(
+                "{} lacks its generated columns, which PostgreSQL does not log: {generated}",
+                facts.name
+            )
+        }),
+        namespace: facts.namespace,
+        name: facts.name,
+        key: facts.key.iter().flatten().filter_map(position).collect(),
+        columns: logged.into_iter().map(column).collect(),
+        relation: Some(Relation {
+            oid: facts.oid,
+            file: facts.file,
+            attributes: facts.attributes,
+            partitions: facts.partitions.unwrap_or_default(),
+            entry: facts.entry,
+            is_publishable: facts.without_identity.is_none() && facts.unlogged.is_none(),
+            is_owned: facts.is_owned,
+        }),
+        error: None,
+    }
+}
+
+fn column(attribute: Attribute) -> ColumnShape {
+    ColumnShape {
+        identity: attribute.number.to_string(),
+        name: attribute.name,
+        type_name: attribute.type_name,
+        modifier: attribute.modifier,
+        details: attribute.details.unwrap_or_default(),
+        revision: attribute.revision,
+        is_required: attribute.is_required,
+        older_rows: attribute
+            .missing_value
+            .map_or(OlderRows::Null, OlderRows::Constant),
+        ..ColumnShape::default()
+    }
+}

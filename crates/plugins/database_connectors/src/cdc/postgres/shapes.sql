@@ -1,0 +1,110 @@
+-- One JSON object for each table, as `Facts` in shapes.rs has it. Object ids below 16384 are built in.
+WITH RECURSIVE
+publication AS (SELECT xmin AS revision, * FROM pg_publication WHERE pubname = :publication),
+
+roots AS MATERIALIZED (
+    SELECT c.*, nspname, (
+        SELECT (indkey::int2[])[0:indnkeyatts - 1] FROM pg_index
+        WHERE indrelid = c.oid AND indimmediate AND indisvalid
+            AND (indisprimary OR indisreplident AND relkind = 'r')
+            AND NOT EXISTS (
+                SELECT FROM pg_attribute
+                WHERE attrelid = c.oid AND attnum = ANY (indkey) AND attgenerated <> '')
+        ORDER BY indisreplident AND relkind = 'r' DESC LIMIT 1) AS key
+    FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+    WHERE relkind IN ('r', 'p') AND NOT relispartition AND relpersistence <> 't' AND c.oid >= 16384
+        AND nspname <> 'information_schema' AND :condition
+        AND NOT EXISTS (
+            SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')),
+
+-- Each table with its partitions. pg_partition_tree would lock them, and ignore the snapshot.
+tree(root, has_key, member, kind, attachment) AS (
+    SELECT oid, key IS NOT NULL, oid, relkind, '' FROM roots
+    UNION ALL
+    SELECT root, has_key, c.oid, relkind, i.xmin::text
+    FROM tree JOIN pg_inherits i ON inhparent = member JOIN pg_class c ON c.oid = inhrelid
+    WHERE kind = 'p'),
+
+members AS MATERIALIZED (
+    SELECT root,
+        min(member) FILTER (WHERE kind = 'r') AS first_leaf,
+        md5(string_agg(concat_ws(':', member, relfilenode, attachment), ',' ORDER BY member)
+            FILTER (WHERE member <> root)) AS partitions,
+        json_agg(member::regclass::text ORDER BY member)
+            FILTER (WHERE relpersistence = 'u' OR kind = 'f') AS unlogged,
+        json_agg(member::regclass::text ORDER BY member)
+            FILTER (WHERE relreplident <> 'f' AND NOT (has_key AND EXISTS (
+                SELECT FROM pg_index WHERE indrelid = member AND (
+                    indisprimary AND (relreplident = 'd' OR indisreplident)
+                    OR indisreplident AND member = root AND kind = 'r')))) AS without_identity,
+        bool_or(member IN (
+            SELECT relid FROM publication, pg_get_publication_tables(pubname::text)
+            WHERE NOT :owns_publication)) AS is_covered
+    FROM tree JOIN pg_class c ON c.oid = member GROUP BY root),
+
+used AS MATERIALIZED (
+    SELECT DISTINCT atttypid AS type FROM roots JOIN pg_attribute ON attrelid = roots.oid WHERE attnum > 0),
+
+-- A domain is its base type.
+bases(type, base, modifier) AS (
+    SELECT type, type, -1 FROM used
+    UNION ALL
+    SELECT type, typbasetype, greatest(modifier, typtypmod)
+    FROM bases JOIN pg_type t ON t.oid = base WHERE typtype = 'd'),
+
+-- The types that a type is made of. A renamed label or a new field changes the text of values.
+parts(type, part) AS (
+    SELECT type, type FROM used WHERE type >= 16384
+    UNION
+    SELECT type, coalesce(atttypid, greatest(typbasetype, typelem))
+    FROM parts JOIN pg_type t ON t.oid = part LEFT JOIN pg_attribute ON attrelid = typrelid AND attnum > 0),
+
+details AS MATERIALIZED (
+    SELECT type, md5(string_agg(
+        concat_ws(':', part, enumlabel, atttypid), ',' ORDER BY part, e.oid, attnum)) AS details
+    FROM parts JOIN pg_type t ON t.oid = part LEFT JOIN pg_enum e ON enumtypid = part
+        LEFT JOIN pg_attribute ON attrelid = typrelid AND attnum > 0
+    GROUP BY type),
+
+types AS MATERIALIZED (
+    SELECT type, modifier, details, t.oid < 16384 AS is_built_in,
+        CASE WHEN t.oid < 16384 THEN typname::text
+            WHEN typcategory = 'A' AND typdelim = ',' THEN '_text' ELSE 'text' END AS type_name
+    FROM bases JOIN pg_type t ON t.oid = base LEFT JOIN details USING (type) WHERE typtype <> 'd')
+
+SELECT json_build_object(
+    'namespace', nspname,
+    'name', relname,
+    'oid', r.oid::int8,
+    'file', relfilenode::text,
+    'attributes', relnatts,
+    'partitions', partitions,
+    'entry', CASE WHEN e.oid IS NOT NULL OR is_covered THEN concat_ws(':', p.oid, p.revision, e.oid) END,
+    'is_filtered', (NOT (pubinsert AND pubupdate AND pubdelete AND pubtruncate)
+        OR relkind = 'p' AND to_jsonb(p) ->> 'pubviaroot' IS DISTINCT FROM 'true'
+        OR coalesce(to_jsonb(e) ->> 'prqual', to_jsonb(e) ->> 'prattrs') IS NOT NULL) IS TRUE,
+    'is_owned', pg_has_role(relowner, 'USAGE'),
+    'owner', relowner::regrole::text,
+    'may_select', (has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(r.oid, 'SELECT')) IS TRUE,
+    'key', key,
+    'without_identity', without_identity,
+    'unlogged', unlogged,
+    'columns', (
+        SELECT json_agg(json_build_object(
+            'number', attnum,
+            'name', attname,
+            'type_name', type_name,
+            'modifier', CASE WHEN is_built_in THEN greatest(atttypmod, modifier) ELSE -1 END,
+            'details', details,
+            'revision', a.xmin::text,
+            'is_required', attnotnull,
+            'is_generated', attgenerated <> '',
+            'missing_value', (
+                SELECT array_to_string(attmissingval, '') FROM pg_attribute leaf
+                WHERE leaf.attrelid = first_leaf AND leaf.attname = a.attname AND leaf.atthasmissing)
+        ) ORDER BY attnum)
+        FROM pg_attribute a JOIN types ON type = atttypid
+        WHERE attrelid = r.oid AND attnum > 0 AND NOT attisdropped))
+FROM roots r JOIN members ON root = r.oid LEFT JOIN publication p ON true
+    LEFT JOIN pg_publication_rel e ON prpubid = p.oid AND prrelid = r.oid
+ORDER BY nspname <> 'public', nspname, relname

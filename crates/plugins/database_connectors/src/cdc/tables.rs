@@ -1,0 +1,20 @@
+//! The connector behind `CREATE SOURCE`. It reads the database as a plain connector does, and
+//! writes tables with a journal in place of events.
+//!
+//! Invariants:
+//! - A moment has whole transactions, and all tables without an error are at the same one.
+//! - The journal has the position and the shapes of the last moment. All else is found out again
+//!   after a crash.
+//! - A gap in the log stops the source until `REFRESH SOURCE`.
+//!
+//! `task` connects and repeats after errors, `capture` does the work, and `status` reports it.
+
+mod capture;
+mod connector;
+mod settings;
+mod status;
+mod task;
+
+pub(super) use connector::SourceConnector;
+pub(super) use settings::{Source, URL, is_source, keys};
+pub(super) use task::Task;

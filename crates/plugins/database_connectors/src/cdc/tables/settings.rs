@@ -1,0 +1,239 @@
+//! Translates the few settings of a source into those of the capture connector.
+
+use crate::{
+    cdc::{
+        flavor::Flavor,
+        names::TableId,
+        report::Report,
+        settings::{Settings, definition},
+    },
+    database::{
+        address::{Address, Dialect, with_jdbc_scheme},
+        parameters,
+    },
+};
+use connect_api::{
+    Result,
+    config_def::{
+        Config, Key, Verdict,
+        keys::{optional, secret},
+    },
+    connector::Finding,
+};
+use std::collections::BTreeSet;
+
+pub(in crate::cdc) const URL: &str = "mainstem.source.url";
+pub(super) const TABLES: &str = "mainstem.source.tables";
+const NAME: &str = "mainstem.source.name";
+const ID: &str = "mainstem.source.id";
+const PUBLICATION: &str = "mainstem.source.publication";
+/// The value of a required setting for which the URL counts.
+const FROM_URL: &str = "-";
+
+/// Debezium's settings that choose or change rows. A table has all of them as they are.
+const REFUSED_PREFIXES: &str = "column. table. schema. database.include database.exclude message. skip signal. \
+     snapshot.mode snapshot.select snapshot.include snapshot.locking gtid. event. replica. \
+     heartbeat. topic. transforms slot.name publi offset.";
+
+/// What only a source has.
+#[derive(Clone, Debug)]
+pub(in crate::cdc) struct Source {
+    /// Its schema in SQL.
+    pub(super) name: String,
+    pub(super) id: u64,
+    /// The schema or database whose tables keep their bare names.
+    home: String,
+    /// Those after `FOR TABLES`.
+    pub(in crate::cdc) tables: BTreeSet<TableId>,
+    pub(in crate::cdc) owns_publication: bool,
+    /// The settings of its Kafka client.
+    pub(super) clients: connect_api::clients::ClientSettings,
+}
+
+pub(in crate::cdc) fn keys() -> Vec<Key> {
+    vec![
+        optional(
+            NAME,
+            "The name of the source. `CREATE SOURCE` sets this group, with which the connector \
+             writes tables in place of events.",
+        ),
+        optional(
+            ID,
+            "Tells the source from others of its name, in hexadecimal digits.",
+        ),
+        secret(URL, "The database, in place of its host, port and name."),
+        optional(
+            TABLES,
+            "A JSON array of the tables to follow. The default is all.",
+        ),
+        optional(
+            PUBLICATION,
+            "A publication of PostgreSQL that exists. By default, the source has its own.",
+        ),
+    ]
+}
+
+pub(in crate::cdc) fn is_source(config: &Config) -> bool {
+    config.non_empty_string(NAME).is_some()
+}
+
+pub(super) fn read(config: &Config, flavor: Flavor) -> Result<Settings> {
+    let is_refused = |key: &&String| REFUSED_PREFIXES.split(' ').any(|it| key.starts_with(it));
+    if let Some(key) = config.settings().keys().find(is_refused) {
+        return Err(Finding::new(
+            key,
+            format!("is not for a source, which copies whole tables; remove {key}"),
+        )
+        .into());
+    }
+
+    let mut address = address(config, flavor)?;
+    let home = if flavor == Flavor::Postgres {
+        "public"
+    } else {
+        &address.database
+    };
+    let source = Source::read(config, home)?;
+    let mut settings = Settings::new(&capture_config(config, flavor, &source)?, flavor)?;
+
+    for (name, value) in settings.address.parameters {
+        if address.parameter(&name).is_none() {
+            address.parameters.insert(name, value);
+        }
+    }
+    address.user = settings
+        .address
+        .user
+        .filter(|it| it != FROM_URL)
+        .or(address.user);
+    address.password = settings.address.password.or(address.password);
+
+    settings.address = address;
+    settings.report = Report::of_source(settings.name.clone()).into();
+    settings.source = Some(source);
+    Ok(settings)
+}
+
+fn address(config: &Config, flavor: Flavor) -> Result<Address, Finding> {
+    let (dialect, scheme) = match flavor {
+        Flavor::Postgres => (Dialect::Postgres, "postgres"),
+        Flavor::Mysql | Flavor::Mariadb => (Dialect::Mysql, "mysql"),
+    };
+    let url = with_jdbc_scheme(config.non_empty_secret(URL).unwrap_or_default());
+    let address = Address::parse(&url)
+        .ok()
+        .filter(|it| it.dialect == dialect && !it.database.is_empty())
+        .ok_or_else(|| {
+            Finding::new(
+                URL,
+                format!("the url must have the form {scheme}://USER:PASSWORD@HOST:PORT/DATABASE"),
+            )
+        })?;
+
+    for (name, value) in &address.parameters {
+        if let Verdict::Refused(refusal) = parameters::judge(dialect, name, value) {
+            return Err(Finding::new(URL, refusal.to_string()));
+        }
+    }
+    Ok(address)
+}
+
+fn capture_config(config: &Config, flavor: Flavor, source: &Source) -> Result<Config> {
+    let plain_name = source.name.to_ascii_lowercase().replace('-', "_");
+    let slot = format!("mainstem_{plain_name:.30}_{:016x}", source.id);
+
+    let mut fixed = vec![("topic.prefix", source.name.as_str())];
+    if flavor == Flavor::Postgres {
+        fixed.extend([
+            ("slot.name", slot.as_str()),
+            ("slot.drop.on.stop", "true"),
+            (
+                "publication.name",
+                config.non_empty_string(PUBLICATION).unwrap_or(&slot),
+            ),
+            ("publish.via.partition.root", "true"),
+        ]);
+    }
+
+    let mut settings = config.settings().clone();
+    settings.extend(
+        fixed
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value.to_owned())),
+    );
+    Ok(definition(flavor).parse(&settings)?)
+}
+
+impl Source {
+    fn read(config: &Config, home: &str) -> Result<Self, Finding> {
+        let id = u64::from_str_radix(config.non_empty_string(ID).unwrap_or_default(), 16)
+            .map_err(|_| Finding::new(ID, "must have up to 16 hexadecimal digits"))?;
+        let names: Vec<String> =
+            serde_json::from_str(config.non_empty_string(TABLES).unwrap_or("[]"))
+                .map_err(|_| Finding::new(TABLES, "must be a JSON array of names"))?;
+        let table = |name: &String| {
+            let (namespace, name) = name.split_once('.').unwrap_or((home, name));
+            TableId::new(namespace, name)
+        };
+
+        Ok(Self {
+            name: config.non_empty_string(NAME).unwrap_or_default().to_owned(),
+            id,
+            home: home.to_owned(),
+            tables: names.iter().map(table).collect(),
+            owns_publication: config.non_empty_string(PUBLICATION).is_none(),
+            clients: config.clients().cloned().unwrap_or_default(),
+        })
+    }
+
+    pub(super) fn of(settings: &Settings) -> &Self {
+        settings
+            .source
+            .as_ref()
+            .expect("these are the settings of a source")
+    }
+
+    /// Returns MySQL's databases that it reads.
+    pub(in crate::cdc) fn namespaces(&self) -> impl Iterator<Item = &str> {
+        let named = self.tables.iter().map(|it| it.namespace.as_str());
+        BTreeSet::from_iter(named.chain([self.home.as_str()])).into_iter()
+    }
+
+    pub(in crate::cdc) fn captures(&self, id: &TableId, flavor: Flavor) -> bool {
+        if self.tables.is_empty() {
+            self.reads(id, flavor)
+        } else {
+            self.tables.contains(id)
+        }
+    }
+
+    /// Changes of other tables matter too: they can cascade, and a table can be renamed and back.
+    pub(in crate::cdc) fn reads(&self, id: &TableId, flavor: Flavor) -> bool {
+        flavor == Flavor::Postgres || self.namespaces().any(|it| it == id.namespace.as_str())
+    }
+
+    /// Returns how a statement names one of its tables.
+    pub(super) fn qualified(&self, table: &str) -> String {
+        let spell = |name: &str| {
+            let is_plain = name
+                .bytes()
+                .all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_'))
+                && !name.starts_with(|it: char| it.is_ascii_digit());
+            if is_plain {
+                name.to_owned()
+            } else {
+                Flavor::Postgres.quote(name)
+            }
+        };
+        format!("{}.{}", spell(&self.name), spell(table))
+    }
+
+    /// Returns the name that a table gets in SQL, unless another one has it.
+    pub(super) fn table_name(&self, id: &TableId) -> String {
+        if id.namespace.as_str() == self.home {
+            id.name.to_string()
+        } else {
+            format!("{}_{}", id.namespace, id.name)
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! The task of a source. Its work is one long future, which each poll of the worker drives on.
+
+use super::{
+    Source,
+    capture::Capture,
+    settings,
+    status::{Failure, SharedStatus},
+};
+use crate::cdc::{flavor::Flavor, settings::Settings};
+use client::ByteCount;
+use connect_api::{
+    Error, Result,
+    config_def::Config,
+    connector::{SourceTask, Step},
+    managed::{PendingRequest, Requests, TableAction},
+    progress::{Progress, SILENCE_TIMEOUT},
+    record::SourceRecord,
+};
+use serde_json::json;
+use std::{
+    convert::Infallible,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use table::source::SourceWriter;
+use tokio::{
+    sync::{Mutex, mpsc},
+    time::{sleep, timeout},
+};
+
+/// The status is at most this old.
+const POLL_TIME: Duration = Duration::from_millis(300);
+const FIRST_BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
+/// An outage of this length is urgent.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The member of a stored position that has a gap in the log, in place of an offset.
+const LOSS: &str = "loss";
+
+pub(in crate::cdc) struct Task {
+    context: Context,
+    work: Option<Step<'static, Infallible>>,
+    is_preview: bool,
+}
+
+/// What outlives an attempt.
+#[derive(Clone)]
+pub(super) struct Context {
+    pub(super) settings: Arc<Settings>,
+    pub(super) status: SharedStatus,
+    pub(super) requests: Arc<Mutex<Requests>>,
+    /// It doubles after each timeout, because a server is also silent while it skips much log.
+    pub(super) silence_timeout: Duration,
+}
+
+impl Task {
+    pub(in crate::cdc) fn new(config: &Config, flavor: Flavor) -> Result<Self> {
+        let context = Context {
+            settings: Arc::new(settings::read(config, flavor)?),
+            status: SharedStatus::default(),
+            requests: Arc::new(mpsc::channel(1).1.into()),
+            silence_timeout: SILENCE_TIMEOUT,
+        };
+        Ok(Self {
+            context,
+            work: None,
+            is_preview: false,
+        })
+    }
+}
+
+impl SourceTask for Task {
+    fn serve_requests(&mut self, requests: Requests) {
+        self.context.requests = Arc::new(requests.into());
+    }
+
+    fn poll(&mut self, _: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
+        Box::pin(async {
+            if !self.is_preview {
+                let work = self
+                    .work
+                    .get_or_insert_with(|| Box::pin(self.context.clone().keep_running()));
+                let Err(_elapsed) = timeout(POLL_TIME, work).await;
+            }
+            Ok(Vec::new())
+        })
+    }
+
+    fn progress(&self) -> Progress {
+        let mut progress = self.context.status.lock().progress();
+        self.context.settings.report.add_to(&mut progress);
+        progress
+    }
+
+    fn waits_for(&self) -> Option<String> {
+        let status = self.context.status.lock();
+        match &status.failure {
+            Some(failure) => Some(format!("another attempt: {}", failure.message)),
+            None => status.waits_for.map(str::to_owned),
+        }
+    }
+
+    fn paused(&mut self) {
+        self.work = None;
+    }
+
+    fn will_be_shown(&mut self) {
+        self.is_preview = true;
+    }
+
+    fn is_at_end(&self) -> bool {
+        self.is_preview
+    }
+}
+
+impl Context {
+    /// Any error can end when somebody mends the database, so the task never gives up.
+    async fn keep_running(mut self) -> Infallible {
+        let mut backoff = FIRST_BACKOFF;
+        let mut last_error = None;
+        loop {
+            let Err(error) = Box::pin(self.attempt(last_error.take())).await;
+            let message = error.trace().replace("\nCaused by", "");
+            if self.status.lock().failure.is_none() {
+                backoff = FIRST_BACKOFF;
+            }
+
+            if error.loss_id().is_none() {
+                self.note_failure(
+                    &message,
+                    if error.is_retriable() {
+                        OUTAGE_TIMEOUT
+                    } else {
+                        Duration::ZERO
+                    },
+                );
+                if backoff == MAX_BACKOFF || !error.is_retriable() {
+                    self.refuse_requests(&message).await;
+                }
+            }
+            last_error = Some(error);
+            sleep(backoff).await;
+            backoff = MAX_BACKOFF.min(backoff * 2);
+        }
+    }
+
+    async fn attempt(&mut self, last_error: Option<Error>) -> Result<Infallible> {
+        let mut writer = open_writer(&self.settings).await?;
+        let name = Source::of(&self.settings).name.clone();
+        if let Some(loss) = last_error.as_ref().filter(|it| it.loss_id().is_some()) {
+            writer.amend_position(json!({ LOSS: loss.to_string() }));
+        }
+
+        let mut refresh = None;
+        if let Some(loss) = writer.position()[LOSS].as_str() {
+            let message = format!(
+                "the source {name} has stopped, because changes are lost: {loss}. To make its \
+                 tables equal to the database as it is now, run: REFRESH SOURCE {name};"
+            );
+            writer.hold(message.clone()).await.map_err(write_failure)?;
+            self.note_failure(&message, Duration::ZERO);
+            refresh = Some(self.await_refresh(&message).await);
+        } else if last_error.is_some() {
+            let message = format!("the rows may be out of date; SHOW SOURCE {name} says why");
+            writer.hold(message).await.map_err(write_failure)?;
+        }
+
+        Box::pin(Capture::run(self, writer, refresh)).await
+    }
+
+    fn note_failure(&self, message: &str, grace: Duration) {
+        let mut status = self.status.lock();
+        let earlier = status.failure.take();
+        if earlier.as_ref().is_none_or(|it| it.message != message) {
+            tracing::warn!(connector = self.settings.name, "{message}");
+        }
+
+        let urgent_at = Instant::now() + grace;
+        status.failure = Some(Failure {
+            message: message.to_owned(),
+            urgent_at: earlier.map_or(urgent_at, |it| it.urgent_at.min(urgent_at)),
+        });
+    }
+
+    async fn refuse_requests(&self, reason: &str) {
+        while let Ok(pending) = self.requests.lock().await.try_recv() {
+            pending.answer(Err(Error::new(reason)));
+        }
+    }
+
+    /// Refuses all requests but the one that accepts a loss.
+    async fn await_refresh(&self, loss: &str) -> PendingRequest {
+        while let Some(pending) = self.requests.lock().await.recv().await {
+            if pending.request.action == TableAction::Refresh && pending.request.table.is_none() {
+                return pending;
+            }
+            pending.answer(Err(Error::new(loss)));
+        }
+        std::future::pending().await
+    }
+}
+
+pub(super) async fn open_writer(settings: &Settings) -> Result<SourceWriter> {
+    let source = Source::of(settings);
+    let admin = connector_support::kafka::admin(&source.clients.producer).await?;
+    Box::pin(SourceWriter::open(admin.cluster(), &source.name, source.id))
+        .await
+        .map_err(write_failure)
+}
+
+pub(super) fn write_failure(error: table::Error) -> Error {
+    Error::retriable("cannot write the tables").because(error)
+}
