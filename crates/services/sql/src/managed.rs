@@ -5,7 +5,9 @@
 //! in between leaves an object without a connector, and never the reverse. `service` then creates
 //! the connector, or `REFRESH` does if that needs a login.
 pub(crate) mod connect;
+mod event_warnings;
 mod options;
 pub(crate) mod service;
 pub(crate) mod sink_settings;
 pub(crate) mod source_settings;
+pub(crate) mod source_tables;

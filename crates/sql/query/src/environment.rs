@@ -160,6 +160,8 @@ pub struct ViewInput {
     pub table: Arc<Table>,
     /// The visible columns that it had when the view was created.
     pub columns: Vec<String>,
+    /// The present names of those that were renamed since.
+    pub renamed: std::collections::BTreeMap<String, String>,
 }
 
 /// A column of a table or of a result.

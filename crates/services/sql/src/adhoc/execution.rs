@@ -1,6 +1,7 @@
 //! One execution of an ad-hoc query: the tables that its caller may see, and its limits.
 
 mod indexes;
+mod origins;
 pub(crate) mod planning;
 mod scan;
 mod sources;
@@ -343,6 +344,7 @@ impl Execution {
                 self.admission.set(admission).is_ok(),
                 "an execution has one query"
             );
+            self.warn_of_origins(&Vec::from_iter(tables.iter().map(|it| self.target_of(it))))?;
         }
         Ok(())
     }

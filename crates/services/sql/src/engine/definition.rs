@@ -173,6 +173,9 @@ pub(crate) struct TableInput {
     pub id: TableId,
     pub versions: Versions,
     pub topics: TableTopics,
+    /// Its entry in the catalog, if a source writes it. Any of its columns can change then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub captured: Option<super::objects::ViewId>,
 }
 
 /// A stream, a table or a topic, with the columns that it had when the view was planned.

@@ -129,6 +129,9 @@ pub(crate) struct Input {
     pub name: String,
     pub target: Target,
     pub columns: Vec<String>,
+    /// The present names of those that the database of a source has renamed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub renamed: BTreeMap<String, String>,
 }
 
 /// What a view reads.

@@ -3,18 +3,30 @@ use super::objects::{Objects, View, ViewColumn};
 use postgres_wire::codes;
 use query::{Error, Result};
 use serde::{Deserialize, Serialize};
-use table::{TableId, TopicIdentity, Versions};
+use std::sync::Arc;
+use table::{RowCodec, Snapshot, TableId, TopicIdentity, Versions};
 
-/// A table whose rows statements write.
+/// A table whose rows statements write, or a database source.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct StoredTable {
     pub id: TableId,
     pub versions: Versions,
     /// They are created at COMMIT. Until then, only its transaction has its rows.
     pub topics: Option<TableTopics>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub captured: Option<super::captured::Captured>,
 }
 
 impl StoredTable {
+    /// Returns the codec for some of its rows. A source can be a migration ahead of the catalog.
+    pub(crate) fn codec_for(&self, rows: &Snapshot) -> Arc<RowCodec> {
+        let all = rows.versions().filter(|_| self.captured.is_some());
+        Arc::new(RowCodec::pinned(
+            &self.versions,
+            all.unwrap_or(&self.versions),
+        ))
+    }
+
     /// Returns its columns with the hidden ones, which the query of its view lacks.
     pub(crate) fn columns(&self) -> Vec<query::Column> {
         let columns = self.versions.current().columns.iter();
@@ -70,7 +82,7 @@ impl Objects {
         for input in reader.inputs() {
             let Some(table) = self
                 .by_target(&input.target)
-                .filter(|it| it.stored.is_some())
+                .filter(|it| it.stored.is_some() && !it.is_captured())
             else {
                 continue;
             };

@@ -5,6 +5,7 @@
 //! writes them all and waits for the materialized views. `script` does the same for HTTP.
 //! `writes` changes the rows of stored tables, and `table_commit` commits those around the edits.
 //! `load` replaces the rows that are from one file.
+pub(crate) mod captured;
 mod commit;
 mod editor;
 pub(crate) mod inspection;

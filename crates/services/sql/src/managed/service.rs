@@ -1,5 +1,9 @@
 //! Brings the manifests of sinks and the connectors in line with the catalog. Every server does.
-use super::connect::{ConnectorClient, Presence};
+use super::{
+    connect::{ConnectorClient, Presence},
+    event_warnings::EventWarnings,
+    source_tables::SourceTables,
+};
 use crate::{
     cluster::brokers::system_error,
     commands::{connect::Worker, log::CommandLog},
@@ -38,6 +42,8 @@ pub(crate) struct ManagedConnectors {
     pub stored: Arc<StoredTables>,
     pub materialized: Arc<MaterializedViews>,
     pub published: Mutex<Published>,
+    pub sources: SourceTables,
+    pub event_warnings: EventWarnings,
 }
 
 /// The manifests that this server has written.
@@ -119,7 +125,7 @@ impl ManagedConnectors {
                     ..Record::default()
                 };
                 let delivery = producer.send(record).await.map_err(system_error)?;
-                delivery.await.map_err(system_error)?;
+                delivery.wait().await.map_err(system_error)?;
             }
         }
         *published = Published {
@@ -213,7 +219,7 @@ impl ManagedConnectors {
         Ok(())
     }
 
-    fn is_active(&self) -> bool {
+    pub(crate) fn is_active(&self) -> bool {
         self.commands.is_ready() && !self.engine.current().is_terminated()
     }
 
@@ -221,7 +227,7 @@ impl ManagedConnectors {
         Ok(format!("{}{TOPIC_SUFFIX}", self.applications()?.prefix()))
     }
 
-    fn applications(&self) -> Result<&Applications> {
+    pub(super) fn applications(&self) -> Result<&Applications> {
         self.queries.applications().ok_or_else(|| {
             Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,

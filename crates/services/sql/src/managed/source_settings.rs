@@ -42,5 +42,16 @@ pub(crate) fn source_settings(create: &CreateDatabaseSource, id: u64) -> Result<
 
     let mut settings = options.finish(&known)?;
     settings.extend(own.into_iter().map(|(key, value)| (key.to_owned(), value)));
+
+    // The connector requires these keys. This value lets the URL count, which may be a secret.
+    let database = matches!(create.system, DatabaseSystem::Postgres).then_some("database.dbname");
+    for key in ["database.hostname", "database.user"]
+        .into_iter()
+        .chain(database)
+    {
+        settings
+            .entry(key.to_owned())
+            .or_insert_with(|| "-".to_owned());
+    }
     Ok(settings)
 }

@@ -73,9 +73,18 @@ impl Generation {
         }
     }
 
+    /// Returns why it does not run. Its workers only wait while a source's table is stopped.
+    pub(super) fn failure(&self) -> Option<String> {
+        let engine = self.context.engine.current();
+        let obstacle = engine.objects().captured_obstacle(&self.view);
+        obstacle
+            .map(|it| it.to_string())
+            .or_else(|| self.error.lock().clone())
+    }
+
     /// Fails if it does not run on this server.
     pub(super) fn check(&self) -> Result<()> {
-        let Some(reason) = self.error.lock().clone() else {
+        let Some(reason) = self.failure() else {
             return Ok(());
         };
         let topic = &self.view.topic;

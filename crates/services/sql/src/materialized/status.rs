@@ -84,7 +84,7 @@ impl MaterializedViews {
             .err()
             .map(|it| it.to_string());
         let obstacle = generation.obstacle.lock().clone().or(outage).or(upstream);
-        let error = generation.error.lock().clone();
+        let error = generation.failure();
         if error.is_some() {
             (status.state, status.error) = ("ERROR", error);
         } else if obstacle.is_some() {

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 use streams::BoxError;
-use table::RowCodec;
+use table::{Directory, PinnedCodec, Versions};
 use tokio::runtime::Handle;
 
 /// Other queries share the worker's thread. After this time, the view fails and starts again.
@@ -21,12 +21,44 @@ pub(super) fn table_source(cluster: &Cluster, table: &TableInput) -> TableSource
 
     TableSource {
         id: table.id.clone(),
-        codec: RowCodec::new(&table.versions),
+        codec: codec(cluster.clone(), table.clone()),
         journal: journal.clone(),
         list_journal_end: Arc::new(move |isolation| {
             list_end(&runtime, cluster.clone(), journal.clone(), isolation)
         }),
     }
+}
+
+fn codec(cluster: Cluster, table: TableInput) -> PinnedCodec {
+    let known = table.versions.clone();
+    if table.captured.is_none() {
+        // Statements can neither rename nor drop the columns that a view reads.
+        return PinnedCodec::new(&known, None);
+    }
+
+    let runtime = Handle::current();
+    let look_up = move |_| latest_versions(&runtime, cluster.clone(), &table);
+    PinnedCodec::new(&known, Some(Box::new(look_up)))
+}
+
+fn latest_versions(
+    runtime: &Handle,
+    cluster: Cluster,
+    table: &TableInput,
+) -> table::Result<Versions> {
+    let (sender, answer) = mpsc::channel();
+    let journal = table.topics.journal.name.clone();
+    runtime.spawn(async move {
+        // It fails only if the worker has given up.
+        let _ = sender.send(Box::pin(Directory::open(&cluster, &journal)).await);
+    });
+
+    let directory = answer
+        .recv_timeout(LIST_TIMEOUT)
+        .map_err(|_| table::Error::NewerVersion)??;
+    directory
+        .and_then(|it| it.versions(&table.id))
+        .ok_or(table::Error::Dropped)
 }
 
 fn list_end(

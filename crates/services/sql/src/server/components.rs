@@ -226,6 +226,8 @@ impl Components {
             stored: Arc::clone(&stored),
             materialized: Arc::clone(&materialized),
             published: <_>::default(),
+            sources: <_>::default(),
+            event_warnings: <_>::default(),
         };
 
         // Push queries and pull queries.

@@ -29,6 +29,10 @@ pub(super) async fn start_interactive(
     let reader = cluster.read_new_topic(topic.name);
     tokio::spawn(Arc::clone(&components.follower).supervise_commands(reader));
     if let Some(client) = cluster.client() {
+        tokio::spawn(Box::pin(crate::entrance::views::captured::follow_sources(
+            Arc::downgrade(&components.adhoc),
+            Arc::downgrade(&components.entrance.executor),
+        )));
         let follower = Arc::downgrade(&components.follower);
         tokio::spawn(super::restores::stop_after_restore(
             client.clone(),

@@ -135,7 +135,7 @@ impl Sources {
         let settings = visible_settings(self.cluster()?, topic)
             .await
             .map_err(system_error)?;
-        Ok(expires(&settings).then(|| format!("the topic {topic} expires, so rows that do not change will vanish; set its cleanup.policy to compact")))
+        Ok(expires(&settings).then(|| expiry_message(topic)))
     }
 
     pub(crate) async fn has_topic(&self, source: &TopicSource) -> Result<bool> {
@@ -235,4 +235,11 @@ pub(crate) fn expires(settings: &BTreeMap<String, String>) -> bool {
         .get("cleanup.policy")
         .is_some_and(|it| it.contains("delete"))
         && (is_limited("retention.ms") || is_limited("retention.bytes"))
+}
+
+pub(crate) fn expiry_message(topic: &str) -> String {
+    format!(
+        "the topic {topic} expires, so rows that do not change will vanish; set its \
+         cleanup.policy to compact"
+    )
 }

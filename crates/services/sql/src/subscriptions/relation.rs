@@ -93,7 +93,7 @@ impl Snapshot {
         topics: &TableTopics,
     ) -> Result<Self> {
         let codec = Arc::new(RowCodec::new(&table.versions));
-        let wanted = BTreeMap::from([(table.id.clone(), Arc::clone(&codec))]);
+        let wanted = BTreeMap::from([(table.id.clone(), codec)]);
         let mut found =
             subscriber.wait(subscriber.adhoc.stored.snapshots(&topics.journal, &wanted))?;
         let rows = found.remove(&table.id).expect("each table has a snapshot");
@@ -116,12 +116,12 @@ impl Snapshot {
             },
             topic: topics.rows.name.clone(),
             starts: Vec::new(),
+            warnings: rows.warnings(),
             rows: Rows::Table {
+                codec: table.codec_for(&rows),
                 rows,
-                codec,
                 columns,
             },
-            warnings: Vec::new(),
         })
     }
 

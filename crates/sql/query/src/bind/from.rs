@@ -149,7 +149,7 @@ impl<'a> Binder<'a> {
         variable.primary_key = table.key.iter().map(|index| columns[*index].slot).collect();
         intern(&mut self.tables, table);
         if let Some(input) = input {
-            keep_known_columns(&mut columns, &input.columns);
+            keep_known_columns(&mut columns, input);
         }
         Ok(Relation { plan, columns })
     }

@@ -96,8 +96,17 @@ impl<'a> Binder<'a> {
 
 /// Leaves out the columns that a table got after a view was created, and restores their order.
 /// Otherwise they would change the meaning of `*`, of a natural join, or of an outer name.
-pub(super) fn keep_known_columns(columns: &mut Vec<Attribute>, known: &[String]) {
-    let position = |it: &Attribute| known.iter().position(|name| *name == it.column.name);
-    columns.retain(|it| it.column.is_hidden || position(it).is_some());
-    columns.sort_by_cached_key(|it| position(it).unwrap_or(usize::MAX));
+pub(super) fn keep_known_columns(columns: &mut Vec<Attribute>, input: &ViewInput) {
+    let mut known = Vec::new();
+    for written in &input.columns {
+        let present = input.renamed.get(written).unwrap_or(written);
+        if let Some(found) = columns.iter().find(|it| it.column.name == *present) {
+            let mut attribute = found.clone();
+            attribute.column.name.clone_from(written);
+            known.push(attribute);
+        }
+    }
+
+    columns.retain(|it| it.column.is_hidden && !input.columns.contains(&it.column.name));
+    columns.splice(..0, known);
 }

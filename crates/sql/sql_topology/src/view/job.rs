@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use query::Value;
 use std::sync::{Arc, OnceLock};
 use streams::{BoxError, InputRecord, State};
-use table::{RowCodec, TableId};
+use table::{PinnedCodec, TableId};
 
 /// One generation of a materialized view.
 #[expect(missing_debug_implementations, reason = "functions cannot be printed")]
@@ -143,7 +143,7 @@ pub struct TableSource {
     /// Its id in the journal.
     pub id: TableId,
     /// Reads its rows.
-    pub codec: RowCodec,
+    pub codec: PinnedCodec,
     /// The topic of the journal.
     pub journal: String,
     /// Asks where that ends.

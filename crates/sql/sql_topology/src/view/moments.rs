@@ -132,8 +132,6 @@ impl TableSource {
             return Err(Loss::ForeignRecords(topic.to_owned()).into());
         };
 
-        // The columns that a view reads can be neither renamed nor dropped in a later version.
-        let version = version.min(self.codec.versions().number());
         self.codec.decode(
             &RowRecord {
                 version,

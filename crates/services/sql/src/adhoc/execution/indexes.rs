@@ -3,7 +3,7 @@ use super::Execution;
 use crate::engine::{objects::View, stored_table::StoredTable};
 use query::{Error, Index, IndexReader, KeyRange, Result, Scan, ScanDirection, SqlState, Table};
 use std::sync::{Arc, OnceLock};
-use table::{RowCodec, TableIndex};
+use table::TableIndex;
 
 /// It takes the view's snapshot only for its first row. By then the query has opened all its
 /// indexes, and a view that it never reads cannot fail it.
@@ -63,7 +63,7 @@ impl ViewIndex {
         }
 
         let rows = execution.stored_rows(table);
-        let codec = Arc::new(RowCodec::new(&table.versions));
+        let codec = table.codec_for(rows.snapshot());
         if !self.index.is_secondary() {
             return Ok(rows.by_key(codec));
         }

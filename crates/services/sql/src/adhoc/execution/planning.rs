@@ -109,6 +109,7 @@ impl Execution {
                 name,
                 target,
                 columns: visible.map(|it| it.name.clone()).collect(),
+                renamed: <_>::default(),
             });
         }
 
@@ -121,7 +122,7 @@ impl Execution {
         })
     }
 
-    fn target_of(&self, table: &Table) -> Target {
+    pub(super) fn target_of(&self, table: &Table) -> Target {
         if let Some(view) = self.view_of(table) {
             return view.target();
         }
@@ -185,6 +186,7 @@ impl Execution {
             self.require(rights)?;
             sources.push(source);
         }
+        self.warn_of_origins(&[view.target()])?;
         Ok(CompiledView {
             plan,
             original_plan,
@@ -205,6 +207,7 @@ impl Execution {
                 id: stored.id.clone(),
                 versions: stored.versions.clone(),
                 topics: stored.topics.clone().unwrap_or_default(),
+                captured: view.is_captured().then_some(view.id),
             };
             return Ok((ViewSource::Table(Box::new(input)), Vec::new()));
         }

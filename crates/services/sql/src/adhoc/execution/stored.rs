@@ -98,8 +98,8 @@ impl Execution {
         if let Some(topics) = &table.topics {
             self.access.caller.audit_read(&topics.rows.name);
         }
-        self.stored_rows(table)
-            .scan(Arc::new(RowCodec::new(&table.versions)), request)
+        let rows = self.stored_rows(table);
+        rows.scan(table.codec_for(rows.snapshot()), request)
     }
 
     /// Takes memory for changed rows, which stays taken until the transaction ends.

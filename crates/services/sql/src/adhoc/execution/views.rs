@@ -139,6 +139,7 @@ impl Execution {
                 name: input.name.clone(),
                 table,
                 columns: input.columns.clone(),
+                renamed: input.renamed.clone(),
             }));
         }
 

@@ -2,7 +2,7 @@
 //!
 //! Topics are named only now, because tools create a view under a temporary name and rename it.
 use super::{
-    managed,
+    captured, managed,
     scope::{Client, Scope},
 };
 use crate::{
@@ -76,6 +76,7 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
     }
 
     managed::start_created(client, &changed)?;
+    captured::await_created(client, &changed)?;
     start_index_builds(client, committed.objects(), scope.objects());
     for view in &defined {
         await_rows(client, view).inspect_err(|_| {

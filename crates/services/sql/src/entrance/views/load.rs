@@ -212,6 +212,7 @@ fn find_table(scope: &Scope<'_>, name: &Name) -> Result<Option<View>> {
         Ok(Some(view)) if view.stored.is_some() => {
             let rights = view.topic().map(|it| Operation::Write.on_topic(it));
             scope.execution.require(Vec::from_iter(rights))?;
+            view.check_not_captured()?;
             Ok(Some(view))
         }
         Err(error) if error.code() != SqlState::WRONG_OBJECT_TYPE => Err(error),

@@ -225,6 +225,9 @@ pub(super) fn refresh(scope: &Scope<'_>, subject: &Subject) -> Result<String> {
         .wait(reach(client, &connector)?.restart_if_failed())??;
 
     let tables = ask(client, &connector, TableAction::Refresh, table)?;
+    if connector.is_source() {
+        super::captured::follow(client, &connector)?;
+    }
     let errors = Vec::from_iter(tables.iter().filter_map(|it| {
         Some(format!(
             "cannot refresh {}: {}",

@@ -152,6 +152,12 @@ impl ViewSession<'_> {
     }
 
     fn flush(&self, name: Option<&Name>) -> Result<Response> {
+        let named = name
+            .map(|it| self.client.scope(self.edits)?.visible(it))
+            .transpose()?;
+        super::captured::flush(&self.client, named.as_ref())?;
+
+        // A migration may have changed the catalog meanwhile.
         let scope = self.client.scope(self.edits)?;
         let mut views = match name {
             Some(name) => vec![scope.visible(name)?],

@@ -172,7 +172,12 @@ fn write_journal(client: &Client, journal: &TopicIdentity, commit: &Commit) -> R
 
 /// Brings the topics of a table in line with the catalog. That cannot fail the transaction.
 fn follow_catalog(client: &Client, earlier: &StoredTable) {
-    let Some(topics) = &earlier.topics else {
+    // The connector of a source looks after its journal and its topics.
+    let Some(topics) = earlier
+        .topics
+        .as_ref()
+        .filter(|_| earlier.captured.is_none())
+    else {
         return;
     };
     let engine = client.adhoc.engine.current();

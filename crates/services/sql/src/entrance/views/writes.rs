@@ -253,7 +253,9 @@ pub(super) fn check_writes_enabled(scope: &Scope<'_>) -> Result<()> {
 
 pub(super) fn plan(scope: &Scope<'_>, text: &str, types: &[Type]) -> Result<Vec<Write>> {
     let rules_of = |table: &Table| match scope.execution.stored_table(table) {
-        Some((_, stored)) => Ok(stored.versions.current().rules()),
+        Some((view, stored)) => view
+            .check_not_captured()
+            .map(|()| stored.versions.current().rules()),
         None => Err(
             unsupported(&format!("this statement cannot change \"{}\"", table.name)).with_hint(
                 "It needs a table of CREATE TABLE name (columns), without AS and KAFKA_TOPIC. In a \

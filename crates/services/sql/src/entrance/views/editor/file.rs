@@ -55,8 +55,7 @@ impl Editor<'_> {
         Ok(())
     }
 
-    /// Binds a view again. COMMIT rebuilds a materialized one that has lost its definition here.
-    fn follow_types(&mut self, mut reader: View, table: &StoredTable) -> Result<()> {
+    fn follow_types(&mut self, reader: View, table: &StoredTable) -> Result<()> {
         let next = reader.replacement.iter().map(|it| &it.definition);
         let is_outdated = reader
             .definition
@@ -67,6 +66,12 @@ impl Editor<'_> {
             return Ok(());
         }
 
+        self.bind_again(reader)
+            .map_err(|error| error.with_hint("Correct the file, or drop the view first."))
+    }
+
+    /// Binds a view again. COMMIT rebuilds a materialized one, which loses its definition here.
+    pub(crate) fn bind_again(&mut self, mut reader: View) -> Result<()> {
         if let Some(next) = reader.replacement.take() {
             reader.query = next.query;
         }
@@ -84,7 +89,6 @@ impl Editor<'_> {
                     error.message()
                 );
                 Error::new(error.code(), message)
-                    .with_hint("Correct the file, or drop the view first.")
             })?;
 
         for (column, found) in reader.query.columns.iter_mut().zip(bound.columns()) {

@@ -41,6 +41,7 @@ impl Editor<'_> {
                     };
                     self.require_remover(&view)?;
                     require_kind(&view, kind)?;
+                    view.check_not_captured()?;
                     self.objects.views.remove(&view.id);
                     dependents.extend(before.dependents(view.target(), |_| true));
                 }

@@ -70,6 +70,7 @@ impl Editor<'_> {
             id: id.into(),
             versions: Versions::new(description),
             topics: None,
+            captured: None,
         });
         self.validate_rules(&view)?;
 
@@ -88,6 +89,7 @@ impl Editor<'_> {
                 view.full_name()
             )));
         };
+        view.check_not_captured()?;
         check_clause_count(actions.len())?;
 
         let mut description = stored.versions.current().clone();

@@ -1,0 +1,62 @@
+//! Tells a statement why rows that come from a database may differ from it, also behind views.
+
+use super::Execution;
+use crate::engine::{objects::Target, source::Envelope};
+use query::Result;
+use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed};
+
+impl Execution {
+    pub(super) fn warn_of_origins(&self, targets: &[Target]) -> Result<()> {
+        let objects = self.engine.objects();
+        let connectors = &self.adhoc.connectors;
+        let views = objects.with_inputs(
+            targets
+                .iter()
+                .filter_map(|it| Some(&**objects.by_target(it)?))
+                .collect(),
+        );
+
+        let mut warnings = BTreeSet::new();
+        let mut event_topics = BTreeSet::new();
+        for view in views.values() {
+            if let Some(source) = objects.database_source(&view.schema) {
+                warnings.extend(connectors.table_warnings(source, view));
+            }
+            let events = view
+                .source
+                .as_ref()
+                .filter(|it| it.rows.envelope == Envelope::Debezium);
+            event_topics.extend(events.map(|it| it.rows.topic.clone()));
+        }
+        for target in views
+            .values()
+            .flat_map(|it| it.inputs())
+            .map(|it| &it.target)
+            .chain(targets)
+        {
+            if let Target::Declared(name) = target
+                && let Some(source) = self.engine.catalogue().source(name)
+                && source.kind == crate::text::SourceKind::Table
+                && source.formats.value_format.is_debezium()
+            {
+                event_topics.insert(source.topic.clone());
+            }
+        }
+
+        for topic in &event_topics {
+            warnings.extend(
+                self.control
+                    .wait(Box::pin(connectors.event_warnings(&self.access, topic)))?,
+            );
+        }
+        if !warnings.is_empty() && self.control.hides_records.load(Relaxed) {
+            warnings =
+                ["the rows may differ from their database; the view's owner sees why".to_owned()]
+                    .into();
+        }
+        for warning in warnings {
+            self.control.warnings.push(warning);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,155 @@
+//! Follows the journals of database sources, and writes their tables into the catalog.
+
+use super::service::ManagedConnectors;
+use crate::{
+    commands::objects,
+    engine::{
+        captured::Captured,
+        managed::ManagedConnector,
+        object_changes::Edit,
+        objects::{View, ViewId},
+        stored_table::{StoredTable, TableTopics},
+    },
+};
+use parking_lot::Mutex;
+use query::Result;
+use std::{collections::BTreeMap, time::Instant};
+use table::{
+    Directory, Moment, TableId,
+    source::{journal_name, topic_prefix},
+};
+
+/// What a server knows of all database sources, by their ids.
+#[derive(Default)]
+pub(crate) struct SourceTables {
+    journals: tokio::sync::Mutex<BTreeMap<u64, Journal>>,
+    moments: Mutex<BTreeMap<u64, Moment>>,
+    /// The last attempt of this server for each outdated view.
+    pub rebuilds: Mutex<BTreeMap<ViewId, Rebuild>>,
+}
+
+struct Journal {
+    directory: Directory,
+    /// The tables of its last moment, by their names.
+    tables: BTreeMap<String, StoredTable>,
+}
+
+pub(crate) struct Rebuild {
+    /// The tables that it was planned for, with their versions.
+    pub tables: Vec<(TableId, u32)>,
+    /// When it has ended, and its error.
+    pub outcome: Option<(Instant, Result<()>)>,
+}
+
+impl ManagedConnectors {
+    /// Gives the catalog the tables of a source's last moment. Returns whether there is one.
+    pub(crate) async fn follow_source(&self, id: u64) -> Result<bool> {
+        let mut journals = self.sources.journals.lock().await;
+        loop {
+            // The journal is read after the catalog, so no server takes another one's news back.
+            let engine = self.engine.current();
+            let before = engine.objects();
+            journals.retain(|id, _| before.connectors.contains_key(id));
+            self.sources
+                .moments
+                .lock()
+                .retain(|id, _| before.connectors.contains_key(id));
+
+            let Some(source) = before.connectors.get(&id) else {
+                return Ok(false);
+            };
+            let Some(journal) = Box::pin(self.read_journal(source, journals.remove(&id))).await?
+            else {
+                return Ok(false);
+            };
+            let journal = journals.entry(id).or_insert(journal);
+            if journal.directory.moment().number == 0 {
+                return Ok(false);
+            }
+            self.sources
+                .moments
+                .lock()
+                .insert(id, journal.directory.moment().clone());
+
+            let mut after = before.clone();
+            after.follow_source(source, &journal.tables);
+            let edit = Edit::new("", before, &after);
+            if !edit.has_changes() {
+                return Ok(true);
+            }
+
+            let outcome = Box::pin(objects::commit(&self.engine, &self.commands, &[edit])).await;
+            if self.engine.current().next_offset() == engine.next_offset() {
+                outcome?;
+            }
+        }
+    }
+
+    /// Returns what the source of a table has to say about its rows.
+    pub(crate) fn table_warnings(&self, source: &ManagedConnector, view: &View) -> Vec<String> {
+        let moments = self.sources.moments.lock();
+        let (Some(moment), Some(table)) = (moments.get(&source.id), &view.stored) else {
+            return Vec::new();
+        };
+        let own = moment
+            .tables
+            .get(&table.id)
+            .and_then(|it| it.warning.as_ref());
+        own.into_iter().chain(&moment.warning).cloned().collect()
+    }
+
+    async fn read_journal(
+        &self,
+        source: &ManagedConnector,
+        known: Option<Journal>,
+    ) -> Result<Option<Journal>> {
+        let mut journal = if let Some(mut journal) = known
+            && journal.directory.refresh().await.is_ok()
+        {
+            journal
+        } else {
+            let name = journal_name(&source.schema, source.id);
+            let Some(directory) = Directory::open(self.applications()?.cluster(), &name).await?
+            else {
+                return Ok(None);
+            };
+            Journal {
+                directory,
+                tables: BTreeMap::new(),
+            }
+        };
+
+        journal.list_tables(&topic_prefix(&source.schema));
+        Ok(Some(journal))
+    }
+}
+
+impl Journal {
+    /// The source's owner can write the journal, so it counts only for topics with their prefix.
+    fn list_tables(&mut self, prefix: &str) {
+        let mut earlier = std::mem::take(&mut self.tables);
+        for (id, state) in &self.directory.moment().tables {
+            let known = earlier
+                .remove(&state.name)
+                .filter(|it| it.id == *id && it.versions.number() == state.version);
+            if state.topic.name.starts_with(prefix)
+                && let Some(versions) = known
+                    .map(|it| it.versions)
+                    .or_else(|| self.directory.versions(id))
+            {
+                let table = StoredTable {
+                    id: id.clone(),
+                    versions,
+                    topics: Some(TableTopics {
+                        rows: state.topic.clone(),
+                        journal: self.directory.journal().clone(),
+                    }),
+                    captured: Some(Captured {
+                        error: state.error.clone(),
+                    }),
+                };
+                self.tables.insert(state.name.clone(), table);
+            }
+        }
+    }
+}
