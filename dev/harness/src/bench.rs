@@ -57,6 +57,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         "iceberg" => connectors::iceberg(rest),
         "jdbc" => jdbc::run(rest),
         "large" => scale::large(rest),
+        "mirror" => connectors::mirror(rest),
         "mongodb" => connectors::mongodb(rest),
         "report" => report::run(rest),
         "soak" => scale::soak(rest),

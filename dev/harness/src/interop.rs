@@ -38,6 +38,7 @@ mod million;
 mod mirror;
 mod mixed;
 pub(crate) mod mongodb;
+pub(crate) mod moving;
 pub(crate) mod nodes;
 mod options;
 mod page;

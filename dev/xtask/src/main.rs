@@ -66,6 +66,7 @@ cargo xtask COMMAND
           --runs N  --mib N  --only kafka,s3,requests,objects,latency,replica,backup
   bench iceberg          the Iceberg sink beside Apache's
           --rows N  --batches N  --warm-up BATCHES
+  bench mirror           the mirror that keeps offsets beside MirrorMaker 2
   bench mongodb          the connectors for MongoDB beside the original jars
   bench adhoc            lookups beside PostgreSQL, scans and TPC-H beside DuckDB, and large queries
           --records N  --seconds N  --tpch-scale N  --only scans|tpch|large

@@ -1,4 +1,4 @@
-//! The connectors for Iceberg and MongoDB, beside the original jars in Apache Kafka's worker.
+//! The connectors for Iceberg and MongoDB, and the mirror, beside the original jars.
 //! Scripts in `interop` measure.
 
 use super::{
@@ -8,7 +8,7 @@ use super::{
 use crate::interop::{
     broker,
     iceberg::{self, ICEBERG},
-    mongodb,
+    mongodb, moving,
     provision::{self, Need},
 };
 use anyhow::Result;
@@ -54,5 +54,25 @@ pub(super) fn mongodb(arguments: &[String]) -> Result<()> {
         limit: "",
     });
     script::run(mongodb::bench_script(&tools)?.args(arguments), &mut results)?;
+    results.finish()
+}
+
+pub(super) fn mirror(arguments: &[String]) -> Result<()> {
+    let tools =
+        provision::provision(&[Need::MirrorMaker, Need::PostgresClients, Need::PythonClient])?;
+    broker::build()?;
+
+    let peer = format!("MirrorMaker {}", provision::CONNECT);
+    let mut results = Results::new(Part {
+        name: "mirror",
+        peer: &peer,
+        limit: "",
+    });
+    let mut python = moving::python(&tools);
+    python
+        .arg("speed.py")
+        .args(arguments)
+        .env("MAINSTEM_BINARY", broker::binary());
+    script::run(&mut python, &mut results)?;
     results.finish()
 }

@@ -87,6 +87,8 @@ pub(crate) enum Need {
     FileJudges,
     /// A cluster of HDFS in one process, and Spark.
     Hadoop,
+    /// Spark with its source for Kafka.
+    SparkStreaming,
     /// Readers of Iceberg tables, Apache's sink, and PostgreSQL.
     Iceberg,
     /// Emulators of AWS and of Azure's storage.
@@ -157,6 +159,7 @@ impl Need {
             | Self::Flink
             | Self::Avro
             | Self::Hadoop
+            | Self::SparkStreaming
             | Self::Debezium
             | Self::PublishedPlugins
             | Self::MongodbOriginals
@@ -280,6 +283,7 @@ impl Need {
             Self::FileJudges => super::files::fetch_judges(tools),
             Self::LoginServers => super::security::logins::install(tools),
             Self::Iceberg => super::iceberg::install(tools),
+            Self::SparkStreaming => super::moving::install_spark(tools),
             Self::Hadoop => super::files::fetch_hadoop(tools),
             Self::CloudEmulators => super::files::fetch_emulators(tools),
             Self::SecurityClients => security_clients(tools),

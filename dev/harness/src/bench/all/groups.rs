@@ -135,6 +135,14 @@ pub(super) const GROUPS: &[Group] = &[
         seconds: 110,
     },
     Group {
+        name: "mirror",
+        title: "Mirror",
+        command: "mirror",
+        size: "--records 2000000",
+        smoke_size: "--records 2000",
+        seconds: 60,
+    },
+    Group {
         name: "partitions",
         title: "Many partitions",
         command: "broker --only partitions",
