@@ -218,6 +218,31 @@ test("the websocket passes warnings on", async () => {
 });
 
 if (process.env.LONG) {
+  test("the form for a database makes a source, whose tables show with their delay", async (context) => {
+    const database = await startPostgres("CREATE TABLE loans (id int PRIMARY KEY); INSERT INTO loans VALUES (1)");
+    context.after(database.stop);
+
+    await ui.visit("connectors");
+    await ui.press("Follow a database");
+    await page.getByLabel("Schema").fill("library");
+    await page.getByLabel("URL").fill(database.url);
+    await ui.press("Create source");
+    await page.getByRole("link", { name: "library-source" }).click();
+    await page.getByRole("row", { name: /loans Following 1/ }).waitFor();
+
+    await ui.visit("flow");
+    await ui.seen(/library-loans/);
+    await ui.seen(/delay \d/);
+
+    await page.getByRole("link", { name: /library-source/ }).click();
+    await ui.seen(/Following/);
+    await ui.press("Delete");
+    await ui.press("Drop source");
+    await ui.seen(/library was dropped/);
+    // The page goes on asking for the connector until the statement has ended.
+    ui.assertQuiet(/404.*library-source/);
+  });
+
   test("the form for a database takes a URL, and leaves out a table that would block it", async (context) => {
     const database = await startPostgres(`CREATE TABLE invoices (id serial PRIMARY KEY);
       INSERT INTO invoices DEFAULT VALUES; CREATE TABLE schema_migrations (version text)`);

@@ -20,7 +20,8 @@ export async function startPostgres(statements) {
   const program = (/** @type {string} */ name) => [...user, "--pdeathsig=QUIT", `${PROGRAMS}/${name}`, "-D", data];
 
   execFileSync("setpriv", [...program("initdb"), "--no-sync", "--locale=C", "--auth=trust", "-Uada"], { cwd: data });
-  const server = spawn("setpriv", [...program("postgres"), "-F", "-k", data, "-h", "127.0.0.1", "-p", port], {
+  const options = ["-F", "--wal_level=logical", "-k", data, "-h", "127.0.0.1", "-p", port];
+  const server = spawn("setpriv", [...program("postgres"), ...options], {
     cwd: data,
     stdio: "ignore",
   });

@@ -219,8 +219,12 @@ export type TaskStatus = {
   waits_for?: string;
   progress?: Record<string, number | undefined>;
   warnings?: string[];
+  tables?: TableStatus[];
 };
+export type TableStatus = { name: string; topic: string; phase: string; rows: Maybe; delay_ms: Maybe };
 export type ConnectorStatus = {
+  /** Its name in statements, if it is a source or a sink of SQL. */
+  sql_name?: string;
   name: string;
   type: string;
   owner?: string;

@@ -33,8 +33,33 @@ export async function allConnectors(signal) {
   return { connectors, problems: [...failures, ...outages].map(explain) };
 }
 
+/** Adds the tables of a source or a sink of SQL, which only the worker with its task knows. @param {Connector} connector @param {AbortSignal} signal @returns {Promise<Connector>} */
+export async function withTables(connector, signal) {
+  if (!connector.status.sql_name || tablesOf(connector.status).length > 0) return connector;
+
+  const status = await get(`${pathOf(connector.cluster, connector.name)}/tables`, signal).catch((error) => {
+    if (!(error instanceof Failure)) throw error;
+    return connector.status;
+  });
+  return { ...connector, status };
+}
+
+/** @param {ConnectorStatus} status */
+export function tablesOf({ tasks }) {
+  return tasks.flatMap(({ tables }) => tables ?? []);
+}
+
+/** Returns the delay of the slowest table in milliseconds. @param {ConnectorStatus} status */
+export function delayOf(status) {
+  const delays = tablesOf(status).flatMap((table) => table.delay_ms ?? []);
+  return delays.length > 0 ? Math.max(...delays) : null;
+}
+
 /** Returns the topics that a connector has used, or else those that its settings name. @param {Connector} connector @param {AbortSignal} signal */
-export async function topicsOf({ cluster, name, config }, signal) {
+export async function topicsOf({ cluster, name, status, config }, signal) {
+  const tables = tablesOf(status);
+  if (tables.length > 0) return tables.map(({ topic }) => topic).sort();
+
   const tracked = await get(`${pathOf(cluster, name)}/topics`, signal).catch((error) => {
     // A worker can have topic tracking turned off.
     if (!(error instanceof Failure)) throw error;

@@ -24,9 +24,10 @@ import {
 } from "../ui/layout.js";
 import { live } from "../ui/live.js";
 import { Table } from "../ui/table.js";
-import { deadLetterQueue, pathOf, pluginName, progressOf, stateOf, topicsOf } from "./connect.js";
+import { deadLetterQueue, pathOf, pluginName, progressOf, stateOf, topicsOf, withTables } from "./connect.js";
 import { deadLettersView } from "./dead-letters.js";
 import { connectorForm } from "./form.js";
+import { dropManaged, isManaged, tablesCard } from "./managed.js";
 
 /** @typedef {Connector & { topics: string[] }} Details */
 
@@ -63,7 +64,7 @@ export function connectorView(visit) {
       get(`${path}/status`, signal),
       get(`${path}/config`, signal).catch(hidden),
     ]);
-    const connector = { cluster, name, status, config };
+    const connector = await withTables({ cluster, name, status, config }, signal);
     return { ...connector, topics: await topicsOf(connector, signal) };
   };
   const draw = (/** @type {Details} */ details) => {
@@ -100,12 +101,13 @@ export function connectorView(visit) {
         current === "Settings" ? connectorForm(cluster, config, false, signal) : deadLettersView(config, visit),
       );
   };
+  const remove = () => (latest && isManaged(latest.status) ? dropManaged(latest.status) : deleteConnector(path, name));
   const actions = [
     owner,
     handOver,
     toggle,
     action("Restart", operate("POST", "restart?includeTasks=true", "is restarting")),
-    action("Delete", () => deleteConnector(path, name), { class: "danger" }),
+    action("Delete", remove, { class: "danger" }),
   ];
   return page(
     [name, ["Connectors", "connectors"]],
@@ -177,15 +179,18 @@ function statusView(path) {
   ];
   const tasks = new Table({ label: "Tasks", columns, key: ({ id }) => id });
   const [errors, topics] = [h("div", { class: "findings" }), h("div", { class: "chips" })];
+  const tables = tablesCard();
   let shownErrors = "";
   return {
     content: [
       errors,
+      tables.element,
       card("Tasks", [], tasks.element),
       card("Topics", [], h("div", { class: "card-body" }, topics)),
     ],
     /** @param {Details} details */
     update({ status, topics: names }) {
+      tables.update(status);
       tasks.update(status.tasks);
       fill(
         topics,

@@ -13,6 +13,7 @@ import { Table } from "../ui/table.js";
 import { allConnectors, pluginName, stateOf } from "./connect.js";
 import { connectorView } from "./connector.js";
 import { connectorForm } from "./form.js";
+import { followDatabase } from "./managed.js";
 import { settingsOf } from "./pasted.js";
 import { describePlugin, suggestedSettings } from "./plugins.js";
 
@@ -70,7 +71,10 @@ export function view(visit) {
   );
   return page(
     ["Connectors"],
-    action("Create connector", () => go(address(["connectors", setup.connect[0]])), { class: "main", icon: "plus" }),
+    [
+      setup.hasSql && action("Follow a database", followDatabase),
+      action("Create connector", () => go(address(["connectors", setup.connect[0]])), { class: "main", icon: "plus" }),
+    ],
     live(visit.signal, () => allConnectors(visit.signal), draw, [notices, numbers.element, list]),
   );
 }

@@ -11,10 +11,11 @@
  * @property {string | null} [state]
  * @property {TopicRow} [topic]
  * @property {Pace} [pace]
+ * @property {number | null} [delay] That of its slowest table, in milliseconds.
  *
  * @typedef {{ from: string, to: string, isMoving: boolean }} Edge
  * @typedef {{ vertices: Vertex[], edges: Edge[] }} Graph
- * @typedef {{ cluster: string, name: string, isSink: boolean, state: string, topics: string[], group: string, queue: string | null }} FlowConnector
+ * @typedef {{ cluster: string, name: string, isSink: boolean, state: string, delay?: number | null, topics: string[], group: string, queue: string | null }} FlowConnector
  * @typedef {{ id: string, state: string, sources: string[], sinks: string[], viewGroup?: string }} FlowQuery
  * Its sources and sinks are topics. A materialized view names its group.
  */
@@ -49,8 +50,8 @@ export function build({ topics, groups, connectors, queries }) {
     outputs.forEach((name) => connect(name, false));
   };
 
-  for (const { cluster, name, isSink, state, topics, group, queue } of connectors) {
-    const vertex = { id: `connector ${cluster} ${name}`, name, state, path: ["connectors", cluster, name] };
+  for (const { cluster, name, isSink, state, delay, topics, group, queue } of connectors) {
+    const vertex = { id: `connector ${cluster} ${name}`, name, state, delay, path: ["connectors", cluster, name] };
     const outputs = [...(isSink ? [] : topics), ...(queue ? [queue] : [])];
     add(
       { ...vertex, kind: "connector", label: isSink ? "Sink" : "Source" },

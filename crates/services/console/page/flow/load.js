@@ -2,7 +2,7 @@
 /** @import { FlowConnector, FlowQuery } from "./graph.js" */
 /** @import { Groups, Topics } from "../types.js" */
 import { Failure, explain, get, runSql, setup } from "../api.js";
-import { allConnectors, deadLetterQueue, stateOf, topicsOf } from "../connectors/connect.js";
+import { allConnectors, deadLetterQueue, delayOf, stateOf, topicsOf, withTables } from "../connectors/connect.js";
 import { build } from "./graph.js";
 
 /** @param {AbortSignal} signal @param {string[]} problems @returns {Promise<FlowConnector[]>} */
@@ -10,7 +10,8 @@ async function connectors(signal, problems) {
   const found = await allConnectors(signal);
   problems.push(...found.problems);
   return Promise.all(
-    found.connectors.map(async (connector) => {
+    found.connectors.map(async (listed) => {
+      const connector = await withTables(listed, signal);
       const { cluster, name, status, config } = connector;
       const group = config["consumer.override.group.id"] ?? `connect-${name}`;
       const topics = await topicsOf(connector, signal);
@@ -19,6 +20,7 @@ async function connectors(signal, problems) {
         name,
         isSink: status.type === "sink",
         state: stateOf(status),
+        delay: delayOf(status),
         topics,
         group,
         queue: deadLetterQueue(config),

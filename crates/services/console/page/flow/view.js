@@ -6,7 +6,7 @@ import { TONES, healthView } from "../health.js";
 import { address, remember } from "../router.js";
 import { arrange, fill, h, svg } from "../ui/dom.js";
 import { input } from "../ui/form.js";
-import { count, rate, short, words } from "../ui/format.js";
+import { count, duration, rate, short, words } from "../ui/format.js";
 import { icon } from "../ui/icons.js";
 import { callout, emptyState, page, stateTone } from "../ui/layout.js";
 import { live } from "../ui/live.js";
@@ -21,14 +21,15 @@ const [HEIGHT, ROW, GAP, MIN_WIDTH, MAX_WIDTH] = [92, 112, 24, 112, 200];
 const MIN_ZOOM = 0.75;
 
 /** @param {Vertex} vertex */
-function facts({ topic, pace, state }) {
+function facts({ topic, pace, state, delay }) {
   if (topic) {
     const records = `${topic.isEstimate ? "~" : ""}${short(topic.records)} records`;
     return topic.rate ? `${rate(topic.rate)} · ${records}` : records;
   }
   const isWell = !state || stateTone(state) === "good";
   const activity = isWell && pace?.rate ? rate(pace.rate) : state === "Empty" ? "No members" : words(state ?? "");
-  return [activity, pace?.lag != null && `lag ${short(pace.lag)}`].filter(Boolean).join(" · ");
+  const lag = pace?.lag != null && `lag ${short(pace.lag)}`;
+  return [activity, delay == null ? lag : `delay ${duration(delay)}`].filter(Boolean).join(" · ");
 }
 
 /** @param {Finding} finding @param {Vertex} vertex */

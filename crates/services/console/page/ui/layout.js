@@ -47,6 +47,7 @@ export function badge(text, tone = "plain") {
 const TONES = {
   stable: "good",
   running: "good",
+  following: "good",
   empty: "plain",
   dead: "plain",
   paused: "plain",
