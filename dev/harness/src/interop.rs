@@ -59,6 +59,7 @@ mod search_pipeline;
 pub(crate) mod security;
 mod session;
 mod shells;
+mod sinks;
 mod sql;
 pub(crate) mod sql_peers;
 mod streams;

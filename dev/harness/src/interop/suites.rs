@@ -5,8 +5,8 @@ use super::{
     configs, connect, converters, coordinators, databases, deployment, disks, dist, files, folder,
     functions, iceberg, java, java_worker, kcat, libraries, librdkafka, million, mirror, mixed,
     mongodb, moving, page, pipeline, plugins, postgres_clients, programs, provision::Need,
-    registry, released, schemas, search, security, session::Session, shells, sql, streams, systems,
-    tools, tutorials, undo, views,
+    registry, released, schemas, search, security, session::Session, shells, sinks, sql, streams,
+    systems, tools, tutorials, undo, views,
 };
 use anyhow::{Context, Result};
 use std::time::Duration;
@@ -781,6 +781,45 @@ pub(super) const SUITES: &[Suite] = &[
         minutes: 6,
         placement: Placement::Shared,
         run: mirror::run,
+    },
+    Suite {
+        name: "sinks",
+        about: "a view over a database is delivered to another one, checked and repaired",
+        set: Set::Gate,
+        needs: &[Need::PostgresClients, Need::Pytest],
+        minutes: 1,
+        placement: Placement::Shared,
+        run: sinks::run,
+    },
+    Suite {
+        name: "sinks-long",
+        about: "CREATE SINK through migrations, kills and restores, with teams and a sample database",
+        set: Set::All,
+        needs: &[
+            Need::PostgresClients,
+            Need::Pytest,
+            Need::Databases,
+            Need::FileJudges,
+            Need::Iceberg,
+            Need::Openssl,
+        ],
+        minutes: 12,
+        placement: Placement::Shared,
+        run: sinks::run_long,
+    },
+    Suite {
+        name: "sinks-documents",
+        about: "CREATE SINK into MongoDB and OpenSearch",
+        set: Set::All,
+        needs: &[
+            Need::PostgresClients,
+            Need::Pytest,
+            Need::Mongodb,
+            Need::OpenSearch,
+        ],
+        minutes: 3,
+        placement: Placement::Shared,
+        run: sinks::run_documents,
     },
     Suite {
         name: "search",
