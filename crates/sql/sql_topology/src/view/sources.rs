@@ -5,7 +5,7 @@ use super::{
     deletions::Retention,
     error::{Error, Result},
     exchange::Exchange,
-    job::{Decoded, Fault, Horizon, SourceFormat, SourceRow, ViewJob},
+    job::{Decoded, Fault, Horizon, SourceFormat, SourceRow, TableSource, ViewJob},
     marker::CoveringMarker,
     moments::JournalInputs,
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, failure_change},
@@ -16,12 +16,14 @@ use super::{
 use client::partition_for_key;
 use query::{SqlState, Value};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 use streams::{InputRecord, WorkerContext, WorkerInput};
 use table::Follower;
 
 /// So many records of a partition are read before the stages run.
 const CHUNK_RECORDS: usize = 2048;
+/// Each checkpoint has the keys of unreadable rows, so more of them stop the view.
+const MAX_UNREADABLE_ROWS: usize = 10_000;
 
 /// What a worker stores about one source.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -34,6 +36,9 @@ pub(super) struct SourceState {
     /// For the first table of a journal: how far all its tables are.
     #[serde(skip_serializing_if = "Option::is_none")]
     follower: Option<Follower>,
+    /// For a table: the keys of the rows with a value that SQL lacks.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    unreadable: BTreeSet<String>,
     skipped: i64,
     rejected: i64,
 }
@@ -275,11 +280,8 @@ impl Sources {
         let mut rows = Vec::new();
         match &job.sources[source].format {
             SourceFormat::Table(table) => {
-                let columns = &job.plan.sources()[source].columns;
                 for place in places {
-                    let row = table.row(&job.sources[source].topic, place.record, columns)?;
-                    let key = place.record.key.as_deref().unwrap_or_default();
-                    self.send_upsert(place, key, row.as_deref(), exchange);
+                    self.read_table(table, place, exchange)?;
                 }
             }
             SourceFormat::View { .. } => {
@@ -318,6 +320,47 @@ impl Sources {
             None => {}
         }
         None
+    }
+
+    /// A row with a value such as the numeric NaN fails the view's readers until it is corrected.
+    fn read_table(
+        &mut self,
+        table: &TableSource,
+        place: Place<'_>,
+        exchange: &mut Exchange,
+    ) -> Result<()> {
+        let topic = &self.job.sources[place.source].topic;
+        let columns = &self.job.plan.sources()[place.source].columns;
+        let key = place.record.key.as_deref().unwrap_or_default();
+
+        let unreadable = &mut self.states[place.source].unreadable;
+        let count_before = unreadable.len();
+        if count_before > 0 {
+            unreadable.remove(&*String::from_utf8_lossy(key));
+        }
+        let row = match table.row(topic, place.record, columns) {
+            Err(table::Error::Host(_)) if unreadable.len() < MAX_UNREADABLE_ROWS => {
+                unreadable.insert(String::from_utf8_lossy(key).into_owned());
+                None
+            }
+            row => row?,
+        };
+
+        if unreadable.len() != count_before {
+            let failure = (!unreadable.is_empty()).then(|| Failure {
+                code: SqlState::DATA_EXCEPTION.0.to_owned(),
+                message: format!("rows of {topic} have values that SQL cannot read"),
+                count: unreadable.len() as i64,
+                is_warning: self.job.skips_errors,
+            });
+            let name = format!("{}/{}", place.source, self.worker);
+            exchange.add_result(&failure_change(
+                &FailureOrigin::RejectedRecords.key(name.as_bytes()),
+                failure.as_ref(),
+            ));
+        }
+        self.send_upsert(place, key, row.as_deref(), exchange);
+        Ok(())
     }
 
     fn read_view(&self, place: Place<'_>, exchange: &mut Exchange) -> Result<()> {
