@@ -33,3 +33,11 @@ pub fn topic_prefix(schema: &str) -> String {
 pub fn journal_name(schema: &str, id: u64) -> String {
     format!("{}journal.{id:016x}", topic_prefix(schema))
 }
+
+/// Returns the name of a source's slot and publication in PostgreSQL.
+pub fn slot_name(schema: &str, id: u64) -> String {
+    let name = schema
+        .to_ascii_lowercase()
+        .replace(|it: char| !it.is_ascii_alphanumeric(), "_");
+    format!("mainstem_{name:.30}_{id:016x}")
+}

@@ -2,6 +2,7 @@
 
 use super::service::ManagedConnectors;
 use crate::{
+    cluster::brokers::{pause, topic_id},
     commands::objects,
     engine::{
         captured::Captured,
@@ -13,9 +14,12 @@ use crate::{
 };
 use parking_lot::Mutex;
 use query::Result;
-use std::{collections::BTreeMap, time::Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 use table::{
-    Directory, Moment, TableId,
+    Directory, Moment, TableId, TopicIdentity,
     source::{journal_name, topic_prefix},
 };
 
@@ -83,6 +87,24 @@ impl ManagedConnectors {
                 outcome?;
             }
         }
+    }
+
+    /// Returns the journal of a dropped source, unless its connector deletes that in time.
+    pub(crate) async fn await_removal(
+        &self,
+        source: &ManagedConnector,
+    ) -> Result<Option<TopicIdentity>> {
+        const TIMEOUT: Duration = Duration::from_secs(20);
+
+        let name = journal_name(&source.schema, source.id);
+        let began = tokio::time::Instant::now();
+        while let Some(id) = topic_id(self.applications()?.cluster(), &name).await? {
+            if began.elapsed() >= TIMEOUT {
+                return Ok(Some(TopicIdentity { name, id }));
+            }
+            pause(began).await;
+        }
+        Ok(None)
     }
 
     /// Returns what the source of a table has to say about its rows.

@@ -79,6 +79,16 @@ impl SourceWriter {
             None => Position::default(),
         };
 
+        // The source's owner can write the journal, and has rights only to topics with the prefix.
+        let topic_prefix = super::topic_prefix(schema);
+        let states = [&tail.moment.tables, &position.ahead, &position.retired];
+        if states.iter().any(|it| {
+            it.values()
+                .any(|it| !it.topic.name.starts_with(&topic_prefix))
+        }) {
+            return Err(Loss::ForeignRecords(journal.topic.name).into());
+        }
+
         let mut tables = BTreeMap::new();
         for (id, state) in tail.moment.tables.iter().chain(&position.ahead) {
             let versions = tail
@@ -102,7 +112,7 @@ impl SourceWriter {
 
         Ok(Self {
             journal,
-            topic_prefix: super::topic_prefix(schema),
+            topic_prefix,
             producer,
             shown: tail.moment,
             position,

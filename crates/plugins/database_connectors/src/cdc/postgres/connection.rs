@@ -856,19 +856,21 @@ impl Database for Postgres {
         Box::pin(async {
             let name = self.slot_name().to_owned();
             self.drop_publication().await?;
-            let mut left = Vec::from_iter(self.leftover_publication().await?);
+            if let Some(warning) = self.leftover_publication().await? {
+                self.settings.report.warn(warning);
+            }
 
             let sql = self.drop_slot();
             if self.slot().await?.is_none()
                 || self.settings.config.boolean("slot.drop.on.stop")
                     && self.drop_when_free(&sql).await
             {
-                return Ok(left);
+                return Ok(Vec::new());
             }
-            left.insert(0, format!(
+            Ok(vec![format!(
                 "the replication slot `{name}` stays, and the server keeps its log for it until \
-                 you run: {sql};"));
-            Ok(left)
+                 you run: {sql};"
+            )])
         })
     }
 }

@@ -36,6 +36,23 @@ impl SourceConnector {
         })
     }
 
+    /// The journal goes last, so that SQL can tell whether anything stays.
+    async fn remove(&self) -> Result<Vec<String>> {
+        if self.settings.flavor == Flavor::Postgres {
+            let left = database::connect(&self.settings).await?.remove().await?;
+            if !left.is_empty() {
+                return Ok(left);
+            }
+        }
+
+        open_writer(&self.settings)
+            .await?
+            .delete_topics()
+            .await
+            .map_err(write_failure)?;
+        Ok(Vec::new())
+    }
+
     async fn findings(&self) -> Result<Vec<Finding>> {
         let mut database = database::connect(&self.settings).await?;
         let mut findings = Vec::from_iter(database.check().await?.into_iter().map(as_sentence));
@@ -72,37 +89,13 @@ impl Connector for SourceConnector {
 
     fn removed(&mut self) -> Step<'_, Vec<String>> {
         Box::pin(async {
-            let settings = &self.settings;
-            let in_database = async { database::connect(settings).await?.remove().await };
-            let in_kafka = async {
-                open_writer(settings)
-                    .await?
-                    .delete_topics()
-                    .await
-                    .map_err(write_failure)
-            };
-            let (in_database, in_kafka) = tokio::join!(Box::pin(in_database), Box::pin(in_kafka));
-
-            let mut left = in_database.unwrap_or_else(|error| {
-                Vec::from_iter(leftovers(settings).map(|it| format!("{error}; {it}")))
-            });
-            if let Err(error) = in_kafka {
-                let prefix = topic_prefix(&Source::of(settings).name);
-                left.push(format!("the topics that begin with {prefix} stay: {error}"));
-            }
-            left
+            self.remove().await.unwrap_or_else(|error| {
+                vec![format!(
+                    "the source's slot, publication or topics may stay: {error}"
+                )]
+            })
         })
     }
-}
-
-fn leftovers(settings: &Settings) -> Option<String> {
-    (settings.flavor == Flavor::Postgres).then(|| {
-        let name = settings.config.string("slot.name");
-        format!(
-            "PostgreSQL keeps its log until you run: SELECT pg_drop_replication_slot('{name}'); \
-             DROP PUBLICATION IF EXISTS {name};"
-        )
-    })
 }
 
 /// A finding continues the name of a setting, which the statement does not have.

@@ -139,8 +139,7 @@ fn address(config: &Config, flavor: Flavor) -> Result<Address, Finding> {
 }
 
 fn capture_config(config: &Config, flavor: Flavor, source: &Source) -> Result<Config> {
-    let plain_name = source.name.to_ascii_lowercase().replace('-', "_");
-    let slot = format!("mainstem_{plain_name:.30}_{:016x}", source.id);
+    let slot = table::source::slot_name(&source.name, source.id);
 
     let mut fixed = vec![("topic.prefix", source.name.as_str())];
     if flavor == Flavor::Postgres {

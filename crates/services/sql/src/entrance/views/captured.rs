@@ -55,6 +55,44 @@ pub(super) fn await_created(client: &Client, changes: &[ConnectorChange]) -> Res
     Ok(())
 }
 
+/// Waits until the worker has cleaned up after each dropped source. A slot that stays would fill the
+/// database's disk, so the caller must know.
+pub(super) fn await_dropped(
+    client: &Client,
+    before: &Objects,
+    changes: &[ConnectorChange],
+) -> Result<()> {
+    let Client { adhoc, control, .. } = client;
+    let dropped = changes
+        .iter()
+        .filter(|it| it.after.is_none())
+        .flat_map(|it| &it.before);
+    for source in dropped.filter(|it| it.is_source()) {
+        let Some(journal) = control.wait(Box::pin(adhoc.connectors.await_removal(source)))?? else {
+            continue;
+        };
+
+        if source.system.eq_ignore_ascii_case("postgres") {
+            let name = table::source::slot_name(&source.schema, source.id);
+            client.warn(format!(
+                "PostgreSQL may still keep its log for the source; there, run: DROP PUBLICATION \
+                 IF EXISTS {name}; SELECT pg_drop_replication_slot('{name}');"
+            ));
+        }
+        let tables = before
+            .views
+            .values()
+            .filter(|it| it.schema == source.schema);
+        for topic in tables
+            .filter_map(|it| Some(&it.table_topics()?.rows))
+            .chain([&journal])
+        {
+            control.wait(Box::pin(adhoc.stored.delete_topic(topic)))??;
+        }
+    }
+    Ok(())
+}
+
 /// Waits until the tables behind a relation, or all, have what their databases have committed, and
 /// until the views between have followed the migrations.
 pub(super) fn flush(client: &Client, only: Option<&View>) -> Result<()> {

@@ -75,6 +75,7 @@ pub(super) fn commit(client: &Client, mut edits: Vec<Edit>) -> Result<()> {
             .audit_step(true, || crate::text::without_literals(&edit.statement));
     }
 
+    captured::await_dropped(client, committed.objects(), &changed)?;
     managed::start_created(client, &changed)?;
     captured::await_created(client, &changed)?;
     start_index_builds(client, committed.objects(), scope.objects());
