@@ -5,8 +5,8 @@ use super::{
     configs, connect, converters, coordinators, databases, deployment, disks, dist, files, folder,
     functions, iceberg, java, java_worker, kcat, libraries, librdkafka, million, mirror, mixed,
     mongodb, moving, page, pipeline, plugins, postgres_clients, programs, provision::Need,
-    registry, released, schemas, search, security, session::Session, shells, sinks, sql, streams,
-    systems, tools, tutorials, undo, views,
+    registry, released, schemas, search, security, session::Session, shells, sinks, sources, sql,
+    streams, systems, tools, tutorials, undo, views,
 };
 use anyhow::{Context, Result};
 use std::time::Duration;
@@ -93,6 +93,7 @@ const RANDOM_SUITES: &[&str] = &[
     "postgres-queries",
     "sql-chains",
     "sql-chains-kafka",
+    "sources-transfers",
     "views-random",
 ];
 
@@ -531,6 +532,39 @@ pub(super) const SUITES: &[Suite] = &[
         minutes: 4,
         placement: Placement::Shared,
         run: views::run,
+    },
+    Suite {
+        name: "sources",
+        about: "a database through a source, a view and a sink into another one",
+        set: Set::Gate,
+        needs: &[Need::PostgresClients, Need::Pytest],
+        minutes: 2,
+        placement: Placement::Shared,
+        run: sources::run,
+    },
+    Suite {
+        name: "sources-long",
+        about: "sources on PostgreSQL and MariaDB: types, migrations, restores and sizes",
+        set: Set::All,
+        needs: &[Need::Databases, Need::PostgresClients, Need::Pytest],
+        minutes: 20,
+        placement: Placement::Shared,
+        run: sources::run_long,
+    },
+    Suite {
+        name: "sources-transfers",
+        about: "transfers stay whole through random migrations and kills, and copies end equal",
+        set: Set::All,
+        needs: &[
+            Need::Databases,
+            Need::FileJudges,
+            Need::Iceberg,
+            Need::PostgresClients,
+            Need::Pytest,
+        ],
+        minutes: 10,
+        placement: Placement::Shared,
+        run: sources::run_transfers,
     },
     Suite {
         name: "tables",

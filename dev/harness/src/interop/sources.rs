@@ -1,0 +1,58 @@
+//! `CREATE SOURCE` on PostgreSQL and MariaDB, which are also the judges. The checks are in
+//! `interop/sources`.
+
+use super::{files, iceberg, postgres_clients, process, pytest, session::Session};
+use crate::workspace;
+use anyhow::Result;
+
+pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
+    check(
+        session,
+        "test_postgres.py::test_cheap_migrations_need_no_snapshot",
+    );
+    Ok(())
+}
+
+pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
+    for tests in [
+        "test_postgres.py",
+        "test_mariadb.py",
+        "test_plain.py",
+        "test_faults.py",
+        "test_sizes.py",
+    ] {
+        check(session, tests);
+    }
+    Ok(())
+}
+
+pub(super) fn run_transfers(session: &mut Session<'_>) -> Result<()> {
+    session.random_rounds(|session, seed| {
+        println!("    seed {seed}");
+        let mut python = python(session);
+        python.env("MAINSTEM_TEST_SEED", seed.to_string());
+        pytest::check(session, &mut python, "test_transfers.py");
+        Ok(())
+    })
+}
+
+fn check(session: &mut Session<'_>, tests: &str) {
+    let mut python = python(session);
+    pytest::check(session, &mut python, tests);
+}
+
+fn python(session: &Session<'_>) -> std::process::Command {
+    let tools = session.tools;
+    let packages = [
+        postgres_clients::packages(tools).join("python"),
+        pytest::packages(tools),
+        iceberg::libraries(tools),
+        files::libraries(tools),
+    ];
+
+    let mut python = postgres_clients::python(tools);
+    python
+        .current_dir(workspace::root().join("interop/sources"))
+        .env("PYTHONPATH", process::python_path(packages));
+    python
+}

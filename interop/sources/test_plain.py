@@ -1,0 +1,94 @@
+"""What a plain connector cannot get right is a warning in its status, in doctor and in SQL."""
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from stage import Source
+
+from suitekit.waiting import until_matches
+from suitekit.web import http
+
+CLASSES = {"POSTGRES": "postgresql.PostgresConnector", "MYSQL": "mysql.MySqlConnector"}
+ITEMS = (
+    "CREATE TABLE items (id int PRIMARY KEY, price int); INSERT INTO items VALUES (1, 30), (2, 70)"
+)
+
+
+@contextmanager
+def plain_connector(source: Source, tables: str = "items") -> Iterator[str]:
+    """Runs a connector with the source's name, and yields how its topics begin."""
+    settings = {
+        "connector.class": f"io.debezium.connector.{CLASSES[source.server.system]}",
+        "topic.prefix": source.name,
+        "database.hostname": "127.0.0.1",
+        "database.port": str(source.server.port),
+        "database.user": "ada",
+    }
+    namespace = source.name
+    if source.server.system == "POSTGRES":
+        namespace = "public"
+        settings |= {
+            "database.dbname": source.name,
+            "slot.name": source.name,
+            "slot.drop.on.stop": "true",
+        }
+    settings["table.include.list"] = f"{namespace}.({tables})"
+
+    url = f"{source.platform.addresses['connect']}/connectors/{source.name}"
+    status, body = http("PUT", f"{url}/config", json.dumps(settings).encode())
+    assert status == 201, body
+    try:
+        until_matches(
+            lambda: source.platform.command("topic", "list"), f"{source.name}.{namespace}."
+        )
+        yield f"{source.name}.{namespace}"
+    finally:
+        http("DELETE", url)
+
+
+def test_a_migration_warns_the_readers_of_its_table(source: Source) -> None:
+    sql = source.platform
+    source.run(ITEMS)
+    with plain_connector(source) as prefix:
+        table = f"{source.name}_items"
+        sql.run(f"""CREATE SOURCE TABLE {table} (id INT PRIMARY KEY, price INT)
+            WITH (KAFKA_TOPIC = '{prefix}.items', FORMAT = 'JSON', ENVELOPE = 'DEBEZIUM')""")
+        assert "expires" in sql.warnings(
+            f"CREATE MATERIALIZED VIEW {table}_sum AS SELECT sum(price) FROM {table}"
+        )
+
+        source.run("ALTER TABLE items RENAME COLUMN price TO cost")
+        until_matches(lambda: sql.task(source.name).get("warnings"), "renamed")
+        until_matches(lambda: sql.warnings(f"TABLE {table}_sum"), "CREATE SOURCE")
+        assert "renamed" in sql.doctor()
+
+        source.run("ALTER TABLE items ADD active boolean NOT NULL DEFAULT true")
+        until_matches(lambda: sql.task(source.name).get("warnings"), "added with a default")
+        sql.run(f"DROP MATERIALIZED VIEW {table}_sum")
+
+
+def test_a_publication_that_blocks_writes_is_urgent(pg: Source) -> None:
+    pg.run(ITEMS)
+    with plain_connector(pg):
+        pg.run(
+            "CREATE TABLE visits (n int); ALTER TABLE items ALTER price TYPE int USING price * 100"
+        )
+        remedy = 'ALTER TABLE "public"."visits" REPLICA IDENTITY FULL'
+        until_matches(lambda: pg.platform.task(pg.name).get("urgent"), remedy)
+        until_matches(lambda: pg.platform.task(pg.name).get("warnings"), "rewritten")
+        assert "refuses" in pg.platform.doctor()
+
+        pg.run(remedy)
+        until_matches(lambda: pg.platform.task(pg.name).get("urgent", []), [])
+
+
+def test_cascades_are_named_at_the_start(maria: Source) -> None:
+    maria.run(
+        f"{ITEMS}; CREATE TABLE parts (id int, FOREIGN KEY (id) REFERENCES items (id) ON DELETE SET NULL)"
+    )
+    with plain_connector(maria, "items|parts"):
+        until_matches(
+            lambda: maria.platform.task(maria.name).get("warnings"),
+            f"cascade into `{maria.name}.parts`",
+        )
