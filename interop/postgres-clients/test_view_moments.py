@@ -104,9 +104,8 @@ def check_diamond(server: SqlServer, name: str) -> None:
     assert server.query(f"TABLE {name}_all") == [
         read(server, f"SELECT count(*) FROM {name}")[0] * 3
     ]
-    for key, value in records(f"{name}_all"):
-        row = json.loads(key) | value
-        assert row["a"] == row["b"] == row["count"]
+    rows = [row for _, row in records(f"{name}_all") if row]
+    assert {row["a"] == row["b"] == row["count"] for row in rows} == {True}
 
 
 class TestOneServer:
@@ -162,6 +161,20 @@ class TestOneServer:
 
         assert read(server, "SELECT * FROM growth, at_first") == ((1001, 0), "")
         assert "these lag: limited" in read(server, "SELECT * FROM growth, limited")[1]
+
+    def test_a_way_through_a_persistent_query_is_a_warning(self, server: SqlServer) -> None:
+        Table("raw", "id INT, n INT").declare(server, partitions=1)
+        server.query("CREATE TABLE cooked AS SELECT id, n FROM raw EMIT CHANGES")
+
+        warnings = []
+        with server.connect() as connection:
+            connection.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
+            connection.execute("CREATE MATERIALIZED VIEW served AS TABLE cooked")
+            for start in ["EXPLAIN CREATE", "CREATE"]:
+                connection.execute(
+                    f"{start} MATERIALIZED VIEW late AS TABLE raw EXCEPT TABLE served"
+                )
+        assert sum("never true" in it for it in warnings) == 2
 
 
 class TestFaults:

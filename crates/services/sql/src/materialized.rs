@@ -8,6 +8,7 @@ pub(crate) mod common_moment;
 pub(crate) mod context;
 pub(crate) mod copy;
 pub(crate) mod creation;
+pub(crate) mod detours;
 mod fencing;
 mod flush;
 mod generation;

@@ -2,6 +2,7 @@
 use super::{
     context::{MAX_RECORD_BYTES, SUSPENSION_MS},
     copy::TOMBSTONE_RETENTION_MS,
+    detours::detour_warning,
     losses,
     meaning::{Difference, Meaning, difference},
     options::ViewOptions,
@@ -64,6 +65,9 @@ impl MaterializedViews {
 
         let mut warnings = new.plan.warnings().to_vec();
         warnings.extend(rounding_warning(&new));
+        if !new.is_frozen {
+            warnings.extend(detour_warning(&self.context.engine.current(), &new.sources));
+        }
         let extents = Box::pin(self.extents(&new)).await?;
         let loss = lost_history(&new, &extents);
         if let Some(previous) = &new.previous

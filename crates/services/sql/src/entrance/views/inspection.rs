@@ -7,7 +7,7 @@ use crate::{
         source::{DeclaredSource, ProofMethod},
         stored_table::StoredTable,
     },
-    materialized::status::ViewStatus,
+    materialized::{detours::detour_warning, status::ViewStatus},
     rights::roles::role_of,
     sources::options::{ENVELOPES, FORMATS, name_in},
 };
@@ -265,7 +265,8 @@ fn new_plan(scope: &Scope<'_>, create: &CreateView) -> Result<Vec<String>> {
     editor.objects.put(view.clone());
 
     let (compiled, _) = scope.with(&editor.objects)?.compile(&view)?;
-    for warning in compiled.plan.warnings() {
+    let detour = detour_warning(scope.engine(), &compiled.sources);
+    for warning in compiled.plan.warnings().iter().chain(&detour) {
         scope.client.warn(warning);
     }
     Ok(compiled.plan.explain())

@@ -1,0 +1,57 @@
+//! Warns of a view whose inputs cannot be brought to one moment.
+//!
+//! A view says which records its rows cover, but a persistent query does not.
+use crate::{
+    engine::{
+        Engine,
+        definition::{Definition, ViewSource},
+    },
+    rights::required::sink_topic,
+};
+use std::collections::BTreeSet;
+
+/// It names no topic, because the caller may have no right to those behind a view.
+const WARNING: &str = "the view reads the same records in two ways, and one leads through a \
+    persistent query, so it can briefly have rows that were never true; use a materialized view in \
+    the place of that query";
+
+/// Returns a warning if two topics behind these sources have a common origin.
+pub(crate) fn detour_warning(engine: &Engine, sources: &[ViewSource]) -> Option<String> {
+    let of_view =
+        |topic: &str| running_view(engine, topic).map_or(Vec::new(), Definition::source_topics);
+    let of_any_writer = |topic: &str| {
+        let plans = engine.queries().map(|(_, query)| &query.plan.physical_plan);
+        let writers = plans.filter(|plan| sink_topic(plan) == Some(topic));
+        Vec::from_iter(writers.flat_map(|plan| plan.topics()).chain(of_view(topic)))
+    };
+
+    let covered = with_origins(sources.iter().map(ViewSource::topic).collect(), of_view);
+    let roots = covered
+        .into_iter()
+        .filter(|topic| running_view(engine, topic).is_none());
+
+    let mut seen = BTreeSet::new();
+    let mut origins = roots.flat_map(|root| with_origins(vec![root], of_any_writer));
+    origins
+        .any(|topic| !seen.insert(topic))
+        .then(|| WARNING.to_owned())
+}
+
+fn running_view<'a>(engine: &'a Engine, topic: &str) -> Option<&'a Definition> {
+    let view = engine.objects().by_topic(topic)?;
+    view.definition.as_ref().filter(|it| !it.is_frozen)
+}
+
+/// Returns some topics and all from which they are made. Queries can form a cycle.
+fn with_origins<'a>(
+    mut topics: Vec<&'a str>,
+    sources_of: impl Fn(&str) -> Vec<&'a str>,
+) -> BTreeSet<&'a str> {
+    let mut found = BTreeSet::new();
+    while let Some(topic) = topics.pop() {
+        if found.insert(topic) {
+            topics.extend(sources_of(topic));
+        }
+    }
+    found
+}
