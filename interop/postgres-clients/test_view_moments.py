@@ -20,6 +20,7 @@ from suitekit.servers import MAINSTEM, SqlServer, until
 
 # A view starts an epoch every 100 ms at most, so two of them would hardly meet by chance.
 WRITE_INTERVAL_S = 0.01
+TICKS = "_confluent-ksql-meetingsquery_view.all.ticks"
 StartServer = Callable[..., SqlServer]
 
 
@@ -194,9 +195,14 @@ class TestFaults:
             see_progress(first)
             kill(first.process)
             see_progress(second)
-            command("topic", "delete", "_confluent-ksql-meetingsquery_view.all.ticks")
+            command("topic", "delete", TICKS)
             see_progress(second)
 
         command("topic", "alter", "visits", "--partitions", "5")
         Table("visits", "id INT, n INT").write([{"id": -n, "n": 1} for n in range(20)])
         check_diamond(second, "visits")
+
+        assert TICKS in command("topic", "list", "--internal")
+        for view in ["all", "sum", "count", "copy"]:
+            second.query(f"DROP MATERIALIZED VIEW visits_{view} DELETE TOPIC")
+        until(lambda: TICKS not in command("topic", "list", "--internal"))

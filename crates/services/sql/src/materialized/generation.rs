@@ -6,6 +6,7 @@ use super::{
     launch::launch,
     losses,
     progress::Progress,
+    ticks,
 };
 use crate::{
     cluster::brokers::{NOT_READY, Offsets, pause, system_error},
@@ -294,6 +295,7 @@ impl Generation {
         if is_last && let Err(error) = delete_topics(&self.context, &log).await {
             tracing::warn!("the topic {log} is still there: {error}");
         }
+        ticks::delete_if_unused(&self.context).await;
     }
 
     async fn delete_state(&self) {

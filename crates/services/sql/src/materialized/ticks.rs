@@ -1,7 +1,7 @@
 //! Carries the [ticks](incremental::Ticks) of views between the servers, through one topic.
 //!
 //! The first reader that has to wait for two views creates it. Only new records matter.
-use super::context::ViewContext;
+use super::{context::ViewContext, fencing::delete_topics};
 use crate::{
     cluster::{
         brokers::{system_error, topic_id, until_known},
@@ -59,8 +59,23 @@ impl TickRelay {
     }
 }
 
+/// Deletes the topic if the service has ended, or has no view left.
+pub(super) async fn delete_if_unused(context: &ViewContext) {
+    let engine = context.engine.current();
+    let is_unused = engine.is_terminated() || engine.materialized_views().is_empty();
+
+    let topic = topic_name(context);
+    if is_unused && let Err(error) = delete_topics(context, &topic).await {
+        tracing::warn!("the topic {topic} is still there: {error}");
+    }
+}
+
+fn topic_name(context: &ViewContext) -> String {
+    format!("{}ticks", context.prefix("all"))
+}
+
 async fn keep_relaying(context: Arc<ViewContext>) {
-    let topic = format!("{}ticks", context.prefix("all"));
+    let topic = topic_name(&context);
     loop {
         if let Err(error) = Box::pin(relay(&context, &topic)).await {
             tracing::warn!(
