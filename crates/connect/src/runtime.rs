@@ -11,6 +11,7 @@ pub(crate) mod clients;
 pub(crate) mod context;
 pub(crate) mod dead_letters;
 pub(crate) mod delivery;
+mod dropped_keys;
 pub(crate) mod failures;
 pub(crate) mod guard;
 pub(crate) mod health;

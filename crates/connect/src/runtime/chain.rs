@@ -28,7 +28,7 @@ const MAX_GROWTH: usize = 4;
 pub(crate) struct Chain {
     steps: Vec<Step>,
     /// What the steps look at.
-    looks_at: Parts,
+    pub(super) looks_at: Parts,
     /// Whether the sink wants all digits of numbers without a schema.
     pub(crate) has_exact_numbers: bool,
     key: PluginInstance<dyn Converter>,

@@ -15,6 +15,7 @@ pub(crate) use logs::Logs;
 use super::{
     budget::Permit,
     dead_letters::{DeadLetter, DeadLetters},
+    dropped_keys::DroppedKeys,
     failures::{Failure, Stage},
     health::Call,
     losses::worse,
@@ -98,6 +99,7 @@ pub(crate) struct Sink {
     /// The partitions of which the worker's store knows that they have a commit.
     remembered: BTreeSet<TopicPartition>,
     looks_at: Parts,
+    dropped_keys: DroppedKeys,
     max_batch_records: usize,
     /// Records that were read and are not converted yet.
     read: VecDeque<ConsumedEntry>,
@@ -149,6 +151,7 @@ impl Sink {
             moved: BTreeSet::new(),
             remembered: BTreeSet::new(),
             looks_at,
+            dropped_keys: DroppedKeys::default(),
             max_batch_records,
             read,
             batch,
@@ -474,6 +477,7 @@ impl Sink {
                     if !topics.contains(&raw.at.topic) {
                         self.context.report_topic(&raw.at.topic);
                         topics.insert(raw.at.topic.clone());
+                        self.warn_of_dropped_key(raw);
                     }
                     used += memory::of_record(&record);
                     counted += size(raw);
@@ -492,6 +496,18 @@ impl Sink {
         let growth = (used as u64).saturating_sub(counted);
         self.batch_memory = Some(self.context.budget.take(growth));
         Ok(())
+    }
+
+    fn warn_of_dropped_key(&mut self, raw: &ConsumedRecord) {
+        if self.looks_at.key || self.context.chain.looks_at.key {
+            return;
+        }
+        let warning =
+            self.dropped_keys
+                .warning(&raw.at.topic, raw.key.as_deref(), raw.value.as_deref());
+        if let Some(text) = warning {
+            self.context.metrics.health().warn(text, None);
+        }
     }
 
     /// Treats a record that cannot be processed as the connector's settings say.
