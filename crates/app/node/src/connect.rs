@@ -20,8 +20,6 @@ pub const NAME: &str = "Kafka Connect";
 /// The port of the REST API without the setting `listeners`.
 pub const DEFAULT_PORT: u16 = 8083;
 
-const ENV_PROVIDER: &str = "config.providers.env.class";
-
 /// Settings with which a worker may run.
 pub struct Settings {
     properties: Properties,
@@ -77,12 +75,6 @@ impl Settings {
             ),
             // After a kill, connectors repeat what they did since the last commit.
             ("offset.flush.interval.ms".to_owned(), "1000".to_owned()),
-            // For `SECRET 'env:NAME'` in SQL.
-            ("config.providers".to_owned(), "env".to_owned()),
-            (
-                ENV_PROVIDER.to_owned(),
-                "org.apache.kafka.common.config.provider.EnvVarConfigProvider".to_owned(),
-            ),
         ]);
         Self {
             properties,
@@ -101,16 +93,23 @@ impl Settings {
         self
     }
 
+    /// Lets SQL's sources and sinks read variables such as `SHOP_URL`, unless other machines can
+    /// reach this address of the worker.
+    #[must_use]
+    pub fn with_url_variables(mut self, address: SocketAddr) -> Self {
+        if address.ip().is_loopback() {
+            self.properties.insert(
+                "mainstem.sql.secret.variables".to_owned(),
+                ".*_URL".to_owned(),
+            );
+        }
+        self
+    }
+
     /// Adds settings to those of an embedded worker, and checks them.
     pub fn with_overrides(mut self, overrides: Properties) -> Result<Self, Error> {
         if overrides.is_empty() {
             return Ok(self);
-        }
-        if overrides
-            .get("config.providers")
-            .is_some_and(|names| names.split(',').all(|it| it.trim() != "env"))
-        {
-            self.properties.remove(ENV_PROVIDER);
         }
         self.properties.extend(overrides);
         Self::review(self.properties)

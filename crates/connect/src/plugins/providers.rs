@@ -14,16 +14,23 @@ use crate::{
 };
 use base::CollectOrdered;
 use client::{Properties, TopicPattern};
-use connect_api::resources::{self, Resource};
+use connect_api::{
+    managed,
+    resources::{self, Resource},
+};
 use std::{
     collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
 };
 
-/// The providers of a worker, by name.
+/// The providers of a worker.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Providers(BTreeMap<String, Provider>);
+pub(crate) struct Providers {
+    by_name: BTreeMap<String, Provider>,
+    /// Stands in for a missing `env` in SQL's sources and sinks.
+    sql_variables: Option<Provider>,
+}
 
 #[derive(Clone, Debug)]
 enum Provider {
@@ -32,6 +39,7 @@ enum Provider {
     Directory(Vec<PathBuf>),
     /// With the pattern of the names that it may read.
     Environment(Option<TopicPattern>),
+    SqlVariables(TopicPattern),
 }
 
 const CLASSES: [&str; 3] = [
@@ -87,14 +95,23 @@ impl Providers {
             };
             providers.insert(name.clone(), provider);
         }
-        Ok(Self(providers))
+
+        let pattern = worker
+            .get("mainstem.sql.secret.variables")
+            .filter(|it| !it.is_empty());
+        let pattern = pattern.map(|it| TopicPattern::new(it)).transpose()?;
+        Ok(Self {
+            by_name: providers,
+            sql_variables: pattern.map(Provider::SqlVariables),
+        })
     }
 
     /// Looks up all references in the values. Text in braces that names no provider stays as it is.
     /// It reads files, so call it where it may block.
     pub(crate) fn resolve(&self, settings: &Settings) -> Result<Settings> {
+        let is_managed = settings.contains_key(managed::ID);
         let resolved = settings.iter().map(|(key, value)| {
-            let value = self.resolve_value(value);
+            let value = self.resolve_value(value, is_managed);
             let value = value.map_err(|error| {
                 Error::new(format!("cannot look up the value of {key}: {error}"))
             })?;
@@ -103,14 +120,22 @@ impl Providers {
         resolved.try_collect_map()
     }
 
-    fn resolve_value(&self, value: &str) -> Result<String> {
+    fn find(&self, name: &str, is_managed: bool) -> Option<&Provider> {
+        let fallback = self
+            .sql_variables
+            .as_ref()
+            .filter(|_| is_managed && name == "env");
+        self.by_name.get(name).or(fallback)
+    }
+
+    fn resolve_value(&self, value: &str, is_managed: bool) -> Result<String> {
         let mut done = String::new();
         let mut rest = value;
         while let Some((before, after)) = rest.split_once("${") {
             done.push_str(before);
             let found = after.split_once('}').and_then(|(reference, behind)| {
                 let (name, key) = reference.split_once(':')?;
-                Some((self.0.get(name)?, reference, key, behind))
+                Some((self.find(name, is_managed)?, reference, key, behind))
             });
             match found {
                 Some((provider, reference, key, behind)) => {
@@ -143,6 +168,13 @@ impl Provider {
                 }
                 std::env::var(key).map_err(|_| Error::new(format!("the variable {key} is not set")))
             }
+            Self::SqlVariables(allowed) if allowed.is_match(key)? => {
+                Self::Environment(None).look_up(key)
+            }
+            Self::SqlVariables(_) => Err(Error::new(format!(
+                "the worker's `mainstem.sql.secret.variables` does not allow the variable {key}; \
+                 `mainstem dev` allows names that end in _URL"
+            ))),
             Self::File(allowed) => {
                 let path = allowed_path(Path::new(path), allowed)?;
                 let properties = Properties::read(&read(&path)?);

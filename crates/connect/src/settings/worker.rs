@@ -163,6 +163,12 @@ fn standalone() -> ConfigDef {
             "OAuth token endpoints, files with certificates for them, keytabs and password files \
              that a connector may name for its clients. `*` allows all.",
         ),
+        keys::text(
+            "mainstem.sql.secret.variables",
+            "",
+            "A pattern of the environment variables that `CREATE SOURCE` and `CREATE SINK` may read \
+             as `env:NAME`, if no configuration provider has the name `env`.",
+        ),
         keys::flag(
             "mainstem.teams.own.work",
             false,

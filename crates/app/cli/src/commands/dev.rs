@@ -219,6 +219,7 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
         let settings = connect::Settings::embedded(kafka, &data_dir.path().join("connect.offsets"));
         let settings = settings
             .with_registry(registry)
+            .with_url_variables(connect.address())
             .with_overrides(overrides.connect)?;
         roles::warn(settings.notices());
 
