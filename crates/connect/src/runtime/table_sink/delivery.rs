@@ -38,6 +38,8 @@ pub(super) struct Delivery {
     /// When the last round ended.
     last_round: Option<Instant>,
     last_commit: Option<Instant>,
+    /// No bookmark that this task has accepted or written is later than this.
+    known_until_ms: Option<i64>,
     retry: Option<Retry>,
     is_refresh_requested: bool,
 }
@@ -66,6 +68,7 @@ impl Delivery {
             backlog: None,
             last_round: None,
             last_commit: None,
+            known_until_ms: None,
             retry: None,
             is_refresh_requested: false,
         }
@@ -171,6 +174,7 @@ impl Delivery {
                 .await?
             }
         };
+        self.known_until_ms = backlog.check_writer(self.known_until_ms)?;
         if backlog.copy.is_some() && self.retry.is_none() {
             session.table(&self.relation).status.phase = TablePhase::Copying;
         }
@@ -192,7 +196,9 @@ impl Delivery {
 
         let rows = state.as_ref().map(|it| it.partition().rows);
         if backlog.needs_commit() {
-            Box::pin(backlog.deliver(session, input, rows)).await?;
+            let delivered = Box::pin(backlog.deliver(session, input, rows)).await;
+            self.known_until_ms = self.known_until_ms.max(Some(now_ms()));
+            delivered?;
             self.last_commit = Some(Instant::now());
             self.is_refresh_requested = false;
         }
@@ -280,6 +286,19 @@ impl Backlog {
 
     fn bookmark(&self) -> Option<Bookmark> {
         serde_json::from_str(self.stored.as_deref()?).ok()
+    }
+
+    /// Fails if the target has got a new bookmark from another history, because two copies of a
+    /// cluster would replace each other's rows for ever. Returns the new `known_until_ms`.
+    fn check_writer(&self, known_until_ms: Option<i64>) -> Result<Option<i64>> {
+        let written_ms = self.bookmark().map(|it| it.time_ms);
+        let is_new = known_until_ms.is_some() && written_ms > known_until_ms;
+        if is_new && self.copy == Some(CopyReason::LostPosition) {
+            let message =
+                "another copy of this cluster writes the target too; drop one of the sinks";
+            return Err(Error::new(message).without_restart());
+        }
+        Ok(known_until_ms.max(written_ms))
     }
 
     fn needs_commit(&self) -> bool {
