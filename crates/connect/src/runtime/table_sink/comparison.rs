@@ -18,6 +18,8 @@ use table::{
 use tokio::sync::mpsc;
 use xxhash_rust::xxh3::Xxh3;
 
+const HASH_BYTES: usize = size_of::<u128>();
+
 /// `end` is the offset before which the target has all records.
 pub(super) async fn compare(
     session: &mut Session,
@@ -69,7 +71,7 @@ struct Comparison<'a> {
     layout: &'a TableLayout,
     types: Vec<Type>,
     utc: Zone,
-    /// The hash of each row that the target has not shown yet, by its key.
+    /// The hash and the preview of each row that the target has not shown yet, by its key.
     unseen: Scratch,
     result: TableComparison,
 }
@@ -92,14 +94,17 @@ impl<'a> Comparison<'a> {
     fn expect(&mut self, row: &TextRow) -> table::Result<()> {
         let (key, hash) = self.summary(row);
         self.result.rows += 1;
-        self.unseen.set(key.as_bytes(), Some(hash))
+        let entry = [&hash[..], self.preview(row).as_bytes()].concat();
+        self.unseen.set(key.as_bytes(), Some(entry.into()))
     }
 
     fn find(&mut self, row: &TextRow) -> table::Result<()> {
         let (key, hash) = self.summary(row);
         match self.unseen.get(key.as_bytes())? {
-            None => self.result.note(Mismatch::Extra, &key),
-            Some(expected) if expected != hash => self.result.note(Mismatch::Different, &key),
+            None => self.note(Mismatch::Extra, &key, self.preview(row).as_bytes()),
+            Some(entry) if !entry.starts_with(&hash) => {
+                self.note(Mismatch::Different, &key, &entry[HASH_BYTES..])
+            }
             Some(_) => {}
         }
         self.unseen.set(key.as_bytes(), None)
@@ -112,11 +117,31 @@ impl<'a> Comparison<'a> {
             if page.is_empty() {
                 return Ok(self.result);
             }
-            for (key, _) in page {
-                self.result
-                    .note(Mismatch::Missing, String::from_utf8_lossy(&key));
+            for (key, entry) in page {
+                self.note(
+                    Mismatch::Missing,
+                    &String::from_utf8_lossy(&key),
+                    &entry[HASH_BYTES..],
+                );
             }
         }
+    }
+
+    fn note(&mut self, mismatch: Mismatch, key: &str, preview: &[u8]) {
+        let preview = String::from_utf8_lossy(preview);
+        self.result.note(mismatch, format_args!("{key}{preview}"));
+    }
+
+    /// Returns the first values of a row whose key is derived, and so means nothing to people.
+    fn preview(&self, row: &TextRow) -> String {
+        let key = &self.layout.key;
+        if key.iter().all(|at| self.layout.columns[*at].name != "_key") {
+            return String::new();
+        }
+
+        let others = (0..row.len()).filter(|at| !key.contains(at)).take(3);
+        let values = others.map(|at| format!("{:.30}", row[at].as_deref().unwrap_or("NULL")));
+        format!(" ({})", Vec::from_iter(values).join(", "))
     }
 
     /// Returns the key of a row as a condition in SQL, and the hash of its values.
