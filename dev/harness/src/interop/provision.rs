@@ -126,6 +126,8 @@ pub(crate) enum Need {
     /// The binary of the last release.
     LastRelease,
     Pytest,
+    /// The tables and rows of Zabbix.
+    SampleDatabase,
     Mongodb,
     /// The connectors of MongoDB and of Debezium for it.
     MongodbOriginals,
@@ -186,6 +188,7 @@ impl Need {
             Self::FileJudges
             | Self::DuckDb
             | Self::Pytest
+            | Self::SampleDatabase
             | Self::Mongodb
             | Self::Dbt
             | Self::Superset => &[("/usr/bin/pip3", "python3-pip")],
@@ -299,6 +302,7 @@ impl Need {
             Self::Deployment => super::deployment::install(tools),
             Self::LastRelease => super::released::compile_last_release(tools),
             Self::Pytest => super::pytest::install(tools),
+            Self::SampleDatabase => unpack_debian(tools, "samples", &["zabbix-server-pgsql"]),
             Self::Mongodb => super::mongodb::install(tools),
             Self::MongodbOriginals => super::mongodb::install_originals(tools).map(drop),
             Self::WasmCompilers => super::functions::install(tools),
@@ -567,6 +571,32 @@ pub(super) fn conda(tools: &Tools, name: &str, packages: &[&str]) -> Result<()> 
             "--prefix",
         ]);
         steps::quiet(create.arg(&folder).args(packages))?;
+        Ok(())
+    })
+}
+
+/// Unpacks packages of Debian without installing them.
+pub(super) fn unpack_debian(tools: &Tools, name: &str, packages: &[&str]) -> Result<()> {
+    let folder = tools.root.join(name);
+    piece(&folder, &packages.join(" "), || {
+        steps::quiet(
+            Command::new("apt-get")
+                .arg("download")
+                .args(packages)
+                .current_dir(&folder),
+        )?;
+
+        for entry in fs::read_dir(&folder)? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|it| it == "deb") {
+                steps::quiet(
+                    Command::new("dpkg-deb")
+                        .arg("--extract")
+                        .args([&path, &folder]),
+                )?;
+                fs::remove_file(path)?;
+            }
+        }
         Ok(())
     })
 }

@@ -56,6 +56,7 @@ fn python(tools: &Tools) -> Command {
     let mut python = postgres_clients::python(tools);
     python
         .current_dir(workspace::root().join("interop/sinks"))
+        .env("SAMPLES", tools.root.join("samples"))
         .env("PYTHONPATH", libraries);
     python
 }

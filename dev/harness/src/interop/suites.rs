@@ -835,6 +835,7 @@ pub(super) const SUITES: &[Suite] = &[
             Need::Databases,
             Need::FileJudges,
             Need::Iceberg,
+            Need::SampleDatabase,
             Need::Openssl,
         ],
         minutes: 12,

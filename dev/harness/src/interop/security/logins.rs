@@ -1,16 +1,13 @@
 //! Kerberos, LDAP, and credentials that change under load. The checks are in `interop/security`.
 
 use super::source;
-use crate::{
-    interop::{
-        broker, files, process,
-        provision::{self, Tools},
-        session::Session,
-    },
-    steps,
+use crate::interop::{
+    broker, files, process,
+    provision::{self, Tools},
+    session::Session,
 };
 use anyhow::Result;
-use std::{fs, process::Command};
+use std::fs;
 
 const FOLDER: &str = "login-servers";
 /// They are only unpacked. Installing them would start services, and look for a realm in DNS.
@@ -32,28 +29,7 @@ pub(in crate::interop) const PACKAGES: &[(&str, &str)] = &[
 ];
 
 pub(in crate::interop) fn install(tools: &Tools) -> Result<()> {
-    let folder = tools.root.join(FOLDER);
-    provision::piece(&folder, &SERVERS.join(" "), || {
-        steps::quiet(
-            Command::new("apt-get")
-                .arg("download")
-                .args(SERVERS)
-                .current_dir(&folder),
-        )?;
-
-        for entry in fs::read_dir(&folder)? {
-            let path = entry?.path();
-            if path.extension().is_some_and(|it| it == "deb") {
-                steps::quiet(
-                    Command::new("dpkg-deb")
-                        .arg("--extract")
-                        .args([&path, &folder]),
-                )?;
-                fs::remove_file(path)?;
-            }
-        }
-        Ok(())
-    })
+    provision::unpack_debian(tools, FOLDER, &SERVERS)
 }
 
 pub(in crate::interop) fn kerberos(session: &mut Session<'_>) -> Result<()> {
