@@ -1,0 +1,57 @@
+"""Sinks into real MongoDB and OpenSearch."""
+
+import json
+import os
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pymongo
+from bson import Decimal128
+from sinks import Record, await_status, check_totals, execute
+
+from suitekit.ports import free_port
+from suitekit.processes import running
+from suitekit.servers import Dev
+from suitekit.web import fetch
+
+
+def deliver_types(dev: Dev, name: str, into: str) -> None:
+    execute(
+        dev,
+        f"CREATE TABLE {name}_types (id int PRIMARY KEY, price numeric(6, 2), made timestamptz)",
+        f"INSERT INTO {name}_types VALUES (1, 0.1, '2024-01-01')",
+        f"DROP SINK {name}",
+        f"CREATE SINK {name} FROM {name}_types INTO {into}",
+    )
+    await_status(dev, name, "following")
+
+
+def test_mongodb(dev: Dev, name: str, tmp_path: Path) -> None:
+    port = free_port()
+    url = f"mongodb://127.0.0.1:{port}"
+    command = [os.environ["MONGOD"], "--dbpath=.", f"--port={port}", "--nounixsocket"]
+    client = pymongo.MongoClient(url, tz_aware=True, serverSelectionTimeoutMS=180_000)
+    with running(command, tmp_path), client:
+        client.admin.command("ping")
+        into = f"MONGODB (url = '{url}', database = 'shop')"
+        check_totals(dev, name, into, lambda: list(client.shop[name].find()))
+
+        deliver_types(dev, name, into)
+        [found] = client.shop[f"{name}_types"].find()
+        assert found["price"] == Decimal128("0.10")
+        assert found["made"] == datetime(2024, 1, 1, tzinfo=UTC)
+
+
+def test_opensearch(dev: Dev, name: str) -> None:
+    url = os.environ["OPENSEARCH_URL"]
+
+    def search(index: str, query: str = "*") -> list[Record]:
+        fetch(f"{url}/_refresh", method="POST")
+        found = json.loads(fetch(f"{url}/{index}/_search?ignore_unavailable=true&q={query}"))
+        return [hit["_source"] for hit in found["hits"]["hits"]]
+
+    into = f"OPENSEARCH (url = '{url}')"
+    check_totals(dev, name, into, lambda: search(name))
+
+    deliver_types(dev, name, into)
+    assert len(search(f"{name}_types", "_id:1+AND+made:2024-01-01+AND+price:0.1")) == 1
