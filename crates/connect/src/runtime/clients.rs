@@ -26,8 +26,8 @@ use tokio::sync::OnceCell;
 /// behind.
 const SOURCE_BATCH_BYTES: usize = 256 << 10;
 
-/// How often a sink with `topics.regex` looks for new topics. With Kafka's five minutes, one that is
-/// created together with its source would do nothing for that long.
+/// How often a sink with `topics.regex` looks for new topics. With Kafka's five minutes, one that
+/// is created together with its source would do nothing for that long.
 const PATTERN_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug)]

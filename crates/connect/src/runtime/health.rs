@@ -256,7 +256,8 @@ impl Health {
             .map(|_| self.problem(now).is_none() && self.urgent().next().is_none())
     }
 
-    /// Returns the tables of a source or a sink. A task that does not work does not know their delay.
+    /// Returns the tables of a source or a sink. A task that does not work does not know their
+    /// delay.
     pub(crate) fn tables(&self, now: Instant) -> Vec<TableStatus> {
         let mut tables = self.progress.tables.clone();
         if self.activity.is_none() || self.problem(now).is_some() {

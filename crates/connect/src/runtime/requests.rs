@@ -38,7 +38,8 @@ impl RequestQueue {
         requests
     }
 
-    /// Returns `None` if the caller must ask again. The error is retriable if no task has the request.
+    /// Returns `None` if the caller must ask again. The error is retriable if no task has the
+    /// request.
     pub(crate) async fn ask(
         &self,
         id: String,

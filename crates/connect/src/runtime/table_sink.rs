@@ -1,9 +1,9 @@
 //! The loop of the task behind SQL's `CREATE SINK`. It reads tables instead of topics, and needs no
 //! converter and no consumer group.
 //!
-//! `inputs` finds the tables and their moments. Each has a `delivery`, which brings its changes to a
-//! [`TableTarget`] and keeps its own error. `record_target` is that target for the sinks that take
-//! only records.
+//! `inputs` finds the tables and their moments. Each has a `delivery`, which brings its changes to
+//! a [`TableTarget`] and keeps its own error. `record_target` is that target for the sinks that
+//! take only records.
 
 mod comparison;
 mod delivery;

@@ -535,7 +535,7 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "sources",
-        about: "a database through a source, a view and a sink into another one",
+        about: "a source follows PostgreSQL's migrations",
         set: Set::Gate,
         needs: &[Need::PostgresClients, Need::Pytest],
         minutes: 2,
@@ -827,7 +827,8 @@ pub(super) const SUITES: &[Suite] = &[
     },
     Suite {
         name: "sinks-long",
-        about: "CREATE SINK through migrations, kills and restores, with teams and a sample database",
+        about: "CREATE SINK through migrations, kills and restores, \
+             with teams and a sample database",
         set: Set::All,
         needs: &[
             Need::PostgresClients,

@@ -234,7 +234,8 @@ impl Delivery {
                 _ => one_line(error),
             });
         if reason.is_some() && session.table(&self.relation).status.error.is_none() {
-            tracing::error!(task = %session.context.id, table = name, "the table has stopped; SHOW SINK says why");
+            let task = &session.context.id;
+            tracing::error!(%task, table = name, "the table has stopped; SHOW SINK says why");
         }
 
         let progress = session.table(&self.relation);

@@ -131,7 +131,8 @@ impl Inputs {
                     0,
                 )
             }
-            // Otherwise anybody could write a manifest that pairs another's view with a topic of their own.
+            // Otherwise anybody could write a manifest that pairs another's view with a topic of
+            // their own.
             Origin::View { log, .. } if !is_result_log_of(&log.name, self.manifest.topic()) => {
                 return Err(denial("the manifest names a view of another service"));
             }

@@ -1,8 +1,9 @@
 //! Delivers tables through a sink that takes only records, with one of its tasks for each table.
 //!
-//! Such sinks skip or refuse an offset that they have seen. But a round has no order of offsets, and
-//! a copy repeats them. So records are numbered anew, from the clock's microseconds on, and a round
-//! that is repeated after a crash arrives again. The bookmarks are in the worker's store of offsets.
+//! Such sinks skip or refuse an offset that they have seen. But a round has no order of offsets,
+//! and a copy repeats them. So records are numbered anew, from the clock's microseconds on, and a
+//! round that is repeated after a crash arrives again. The bookmarks are in the worker's store of
+//! offsets.
 
 use super::{
     inputs::have_same_log,
@@ -289,7 +290,8 @@ impl TableTarget for RecordTarget {
             } else if let Some(loss) = loss {
                 return Err(Error::new(loss).without_restart());
             } else if reason == CopyReason::LostPosition || !have_same_log(&state.layout, table) {
-                let message = "the changes since its last delivery are no longer known, so the target may keep rows that the table lacks; empty the target";
+                let message = "the changes since its last delivery are no longer known, so the target \
+                     may keep rows that the table lacks; empty the target";
                 return Err(Error::new(message).without_restart());
             }
 
@@ -339,7 +341,12 @@ impl TableTarget for RecordTarget {
         };
         let mut warnings = channel.task.progress().warnings;
         let cut_column = channel.format.cut_column.as_ref();
-        warnings.extend(cut_column.map(|name| format!("the times in {name} are cut to milliseconds; to keep them, cast it to text in a view")));
+        warnings.extend(cut_column.map(|name| {
+            format!(
+                "the times in {name} are cut to milliseconds; to keep \
+             them, cast it to text in a view"
+            )
+        }));
         warnings
     }
 }
@@ -388,7 +395,8 @@ impl Channel {
         }
         if !reply.rewind.is_empty() {
             return Err(Error::retriable(
-                "the target is not where the sink has left it; if it was restored, run REFRESH SINK",
+                "the target is not where the sink has left it; if it \
+                 was restored, run REFRESH SINK",
             ));
         }
         if let Some(pause) = reply.pause {

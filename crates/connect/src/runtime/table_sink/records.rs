@@ -63,7 +63,8 @@ impl RecordFormat {
         // Sinks put the topic of a record into paths and URLs.
         if layout.name.contains(['/', '\\']) || layout.name.trim_matches('.').is_empty() {
             return Err(Error::new(
-                "its name cannot be part of a path; give it a sink of its own, with the option table",
+                "its name cannot be part of a path; give it a sink \
+                 of its own, with the option table",
             ));
         }
         let key_field = settings.get(table_sink::KEY_FIELD).cloned();
@@ -130,7 +131,8 @@ impl RecordFormat {
         Ok(record)
     }
 
-    /// One integer stays a number. Any other key is a text, which for several columns is a JSON array.
+    /// One integer stays a number. Any other key is a text, which for several columns is a JSON
+    /// array.
     fn key(&self, row: &TextRow) -> Data {
         let text = |position: &usize| row[*position].as_deref().unwrap_or_default();
         let key = match &self.layout.key[..] {
@@ -167,10 +169,12 @@ impl RecordFormat {
 
         match parsed.and_then(|value| self.convert(&value, *kind, schema)) {
             Some(value) => Ok(value),
-            // Such values as NaN, infinity and nested arrays keep their text where a field can have any type.
+            // Such values as NaN, infinity and nested arrays keep their text where a field can have
+            // any type.
             None if self.types != Types::Columnar => Ok(Value::string(text)),
             None => Err(Error::new(format!(
-                "the value {text:.100} of {name} does not fit its column in the file; cast it in a view"
+                "the value {text:.100} of {name} does not fit its \
+                 column in the file; cast it in a view"
             ))),
         }
     }

@@ -208,13 +208,17 @@ impl Rules {
         for part in parts {
             let (name, rest) = part.split_once('}').unwrap_or((part, ""));
             let source = record.record.value.get("source");
-            let value = source.and_then(|it| it.get(name)?.value.as_str()).ok_or_else(|| {
-                Reason::Table(format!(
-                    "the name of the table has {SOURCE_PLACEHOLDER}{name}}}, which a record of `{}` \
+            let value = source
+                .and_then(|it| it.get(name)?.value.as_str())
+                .ok_or_else(|| {
+                    Reason::Table(format!(
+                        "the name of the table has \
+                     {SOURCE_PLACEHOLDER}{name}}}, which a record of \
+                     `{}` \
                      lacks; send whole change events, or use ${{topic}}",
-                    record.record.topic
-                ))
-            })?;
+                        record.record.topic
+                    ))
+                })?;
             format.to_mut().extend([value, rest]);
         }
         Ok(format)

@@ -648,7 +648,8 @@ impl Task {
             return fitted;
         };
         let warning = format!(
-            "the column `{column}` of `{}` has fewer places than its values, which are rounded; widen it, or let CREATE SINK keep the table",
+            "the column `{column}` of `{}` has fewer places than its values, which are \
+             rounded; widen it, or let CREATE SINK keep the table",
             row.table
         );
         if !self.progress.warnings.contains(&warning)
@@ -709,7 +710,10 @@ impl Task {
         match database.define(&sql).await {
             Ok(()) => {}
             Err(error) if error.is_retriable() => return Err(error.into()),
-            Err(error) => self.warn(format!("`{name}` cannot follow a migration, as it would with CREATE SOURCE and CREATE SINK: {error}")),
+            Err(error) => self.warn(format!(
+                "`{name}` cannot follow a migration, as it would with \
+                 CREATE SOURCE and CREATE SINK: {error}"
+            )),
         }
 
         let before = self.tables.remove(&name);

@@ -288,7 +288,8 @@ impl Connection {
             if let Some(misfit) = columns::misfit(layout, &table, dialect) {
                 let name = self.sql.name(&layout.name);
                 return Err(Error::permanent(format!(
-                    "the table `{name}` {misfit}; alter it, or drop it so that the sink creates its own"
+                    "the table `{name}` {misfit}; alter it, or drop it \
+                     so that the sink creates its own"
                 )));
             }
             if state.layout != *layout {
@@ -314,7 +315,8 @@ impl Connection {
             return Ok(Some(table));
         };
 
-        // MySQL commits before each ALTER. A crash then leaves a table that is known to need a copy.
+        // MySQL commits before each ALTER. A crash then leaves a table that is known to need a
+        // copy.
         let mut writes = vec![outdated.write(&self.sql)];
         for alteration in alterations {
             writes.extend(self.sql.alter(layout, alteration)?);
@@ -358,7 +360,8 @@ impl Connection {
     ) -> Result<Self> {
         let change = match operation {
             RowOperation::Delete => Change::Delete,
-            // In a copy, keys that the target takes for equal must fail, and not replace each other.
+            // In a copy, keys that the target takes for equal must fail, and not replace each
+            // other.
             RowOperation::Upsert if self.round.state.bookmark.is_none() => Change::Insert,
             RowOperation::Upsert => Change::Upsert,
         };
@@ -402,7 +405,8 @@ impl Connection {
                 .for_each(|write| self.sql.override_identity(&shape, write));
         }
 
-        // A task that was replaced thus takes the bookmark back, and its successor repeats the rest.
+        // A task that was replaced thus takes the bookmark back, and its successor repeats the
+        // rest.
         self.round.state.has_rows &= change != Change::Delete;
         writes.push(self.round.state.write(&self.sql));
         self.database.write(&[], &writes).await?;
@@ -462,11 +466,13 @@ impl Connection {
         Ok(
             if !self.query(self.sql.foreign_keys(&name)).await?.is_empty() {
                 Some(format!(
-                    "the table `{name}` has foreign keys, but rows arrive in any order; drop those keys, or the table"
+                    "the table `{name}` has foreign keys, but rows arrive in \
+                     any order; drop those keys, or the table"
                 ))
             } else if self.has_rows(&name).await? {
                 Some(format!(
-                    "the table `{name}` has rows that this sink has not written; empty or drop it, or choose another table or schema"
+                    "the table `{name}` has rows that this sink has not written; empty \
+                     or drop it, or choose another table or schema"
                 ))
             } else {
                 None

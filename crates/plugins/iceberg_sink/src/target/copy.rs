@@ -207,14 +207,17 @@ impl TableCopy {
                 values.push(Value::Null);
                 continue;
             };
-            values.push(columns::value(text, *kind, &field.kind, utc).ok_or_else(|| {
-                Error::new(format!(
-                    "the value {text:.100} of {0} does not fit the type {1}; correct the row, or create \
+            values.push(
+                columns::value(text, *kind, &field.kind, utc).ok_or_else(|| {
+                    Error::new(format!(
+                        "the value {text:.100} of {0} does not fit the type \
+                     {1}; correct the row, or create \
                      the sink again with \"iceberg.tables.column-types\" = '{0}=string'",
-                    field.name,
-                    field.kind.name()
-                ))
-            })?);
+                        field.name,
+                        field.kind.name()
+                    ))
+                })?,
+            );
         }
         Ok(values)
     }

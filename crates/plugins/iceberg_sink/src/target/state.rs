@@ -30,7 +30,8 @@ impl State {
             None => "no sink".to_owned(),
         };
         Err(Error::new(format!(
-            "the table {} exists, and belongs to {owner}; drop it, or choose another table or namespace",
+            "the table {} exists, and belongs to {owner}; drop it, \
+             or choose another table or namespace",
             table.name
         )))
     }

@@ -31,7 +31,10 @@ impl Options {
                 // The text may be the secret itself.
                 OptionValue::Secret(_) => {
                     return Err(invalid(format!("the SECRET of {name} is no reference"))
-                        .with_hint("Name a configuration provider of Connect, as in 'env:NAME' or 'file:PATH:KEY'."));
+                        .with_hint(
+                            "Name a configuration provider of Connect, as in \
+                             'env:NAME' or 'file:PATH:KEY'.",
+                        ));
                 }
             };
             if options.insert(name.clone(), text).is_some() {

@@ -8,7 +8,8 @@ use connect_api::{
 use query::{Result, definition::CreateSink};
 
 const CLASS: &str = "connector.class";
-const SYSTEMS: &str = "JDBC, ICEBERG, FILES, HTTP, ELASTICSEARCH, OPENSEARCH, MONGODB, FIRESTORE, FIREBASE or SNOWFLAKE";
+const SYSTEMS: &str = "JDBC, ICEBERG, FILES, HTTP, ELASTICSEARCH, OPENSEARCH, \
+     MONGODB, FIRESTORE, FIREBASE or SNOWFLAKE";
 
 /// Returns the settings, and the option `table`. `schema` is that of the sink's input.
 pub(crate) fn sink_settings(

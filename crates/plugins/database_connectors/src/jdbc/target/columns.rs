@@ -6,7 +6,8 @@ use connect_api::table_sink::{TableLayout, TargetColumn};
 use schema::data::Decimal;
 
 /// The types that every PostgreSQL has, and whose text does not depend on the server.
-const PORTABLE_TYPES: &str = "bool box bpchar bytea cidr circle date daterange float4 float8 inet int2 int4 \
+const PORTABLE_TYPES: &str = "bool box bpchar bytea cidr circle date daterange \
+     float4 float8 inet int2 int4 \
     int4range int8 int8range interval json jsonb line lseg macaddr macaddr8 numeric numrange oid \
     path point polygon time timestamp timestamptz timetz tsquery tsrange tstzrange tsvector uuid \
     varbit varchar xml";
@@ -109,7 +110,13 @@ pub(super) fn cell(
         ("timestamptz", Dialect::Sqlite) => Some(Cell::Text(text.trim_end_matches("+00").into())),
         _ => return Ok(Cell::Text(text.into())),
     };
-    cell.ok_or_else(|| Error::permanent(format!("the target cannot store the value {text:.100} of {}; correct the row, or cast the column in a view", column.name)))
+    cell.ok_or_else(|| {
+        Error::permanent(format!(
+            "the target cannot store the value {text:.100} of {}; \
+         correct the row, or cast the column in a view",
+            column.name
+        ))
+    })
 }
 
 pub(super) fn text(cell: &Cell) -> Option<String> {

@@ -50,7 +50,12 @@ impl State {
     }
 
     pub(super) fn read(table: &str, json: &Cell) -> Result<Self, Error> {
-        serde_json::from_str(&json.to_string()).map_err(|_| Error::permanent(format!("the row for `{table}` in {TABLE} is damaged; drop `{table}`, and it is copied again")))
+        serde_json::from_str(&json.to_string()).map_err(|_| {
+            Error::permanent(format!(
+                "the row for `{table}` in {TABLE} is damaged; drop \
+             `{table}`, and it is copied again"
+            ))
+        })
     }
 
     pub(super) fn write(&self, sql: &Definitions) -> Write {
