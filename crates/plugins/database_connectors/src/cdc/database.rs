@@ -144,6 +144,11 @@ pub(super) trait Database: Send + Sync {
         Box::pin(async { Ok(false) })
     }
 
+    /// Whether a snapshot would wait for a transaction that was open at the last call already.
+    fn has_long_transaction(&mut self) -> Step<'_, Result<bool>> {
+        Box::pin(async { Ok(false) })
+    }
+
     /// Returns the foreign keys whose changes the log lacks.
     fn cascades(&mut self) -> Step<'_, Result<Vec<Cascade>>> {
         Box::pin(async { Ok(Vec::new()) })

@@ -2,6 +2,25 @@
 
 use super::{database::Database, settings::Settings};
 use connect_api::Result;
+use std::time::{Duration, Instant};
+
+/// The log is not read meanwhile.
+const MAX_LOOK_TIME: Duration = Duration::from_secs(10);
+
+/// Takes the first look of a connection. Returns whether further ones are quick enough.
+pub(super) async fn begin(database: &mut dyn Database, settings: &Settings) -> Result<bool> {
+    note_cascades(database, settings).await?;
+
+    let began = Instant::now();
+    note_migrations(database, settings).await?;
+    let is_quick = began.elapsed() < MAX_LOOK_TIME;
+    if !is_quick {
+        settings
+            .report
+            .warn("migrations are not noticed, because the catalog is too large".to_owned());
+    }
+    Ok(is_quick)
+}
 
 /// Compares the catalog with that of the last call, also of an earlier connection.
 pub(super) async fn note_migrations(
@@ -29,7 +48,7 @@ pub(super) async fn note_migrations(
     Ok(())
 }
 
-pub(super) async fn note_cascades(database: &mut dyn Database, settings: &Settings) -> Result<()> {
+async fn note_cascades(database: &mut dyn Database, settings: &Settings) -> Result<()> {
     let cascades = unless_refused(database.cascades().await, settings)?.unwrap_or_default();
     let children =
         std::collections::BTreeSet::from_iter(cascades.iter().map(|it| format!("`{}`", it.child)));

@@ -53,6 +53,7 @@ pub(super) struct Reader {
     pub(super) generation: String,
     review: Review,
     review_at: Instant,
+    watches_catalog: bool,
     /// How long the log was awaited since its last message.
     pub(super) silence: Duration,
     lag: Option<Duration>,
@@ -102,10 +103,8 @@ impl Reader {
             }
             (_, Some(offset)) => Progress::of(offset),
         };
-        if settings.follows_log() {
-            drift::note_migrations(&mut *database, settings).await?;
-            drift::note_cascades(&mut *database, settings).await?;
-        }
+        let watches_catalog =
+            settings.follows_log() && drift::begin(&mut *database, settings).await?;
         database.start(offset, progress.is_some()).await?;
 
         let tables = database.tables().await?;
@@ -136,6 +135,7 @@ impl Reader {
             generation: String::new(),
             review: Review::default(),
             review_at: Instant::now(),
+            watches_catalog,
             silence: Duration::ZERO,
             lag: None,
             snapshot_rows: 0,
@@ -192,7 +192,9 @@ impl Reader {
         if self.snapshot.is_none() && self.review_at <= began {
             self.review = self.database.review().await?;
             self.settings.report.set_findings(&self.review.findings);
-            drift::note_migrations(&mut *self.database, &self.settings).await?;
+            if self.watches_catalog {
+                drift::note_migrations(&mut *self.database, &self.settings).await?;
+            }
             self.review_at =
                 Instant::now() + REVIEW_INTERVAL.max(began.elapsed() * REVIEW_PAUSE_FACTOR);
         }

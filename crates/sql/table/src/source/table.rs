@@ -239,3 +239,59 @@ impl SourceTable {
         !self.versions().current().key.is_empty()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::TableColumn;
+    use query::Type;
+    use std::collections::BTreeMap;
+
+    fn cells(id: u32, text: &str) -> [Cell<'_>; 2] {
+        [Cell::Text(id.to_string().into()), Cell::Text(text.into())]
+    }
+
+    /// Inserts rows, and replaces them with as many that overlap. Returns the texts in the topic.
+    fn texts_after_replacement(key: Vec<u32>) -> Result<(Vec<String>, usize)> {
+        let columns = vec![
+            TableColumn::new(1, "id", Type::Int4),
+            TableColumn::new(2, "n", Type::Numeric),
+        ];
+        let versions = Versions::new(Description {
+            columns,
+            key,
+            checks: Vec::new(),
+        });
+        let mut table = SourceTable::new(1.into(), TableState::default(), &versions);
+        table.copy = Some(TableCopy::default());
+        for id in 10..40 {
+            table.apply(RowChange {
+                before: None,
+                after: Some(&cells(id, "NaN")),
+            })?;
+        }
+
+        let mut old = table.copy.take().unwrap();
+        for id in 15..45 {
+            table.compare(&mut old, &cells(id, "NaN"), true)?;
+        }
+        for key in old.next_keys()? {
+            table.write(key, None)?;
+        }
+
+        let mut texts = Vec::<String>::new();
+        let latest: BTreeMap<_, _> = table.pending.iter().map(|it| (&it.key, it)).collect();
+        for record in latest.values().filter(|it| it.value.is_some()) {
+            texts.push(table.codec.texts(record)?.into_iter().flatten().collect());
+        }
+        texts.sort();
+        Ok((texts, table.pending.len()))
+    }
+
+    #[test]
+    fn a_replacement_writes_only_the_difference_also_from_the_disk() {
+        let expected = (Vec::from_iter((15..45).map(|id| format!("{id}NaN"))), 40);
+        assert_eq!(texts_after_replacement(vec![1]).unwrap(), expected);
+        assert_eq!(texts_after_replacement(Vec::new()).unwrap(), expected);
+    }
+}

@@ -3,7 +3,7 @@
 
 use super::{
     super::{
-        database::{records, rows},
+        database::{Database, records, rows},
         field::Kind,
         flavor::Flavor,
         names::TableId,
@@ -13,7 +13,7 @@ use super::{
     connection::Mysql,
 };
 use connect_api::Result;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const SQL: Flavor = Flavor::Mysql;
 /// PostgreSQL adds this to a length or a scale in a type's modifier.
@@ -21,7 +21,7 @@ const MODIFIER_OFFSET: i32 = 4;
 
 impl Mysql {
     pub(super) async fn read_shapes(&mut self, only: Option<&TableId>) -> Result<Vec<Shape>> {
-        let place = self.place(only);
+        let place = self.place(only).await?;
         let mut shapes = BTreeMap::new();
 
         let sql = format!(
@@ -65,22 +65,31 @@ impl Mysql {
     }
 
     /// Returns the condition for one table, or else for the databases that can have captured ones.
-    fn place(&self, only: Option<&TableId>) -> String {
-        match (only, &self.settings.source) {
-            (Some(id), _) => format!(
+    async fn place(&mut self, only: Option<&TableId>) -> Result<String> {
+        if let Some(id) = only {
+            return Ok(format!(
                 "table_schema = {} AND table_name = {}",
                 SQL.text(&id.namespace),
                 SQL.text(&id.name)
-            ),
-            (None, Some(source)) => format!(
-                "table_schema IN ({})",
-                Vec::from_iter(source.namespaces().map(|it| SQL.text(it))).join(", ")
-            ),
-            (None, None) => {
-                "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
-                    .to_owned()
-            }
+            ));
         }
+
+        let names: BTreeSet<String> = match &self.settings.source {
+            Some(source) => source.namespaces().map(|it| SQL.text(it)).collect(),
+            None => self
+                .tables()
+                .await?
+                .iter()
+                .map(|it| SQL.text(&it.namespace))
+                .collect(),
+        };
+        if names.is_empty() {
+            return Ok("false".to_owned());
+        }
+        Ok(format!(
+            "table_schema IN ({})",
+            Vec::from_iter(names).join(", ")
+        ))
     }
 
     async fn add_columns(
@@ -136,11 +145,12 @@ impl Mysql {
     }
 
     pub(super) async fn read_cascades(&mut self) -> Result<Vec<Cascade>> {
+        let place = self.place(None).await?;
         let sql = format!(
             "SELECT table_schema, table_name, constraint_name, referenced_table_schema, \
              referenced_table_name, referenced_column_name FROM \
-             information_schema.key_column_usage WHERE {} AND referenced_table_name IS NOT NULL",
-            self.place(None)
+             information_schema.key_column_usage WHERE {place} AND referenced_table_name \
+             IS NOT NULL"
         );
 
         let mut cascades = Vec::new();

@@ -76,6 +76,8 @@ pub(crate) struct Postgres {
     /// The last transactions of the log, unless a query is known to see them.
     recent: VecDeque<u32>,
     mark: u64,
+    /// The oldest open transaction at the last look, if there was one.
+    oldest_open: String,
     history: History,
     /// Nothing is sent or confirmed until it has ended.
     replay: Option<Replay>,
@@ -121,6 +123,7 @@ impl Postgres {
             confirmed: 0,
             recent: VecDeque::new(),
             mark: 0,
+            oldest_open: String::new(),
             history: History::default(),
             replay: None,
             coverage: Coverage::default(),
@@ -686,6 +689,16 @@ impl Database for Postgres {
 
     fn publish<'a>(&'a mut self, shapes: &'a [Shape]) -> Step<'a, Result<bool>> {
         Box::pin(self.align_publication(shapes))
+    }
+
+    fn has_long_transaction(&mut self) -> Step<'_, Result<bool>> {
+        const OLDEST: &str = "SELECT backend_xid FROM pg_catalog.pg_stat_activity WHERE backend_xid IS NOT NULL \
+             ORDER BY pg_catalog.age(backend_xid) DESC LIMIT 1";
+        Box::pin(async {
+            let oldest = scalar(self, OLDEST).await?;
+            let earlier = std::mem::replace(&mut self.oldest_open, oldest);
+            Ok(!earlier.is_empty() && earlier == self.oldest_open)
+        })
     }
 
     fn gap<'a>(&'a mut self, offset: &'a Document) -> Step<'a, Result<Option<String>>> {

@@ -223,7 +223,7 @@ impl<'a> Capture<'a> {
         let began = Instant::now();
         self.take_requests().await?;
         if self.schedule.review <= began {
-            self.review_catalog().await?;
+            self.review_unasked().await?;
         }
         if self.schedule.upkeep <= began {
             self.find_damage().await?;

@@ -20,13 +20,40 @@ use tokio::time::Instant;
 
 pub(super) type Shapes = BTreeMap<TableId, Shape>;
 
+#[derive(Clone, Copy, PartialEq)]
+enum NewTables {
+    Copy,
+    Postpone,
+}
+
 impl Capture<'_> {
     pub(super) async fn review_catalog(&mut self) -> Result<()> {
+        self.review(NewTables::Copy).await
+    }
+
+    /// A snapshot would hold up all tables until a long transaction has ended. Nobody waits for a
+    /// new table yet, so that waits instead.
+    pub(super) async fn review_unasked(&mut self) -> Result<()> {
+        let is_busy = within(
+            self.context.silence_timeout,
+            self.database.has_long_transaction(),
+        )
+        .await?;
+        self.review(if is_busy {
+            NewTables::Postpone
+        } else {
+            NewTables::Copy
+        })
+        .await
+    }
+
+    async fn review(&mut self, new_tables: NewTables) -> Result<()> {
         let began = Instant::now();
         let mut shapes = within(self.context.silence_timeout, self.database.shapes(None)).await?;
         if within(self.query_timeout(), self.database.publish(&shapes)).await? {
             shapes = within(self.query_timeout(), self.database.shapes(None)).await?;
         }
+        shapes.retain(|it| new_tables == NewTables::Copy || self.tables.contains_key(&it.id()));
         self.compare_catalog(shapes).await?;
 
         self.schedule.review = Instant::now()
@@ -56,6 +83,13 @@ impl Capture<'_> {
         }
         for id in &followed {
             self.compare(id, shapes.get(id)).await?;
+        }
+
+        // These need no snapshot.
+        for (id, shape) in &shapes {
+            if let Some(error) = shape.error.clone().filter(|_| self.tables[id].is_stale()) {
+                self.stop(id, Some(shape), error).await?;
+            }
         }
         Ok(shapes)
     }

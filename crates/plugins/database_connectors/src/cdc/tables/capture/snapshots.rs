@@ -157,11 +157,8 @@ impl Capture<'_> {
             );
             return Ok(self.stop(id, None, error).await?);
         };
-        if let Some(error) = &shape.error {
-            return Ok(self.stop(id, Some(shape), error.clone()).await?);
-        }
 
-        // Only now is it certain that the shape is that of the snapshot.
+        // Only after this is it certain that the shape is that of the snapshot.
         let sql = self.select(shape).await?;
         let table = self.tables.get_mut(id).expect("the table is followed");
         table.shape = table.successor(shape, &self.writer);
@@ -295,7 +292,12 @@ impl Capture<'_> {
         self.stop(id, shape, error).await
     }
 
-    async fn stop(&mut self, id: &TableId, shape: Option<&Shape>, error: String) -> Result<()> {
+    pub(super) async fn stop(
+        &mut self,
+        id: &TableId,
+        shape: Option<&Shape>,
+        error: String,
+    ) -> Result<()> {
         tracing::warn!(connector = self.context.settings.name, "{error}");
         let table = self.tables.get_mut(id).expect("the table is followed");
         table.phase = Phase::Stopped {

@@ -141,5 +141,9 @@ impl Followed {
 
 /// `None` stands for a table that is gone.
 pub(super) fn fingerprint(shape: Option<&Shape>) -> u64 {
-    checksum(Crc64Nvme, &serde_json::to_vec(&shape).unwrap_or_default())
+    match shape.and_then(|it| it.error.as_ref()) {
+        // Nothing else matters while that stays, and an unlogged table is often truncated.
+        Some(error) => checksum(Crc64Nvme, error.as_bytes()),
+        None => checksum(Crc64Nvme, &serde_json::to_vec(&shape).unwrap_or_default()),
+    }
 }
