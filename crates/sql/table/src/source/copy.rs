@@ -1,7 +1,10 @@
 //! The writer's copy of one table. Unlike a reader's, it has the rows after the last moment too.
 
 use super::scratch::Scratch;
-use crate::{Loss, Result, RowCodec, RowRecord, VERSION_HEADER, header_version, log::Log};
+use crate::{
+    Loss, Result, RowCodec, RowRecord, VERSION_HEADER, header_version, journal::PartitionState,
+    log::Log,
+};
 use bytes::{Buf, Bytes};
 use client::consumer::ConsumedRecord;
 use xxhash_rust::xxh3::xxh3_128;
@@ -29,10 +32,12 @@ impl Default for TableCopy {
 }
 
 impl TableCopy {
-    /// Reads a topic up to an offset.
-    pub(super) async fn load(log: &Log, end: i64, codec: &RowCodec) -> Result<Self> {
+    /// Reads all that was committed to a topic.
+    pub(super) async fn load(log: &Log, written: PartitionState, codec: &RowCodec) -> Result<Self> {
         let mut by_key = Self::default();
+        let mut count = 0;
         let apply = |records: &[ConsumedRecord]| {
+            count += records.len() as u64;
             for record in records {
                 let header = record.headers.iter().find(|it| it.key == VERSION_HEADER);
                 let version = header.and_then(|it| header_version(it.value.as_deref()?));
@@ -43,7 +48,12 @@ impl TableCopy {
             }
             Ok(())
         };
-        log.read(&mut 0, end, apply).await?;
+        log.read(&mut 0, written.end, apply).await?;
+
+        // Readers would refuse the table for ever. It happens if only the journal is restored.
+        if count > written.records {
+            return Err(Loss::ForeignRecords(log.topic.name.clone()).into());
+        }
         if !codec.versions().current().key.is_empty() {
             return Ok(by_key);
         }

@@ -104,7 +104,8 @@ impl Postgres {
             (
                 "may not be read",
                 format!(
-                    "run: GRANT USAGE ON SCHEMA {schema} TO {user}; GRANT SELECT ON {table} TO {user};"
+                    "run: GRANT USAGE ON SCHEMA {schema} TO {user}; GRANT SELECT ON {table} TO \
+                     {user};"
                 ),
             )
         } else if facts.entry.is_none() && self.owns_publication() && !facts.is_owned {
@@ -121,7 +122,8 @@ impl Postgres {
             (
                 "is published only in part",
                 format!(
-                    "give {publication} all its rows, columns and operations, and set publish_via_partition_root"
+                    "give {publication} all its rows, columns and operations, and set \
+                     publish_via_partition_root"
                 ),
             )
         } else {

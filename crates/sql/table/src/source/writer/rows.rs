@@ -97,13 +97,7 @@ impl SourceWriter {
 
         let log = Log::new(&self.journal.cluster, &self.tables[name].state.topic);
         let table = self.table_mut(name);
-        match Box::pin(TableCopy::load(
-            &log,
-            table.state.partition().end,
-            &table.codec,
-        ))
-        .await
-        {
+        match Box::pin(TableCopy::load(&log, table.state.partition(), &table.codec)).await {
             Err(Error::Loss(loss)) => {
                 table.is_damaged = true;
                 Err(Error::DamagedTable(loss))
