@@ -21,6 +21,7 @@ pub(crate) mod options;
 mod progress;
 pub(crate) mod status;
 mod table_source;
+mod tick_relay;
 mod ticks;
 mod topic_source;
 pub(crate) mod views;

@@ -1,7 +1,7 @@
 //! What all materialized views of a server share, and the names of what they keep.
 use super::{
     copy::{IndexList, ResultCopy},
-    ticks::TickRelay,
+    tick_relay::TickRelay,
 };
 use crate::{
     context::{catalog::SharedEngine, environment::Environment},

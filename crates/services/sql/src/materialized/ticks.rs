@@ -10,15 +10,9 @@ use crate::{
     engine::{Insertion, NewTopic, find_setting},
 };
 use incremental::{TickMessage, Ticks};
-use parking_lot::Mutex;
 use query::Result;
-use sql_topology::view::SharedTicks;
 use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::Notify,
-    task::JoinHandle,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 
 /// How often a server looks whether another one has created the topic.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
@@ -26,38 +20,6 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
 const SEND_INTERVAL: Duration = Duration::from_millis(15);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 const RETENTION_MS: i64 = 3_600_000;
-
-pub(crate) struct TickRelay {
-    pub(super) ticks: Arc<SharedTicks>,
-    has_outgoing: Arc<Notify>,
-    task: Mutex<Option<JoinHandle<()>>>,
-}
-
-impl Default for TickRelay {
-    fn default() -> Self {
-        let has_outgoing = Arc::new(Notify::new());
-        let sender = Arc::clone(&has_outgoing);
-        Self {
-            ticks: Arc::new(SharedTicks::new(move || sender.notify_one())),
-            has_outgoing,
-            task: Mutex::default(),
-        }
-    }
-}
-
-impl TickRelay {
-    /// Does nothing if it runs already.
-    pub(super) fn start(&self, context: &Arc<ViewContext>) {
-        self.task
-            .lock()
-            .get_or_insert_with(|| tokio::spawn(Box::pin(keep_relaying(Arc::clone(context)))));
-    }
-
-    /// Returns its task, which has let go of the server's state when it has ended.
-    pub(super) fn stop(&self) -> Option<JoinHandle<()>> {
-        self.task.lock().take().inspect(JoinHandle::abort)
-    }
-}
 
 /// Deletes the topic if the service has ended, or has no view left.
 pub(super) async fn delete_if_unused(context: &ViewContext) {
@@ -74,7 +36,8 @@ fn topic_name(context: &ViewContext) -> String {
     format!("{}ticks", context.prefix("all"))
 }
 
-async fn keep_relaying(context: Arc<ViewContext>) {
+/// Never returns.
+pub(super) async fn keep_relaying(context: Arc<ViewContext>) {
     let topic = topic_name(&context);
     loop {
         if let Err(error) = Box::pin(relay(&context, &topic)).await {

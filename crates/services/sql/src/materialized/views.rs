@@ -3,6 +3,7 @@ use super::{
     context::ViewContext,
     copy::{IndexList, ViewSnapshot},
     generation::{Generation, Target},
+    ticks::keep_relaying,
 };
 use crate::{
     cluster::brokers::{NOT_READY, pause},
@@ -72,7 +73,9 @@ impl MaterializedViews {
         }
 
         if all.len() > 1 {
-            self.context.relay.start(&self.context);
+            self.context
+                .relay
+                .start(keep_relaying(Arc::clone(&self.context)));
         } else {
             self.context.relay.stop();
         }
