@@ -456,6 +456,7 @@ def test_an_election_makes_no_source_start_again(tmp_path: Path) -> None:
 
         pipeline.totals = {"source": pipeline.totals["source"]}
         pipeline.settle(total)
+        assert "may have lost" not in cluster.output("doctor")
         assert "has lost its end" not in (tmp_path / "worker.log").read_text()
 
 
@@ -476,4 +477,4 @@ def test_the_brokers_report_the_hole_that_a_source_cannot_see(tmp_path: Path) ->
         cluster.lose_records_since(flushed)
         cluster.run("produce", "t", "--key", "c", "3")
         assert cluster.read("t") == [(0, "1"), (2, "3")]
-        until_matches(lambda: cluster.output("doctor"), "missing")
+        until_matches(lambda: cluster.output("doctor"), "such as t-0")

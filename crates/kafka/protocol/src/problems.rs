@@ -28,6 +28,8 @@ pub enum BrokerProblem {
     MetadataDamaged,
     /// The metadata log was damaged, and has been repaired.
     MetadataRepaired,
+    /// So many of its partitions have had a recent election that may have cost records.
+    UncleanElections { partitions: u64, example: String },
     /// Requests to the remote store fail for so many partitions.
     TierFailing { partitions: u64, reason: String },
     /// So many partitions without local records cannot be led until their remote tier is read.
@@ -95,6 +97,10 @@ fn parse_node_problem(words: &[&str]) -> Option<BrokerProblem> {
         ["session-expired"] => BrokerProblem::SessionExpired,
         ["metadata-damaged"] => BrokerProblem::MetadataDamaged,
         ["metadata-repaired"] => BrokerProblem::MetadataRepaired,
+        ["unclean-elections", count, example] => BrokerProblem::UncleanElections {
+            partitions: count.parse().ok()?,
+            example: (*example).to_owned(),
+        },
         ["tier-failing", count, reason @ ..] => BrokerProblem::TierFailing {
             partitions: count.parse().ok()?,
             reason: reason.join(" "),
@@ -175,6 +181,10 @@ impl fmt::Display for BrokerProblem {
             Self::SessionExpired => "session-expired".to_owned(),
             Self::MetadataDamaged => "metadata-damaged".to_owned(),
             Self::MetadataRepaired => "metadata-repaired".to_owned(),
+            Self::UncleanElections {
+                partitions,
+                example,
+            } => format!("unclean-elections {partitions} {example}"),
             Self::TierFailing { partitions, reason } => {
                 format!("tier-failing {partitions} {reason}")
             }

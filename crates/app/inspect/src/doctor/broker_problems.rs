@@ -89,6 +89,19 @@ fn diagnose(state: &ClusterState, broker: i32, problem: &BrokerProblem) -> Diagn
             "has a damaged metadata log, and has not repaired it yet",
             "keep it running, because the repair needs its memory; its log says what is in the way",
         ),
+        BrokerProblem::UncleanElections {
+            partitions,
+            example,
+        } => Diagnosis::new(
+            Warning,
+            format!(
+                "leads {} that may have lost acknowledged records in a power cut or an unclean \
+                 election, such as {example}",
+                counted(*partitions, "partition")
+            ),
+            "let producers and source connectors write the records from just before it again; \
+             this warning ends after a day",
+        ),
         BrokerProblem::MetadataRepaired => Diagnosis::new(
             Note,
             "has repaired its metadata log",

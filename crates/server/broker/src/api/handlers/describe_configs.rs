@@ -275,6 +275,7 @@ fn broker_problems(services: &Services) -> Entry {
     for log in services.storage.logs() {
         problems.extend(log_damage(&log));
     }
+    problems.extend(unclean_elections(services));
     if let Some(tiering) = &services.tiering {
         problems.extend(tiering.problems(&services.topics.load()));
     }
@@ -284,6 +285,31 @@ fn broker_problems(services: &Services) -> Entry {
         &problems,
         "What this broker knows to be wrong with its session and its logs.",
     )
+}
+
+/// If all replicas have lost the same records, they soon agree, and no log shows any damage.
+fn unclean_elections(services: &Services) -> Option<BrokerProblem> {
+    const REPORTED_FOR_MS: i64 = 24 * 3_600_000;
+    let since_ms = services.node.now_ms() - REPORTED_FOR_MS;
+    let image = services.node.image();
+    let topics = services.topics.load();
+
+    let affected: Vec<String> = topics
+        .iter()
+        .flat_map(|topic| topic.partitions.values())
+        .filter(|led| {
+            led.last_loss(&image)
+                .is_some_and(|it| it.timestamp_ms > since_ms)
+        })
+        .map(|led| led.log.partition().to_string())
+        .collect();
+    Some(BrokerProblem::UncleanElections {
+        partitions: affected.len() as u64,
+        // People know their own topics better than the internal ones.
+        example: affected
+            .into_iter()
+            .min_by_key(|name| name.starts_with('_'))?,
+    })
 }
 
 fn log_damage(log: &storage::Log) -> impl Iterator<Item = BrokerProblem> {
