@@ -21,6 +21,8 @@ const MAX_EPOCH_RECORDS: usize = 50_000;
 /// Nor does it after this time, unless nobody waits for the epoch. A worker that only just keeps up
 /// always finds new records, and could take minutes to get that many.
 const MAX_READING_MS: i64 = 5000;
+/// For so long, the inputs that are ahead wait for one that does not move.
+const MAX_STANDSTILL_MS: i64 = 30_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Phase {
@@ -93,6 +95,18 @@ impl Control {
             task.put(&key, Some(stored.into()))?;
         }
         Ok(())
+    }
+
+    /// Lets all inputs be read again. A view among them may cover records that their topic has lost,
+    /// and only its replacement's marker takes that back. The results still wait for one moment.
+    pub(super) fn give_up_unreachable_moment(&mut self, now_ms: i64) {
+        let has_conflict = |coverage: &Coverage| coverage.conflicts().next().is_some();
+        if self.is_completing
+            && now_ms - self.report.began_ms >= MAX_STANDSTILL_MS
+            && self.coverage.as_ref().is_some_and(has_conflict)
+        {
+            self.is_completing = false;
+        }
     }
 
     pub(super) fn has_read_enough(&self, now_ms: i64) -> bool {

@@ -108,6 +108,11 @@ impl Sources {
         (0..context.sources.len()).any(|index| !self.may_end(index, &context.sources))
     }
 
+    /// Whether some input lacks records that its topic is known to have, whatever the others cover.
+    pub(super) fn is_incomplete(&self, context: &WorkerContext<'_>) -> bool {
+        (0..context.sources.len()).any(|index| !self.is_complete(index, &context.sources))
+    }
+
     /// Returns how many records can be read. `is_completing` says that the last epoch was partial.
     pub(super) fn readable(&self, context: &WorkerContext<'_>, is_completing: bool) -> usize {
         let inputs = &context.sources;
@@ -150,9 +155,10 @@ impl Sources {
     }
 
     fn may_end(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
-        if self.alignment.is_behind(index, inputs) {
-            return false;
-        }
+        !self.alignment.is_behind(index, inputs) && self.is_complete(index, inputs)
+    }
+
+    fn is_complete(&self, index: usize, inputs: &[WorkerInput<'_>]) -> bool {
         if let Some(journal) = self.journal_of(index) {
             return journal.is_at_moment(inputs);
         }

@@ -247,6 +247,7 @@ impl Epochs {
 
     fn start_if_due(&mut self, context: &Context<'_, '_>) -> Turn {
         let now = context.task.wall_time();
+        self.control.give_up_unreachable_moment(now);
         let for_tick = self.follow_ticks(context.task);
         let due =
             if context.store.format == Format::Chunks && std::mem::take(&mut self.owes_coverage) {
@@ -353,7 +354,7 @@ impl Epochs {
             }
 
             // Nobody sees the epochs of a backfill, and full ones need the fewest barriers.
-            if is_backfill && self.sources.is_partial(context.task) {
+            if is_backfill && self.sources.is_incomplete(context.task) {
                 return Ok(Turn::Waits(None));
             }
         }
