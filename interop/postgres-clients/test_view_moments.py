@@ -153,6 +153,7 @@ class TestOneServer:
         counting = "SELECT count(*) FROM parts"
         server.query(f"CREATE TABLE public.at_first AS {counting}")
         create(server, "max_state_bytes = 5000", limited=counting)
+        create(server, gap=f"SELECT ({counting}) - count AS n FROM limited")
         create(server, growth=f"SELECT ({counting}) - count FROM at_first")
 
         table.write([{"id": n, "n": n} for n in range(1000)])
@@ -163,6 +164,13 @@ class TestOneServer:
         assert read(server, "SELECT * FROM growth, at_first") == ((1001, 0), "")
         assert "these lag: limited" in read(server, "SELECT * FROM growth, limited")[1]
 
+        assert statuses(server)["gap"]["state"] == "WAITING"
+        until(lambda: statuses(server)["gap"]["delayMs"] > 500)
+        assert "out of date" in read(server, "TABLE gap")[1]
+        create(server, limited=counting)
+        server.query("FLUSH gap")
+        assert [row for _, row in records("gap")] == [{"n": 0}]
+
     def test_a_way_through_a_persistent_query_is_a_warning(self, server: SqlServer) -> None:
         Table("raw", "id INT, n INT").declare(server, partitions=1)
         server.query("CREATE TABLE cooked AS SELECT id, n FROM raw EMIT CHANGES")
@@ -171,9 +179,9 @@ class TestOneServer:
         with server.connect() as connection:
             connection.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
             connection.execute("CREATE MATERIALIZED VIEW served AS TABLE cooked")
-            for start in ["EXPLAIN CREATE", "CREATE"]:
+            for verb in ["EXPLAIN CREATE", "CREATE"]:
                 connection.execute(
-                    f"{start} MATERIALIZED VIEW late AS TABLE raw EXCEPT TABLE served"
+                    f"{verb} MATERIALIZED VIEW late AS TABLE raw EXCEPT TABLE served"
                 )
         assert sum("never true" in it for it in warnings) == 2
 

@@ -129,7 +129,9 @@ impl MaterializedViews {
     /// Returns the age of an epoch that has not ended.
     fn unpublished_ms(&self, progress: &Progress) -> i64 {
         let unfinished = progress.reports.iter().filter(|it| it.epoch > it.completed);
-        let began = unfinished.map(|it| it.began_ms).min();
+        let began = unfinished
+            .map(|it| it.incomplete_since_ms.unwrap_or(it.began_ms))
+            .min();
         began.map_or(0, |began| self.context.environment.now() - began)
     }
 

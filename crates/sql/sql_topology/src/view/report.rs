@@ -14,6 +14,9 @@ pub struct Report {
     pub published: u64,
     /// When its latest epoch began, in milliseconds since 1970.
     pub began_ms: i64,
+    /// When the first epoch after the completed one began. It is `None` in the backfill.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub incomplete_since_ms: Option<i64>,
     /// When `now()` next changes a row, in milliseconds since 1970.
     pub due_ms: Option<i64>,
     /// The size of its keys and values.

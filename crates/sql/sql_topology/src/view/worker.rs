@@ -266,6 +266,9 @@ impl Epochs {
             ..Barrier::default()
         };
         control.report.began_ms = now;
+        if control.report.completed > 0 {
+            control.report.incomplete_since_ms.get_or_insert(now);
+        }
         control.records = 0;
         control.phase = Phase::Reading;
         Turn::Worked
@@ -452,6 +455,7 @@ impl Epochs {
         control.phase = Phase::Idle;
         if !control.barrier.is_partial {
             control.report.completed = control.barrier.epoch;
+            control.report.incomplete_since_ms = None;
             if context.task.number() == PUBLISHER && !control.publisher.is_blocked(&self.job) {
                 control.phase = Phase::Publishing;
             }
