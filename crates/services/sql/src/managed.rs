@@ -10,4 +10,5 @@ mod options;
 pub(crate) mod service;
 pub(crate) mod sink_settings;
 pub(crate) mod source_settings;
-pub(crate) mod source_tables;
+pub(crate) mod source_state;
+mod source_tables;

@@ -8,21 +8,14 @@ use crate::{
     rights::access::Access,
     sources::service::{expires, expiry_message},
 };
-use parking_lot::Mutex;
 use serde_json::Value;
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 use tokio::time::timeout;
 use web::Method;
 
 /// A query waits so long for its warnings.
 const TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_AGE: Duration = Duration::from_secs(5);
-
-/// The last answers, by the user and the topic.
-pub(crate) type EventWarnings = Mutex<BTreeMap<(Option<String>, String), (Instant, Vec<String>)>>;
 
 impl ManagedConnectors {
     /// Returns those of the topic, and those of its connector if the caller may see that.

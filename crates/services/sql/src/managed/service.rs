@@ -1,8 +1,7 @@
 //! Brings the manifests of sinks and the connectors in line with the catalog. Every server does.
 use super::{
     connect::{ConnectorClient, Presence},
-    event_warnings::EventWarnings,
-    source_tables::SourceTables,
+    source_state::{EventWarnings, SourceTables},
 };
 use crate::{
     cluster::brokers::system_error,

@@ -1,49 +1,17 @@
 //! Follows the journals of database sources, and writes their tables into the catalog.
 
-use super::service::ManagedConnectors;
+use super::{service::ManagedConnectors, source_state::Journal};
 use crate::{
     cluster::brokers::{pause, topic_id},
     commands::objects,
-    engine::{
-        captured::Captured,
-        managed::ManagedConnector,
-        object_changes::Edit,
-        objects::{View, ViewId},
-        stored_table::{StoredTable, TableTopics},
-    },
+    engine::{managed::ManagedConnector, object_changes::Edit, objects::View},
 };
-use parking_lot::Mutex;
 use query::Result;
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, time::Duration};
 use table::{
-    Directory, Moment, TableId, TopicIdentity,
+    Directory, TopicIdentity,
     source::{journal_name, topic_prefix},
 };
-
-/// What a server knows of all database sources, by their ids.
-#[derive(Default)]
-pub(crate) struct SourceTables {
-    journals: tokio::sync::Mutex<BTreeMap<u64, Journal>>,
-    moments: Mutex<BTreeMap<u64, Moment>>,
-    /// The last attempt of this server for each outdated view.
-    pub rebuilds: Mutex<BTreeMap<ViewId, Rebuild>>,
-}
-
-struct Journal {
-    directory: Directory,
-    /// The tables of its last moment, by their names.
-    tables: BTreeMap<String, StoredTable>,
-}
-
-pub(crate) struct Rebuild {
-    /// The tables that it was planned for, with their versions.
-    pub tables: Vec<(TableId, u32)>,
-    /// When it has ended, and its error.
-    pub outcome: Option<(Instant, Result<()>)>,
-}
 
 impl ManagedConnectors {
     /// Gives the catalog the tables of a source's last moment. Returns whether there is one.
@@ -143,35 +111,5 @@ impl ManagedConnectors {
 
         journal.list_tables(&topic_prefix(&source.schema));
         Ok(Some(journal))
-    }
-}
-
-impl Journal {
-    /// The source's owner can write the journal, so it counts only for topics with their prefix.
-    fn list_tables(&mut self, prefix: &str) {
-        let mut earlier = std::mem::take(&mut self.tables);
-        for (id, state) in &self.directory.moment().tables {
-            let known = earlier
-                .remove(&state.name)
-                .filter(|it| it.id == *id && it.versions.number() == state.version);
-            if state.topic.name.starts_with(prefix)
-                && let Some(versions) = known
-                    .map(|it| it.versions)
-                    .or_else(|| self.directory.versions(id))
-            {
-                let table = StoredTable {
-                    id: id.clone(),
-                    versions,
-                    topics: Some(TableTopics {
-                        rows: state.topic.clone(),
-                        journal: self.directory.journal().clone(),
-                    }),
-                    captured: Some(Captured {
-                        error: state.error.clone(),
-                    }),
-                };
-                self.tables.insert(state.name.clone(), table);
-            }
-        }
     }
 }

@@ -9,7 +9,7 @@ use crate::{
         managed::{ConnectorChange, ManagedConnector},
         objects::{Objects, View, ViewId},
     },
-    managed::source_tables::Rebuild,
+    managed::source_state::Rebuild,
     rights::access::Access,
 };
 use connect_api::managed::TableAction;
