@@ -1,7 +1,7 @@
 //! Pure: names of tables and columns: how people write them, how SQL needs them, and which tables a
 //! configuration selects.
 
-use super::address::Dialect;
+use super::{address::Dialect, cell::Cell};
 use java::regex::AnchoredPattern;
 use std::fmt;
 
@@ -160,6 +160,19 @@ impl Quoting {
             .map(|part| self.identifier(part))
             .collect::<Vec<_>>()
             .join(".")
+    }
+
+    /// Returns a table as the parameters of a query in the catalog. MySQL's database comes first.
+    pub(crate) fn parameters(self, table: &TableName) -> Vec<Cell> {
+        let text = |text: &str| Cell::Text(text.into());
+        match self.dialect {
+            Dialect::Postgres => vec![text(&self.table(table))],
+            Dialect::Mysql => vec![
+                table.catalog.as_deref().map_or(Cell::Null, text),
+                text(&table.name),
+            ],
+            Dialect::Sqlite => vec![text(&table.name)],
+        }
     }
 
     pub(crate) fn list<'a>(self, names: impl IntoIterator<Item = &'a str>) -> String {

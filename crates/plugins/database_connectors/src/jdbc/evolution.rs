@@ -4,7 +4,6 @@
 use super::write::{NewColumn, type_name};
 use crate::database::{
     address::Dialect,
-    cell::Cell,
     column::Kind,
     driver::{Database, Error, Row, Statement},
     names::{Quoting, TableName},
@@ -123,19 +122,10 @@ impl Evolution<'_> {
     }
 
     async fn ask(&self, database: &mut dyn Database, query: &str) -> Result<Vec<Row>, Error> {
-        let text = |text: &str| Cell::Text(text.into());
-        let parameters = if self.quoting.dialect == Dialect::Mysql {
-            vec![
-                self.name.catalog.as_deref().map_or(Cell::Null, text),
-                text(&self.name.name),
-            ]
-        } else {
-            vec![text(&self.quoting.table(self.name))]
-        };
         database
             .query(&Statement {
                 sql: query.to_owned(),
-                parameters,
+                parameters: self.quoting.parameters(self.name),
             })
             .await
     }

@@ -329,6 +329,12 @@ impl Connection {
 
     async fn begin_copy(mut self, layout: &TableLayout) -> Result<Self> {
         let name = self.sql.name(&layout.name);
+        if self.round.table.is_some()
+            && let Some(obstacle) = self.obstacle_to_copy(&name).await?
+        {
+            return Err(Error::permanent(obstacle));
+        }
+
         let staging = self.sql.staging_name(layout);
         self.round.state.bookmark = None;
 
@@ -463,28 +469,48 @@ impl Connection {
 
     async fn obstacle_to_adoption(&mut self, table: &str) -> Result<Option<String>> {
         let name = self.sql.name(table);
-        Ok(
-            if !self.query(self.sql.foreign_keys(&name)).await?.is_empty() {
-                Some(format!(
-                    "the table `{name}` has foreign keys, but rows arrive in \
-                     any order; drop those keys, or the table"
-                ))
-            } else if self.has_rows(&name).await? {
-                Some(format!(
-                    "the table `{name}` has rows that this sink has not written; empty \
-                     or drop it, or choose another table or schema"
-                ))
-            } else {
-                None
-            },
-        )
+        // Some databases ignore the case of names.
+        if self.has_mark(&name).await? {
+            return Ok(Some(format!(
+                "a sink has created the table `{name}`, perhaps under another name; \
+                 drop it, or choose another table or schema"
+            )));
+        }
+        if self.has_rows(&name).await? {
+            return Ok(Some(format!(
+                "the table `{name}` has rows that this sink has not written; empty \
+                 or drop it, or choose another table or schema"
+            )));
+        }
+        self.obstacle_to_copy(&name).await
     }
 
+    /// A copy deletes all rows, which could also cascade to the tables of others.
+    async fn obstacle_to_copy(&mut self, name: &TableName) -> Result<Option<String>> {
+        let keys = self.query(self.sql.foreign_keys(name)).await?;
+        Ok((!keys.is_empty()).then(|| {
+            format!(
+                "the table `{name}` has foreign keys, but rows arrive in \
+                 any order; drop those keys, or the table"
+            )
+        }))
+    }
+
+    /// Returns `None` also for the state of an earlier table of this name.
     async fn state_of(&mut self, table: &str) -> Result<Option<State>> {
         let rows = self.query(state::select(&self.sql, table)).await?;
-        rows.first()
-            .map(|row| State::read(table, &row[0]))
-            .transpose()
+        let Some(row) = rows.first() else {
+            return Ok(None);
+        };
+
+        let state = State::read(table, &row[0])?;
+        let name = self.sql.name(table);
+        let is_current = state.custody == Custody::Adopted || self.has_mark(&name).await?;
+        Ok(is_current.then_some(state))
+    }
+
+    async fn has_mark(&mut self, name: &TableName) -> Result<bool> {
+        Ok(!self.query(self.sql.mark(name)).await?.is_empty())
     }
 
     async fn has_rows(&mut self, name: &TableName) -> Result<bool> {

@@ -4,7 +4,6 @@ use super::columns;
 use crate::{
     database::{
         address::Dialect,
-        cell::Cell,
         driver::{Error, Write},
         names::{Quoting, TableName},
     },
@@ -21,6 +20,8 @@ const MAX_NAME_BYTES: usize = 63;
 /// All columns of a key share 3072 bytes in MySQL, and a character can have four.
 const MYSQL_KEY_CHARACTERS: usize = 700;
 const OWN_PREFIX: &str = "_mainstem_";
+/// Tells a sink's table from a later one of its name. Unlike an object id, it outlasts a dump.
+const MARK: &str = "_mainstem_sink_table";
 
 pub(super) struct Definitions {
     pub quoting: Quoting,
@@ -73,11 +74,31 @@ impl Definitions {
     }
 
     pub(super) fn create_table(&self, name: &TableName, layout: &TableLayout) -> String {
-        format!(
-            "CREATE TABLE {} ({})",
-            self.quoting.table(name),
-            self.table_body(layout)
-        )
+        let table = self.quoting.table(name);
+        let body = self.table_body(layout);
+        match self.quoting.dialect {
+            // There, no two tables can have constraints of one name.
+            Dialect::Mysql => format!("CREATE TABLE {table} ({body}) COMMENT '{MARK}'"),
+            _ => format!("CREATE TABLE {table} ({body}, CONSTRAINT {MARK} CHECK (1 = 1))"),
+        }
+    }
+
+    /// Returns a query that has a row if a sink has created this table.
+    pub(super) fn mark(&self, name: &TableName) -> Write {
+        let query = match self.quoting.dialect {
+            Dialect::Postgres => format!(
+                "SELECT 1 FROM pg_catalog.pg_constraint \
+                 WHERE conrelid = $1::regclass AND conname = '{MARK}'"
+            ),
+            Dialect::Mysql => format!(
+                "SELECT 1 FROM information_schema.tables WHERE table_schema = \
+                 COALESCE(?, DATABASE()) AND table_name = ? AND INSTR(table_comment, '{MARK}')"
+            ),
+            Dialect::Sqlite => format!(
+                "SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE AND instr(sql, '{MARK}')"
+            ),
+        };
+        Write::new(query, self.quoting.parameters(name))
     }
 
     pub(super) fn table_body(&self, layout: &TableLayout) -> String {
@@ -210,30 +231,21 @@ impl Definitions {
 
     /// Returns a query that has a row if a foreign key leads from a table or to it.
     pub(super) fn foreign_keys(&self, name: &TableName) -> Write {
-        let table = Cell::Text(name.name.as_str().into());
-        let (query, parameters) = match self.quoting.dialect {
-            Dialect::Postgres => (
+        let query = match self.quoting.dialect {
+            Dialect::Postgres => {
                 "SELECT 1 FROM pg_catalog.pg_constraint WHERE contype = 'f' AND $1::regclass::oid \
-                 IN (conrelid, confrelid)",
-                vec![Cell::Text(self.quoting.table(name).into())],
-            ),
-            Dialect::Mysql => (
+                 IN (conrelid, confrelid)"
+            }
+            Dialect::Mysql => {
                 "SELECT 1 FROM information_schema.referential_constraints WHERE constraint_schema \
-                 = COALESCE(?, DATABASE()) AND ? IN (table_name, referenced_table_name)",
-                vec![
-                    name.catalog
-                        .as_deref()
-                        .map_or(Cell::Null, |it| Cell::Text(it.into())),
-                    table,
-                ],
-            ),
-            Dialect::Sqlite => (
+                 = COALESCE(?, DATABASE()) AND ? IN (table_name, referenced_table_name)"
+            }
+            Dialect::Sqlite => {
                 "SELECT 1 FROM sqlite_master t, pragma_foreign_key_list(t.name) k \
-                 WHERE ? IN (t.name, k.\"table\")",
-                vec![table],
-            ),
+                 WHERE ? IN (t.name, k.\"table\")"
+            }
         };
-        Write::new(query.to_owned(), parameters)
+        Write::new(query.to_owned(), self.quoting.parameters(name))
     }
 
     fn column(&self, layout: &TableLayout, column: &TargetColumn) -> String {
