@@ -30,6 +30,7 @@ use connect_api::{
 };
 use definitions::{Definitions, plain};
 use state::{Custody, State};
+use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 
 type Result<T, E = Error> = std::result::Result<T, E>;
@@ -57,6 +58,8 @@ struct Round {
     /// The table that gets the rows, if it exists.
     table: Option<Table>,
     destination: Destination,
+    /// The places of seconds in those columns of an adopted table that have fewer than six.
+    time_places: BTreeMap<String, usize>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -268,8 +271,13 @@ impl Connection {
 
         let table = self.migrate(&mut state, layout, table).await?;
         let bookmark = state.bookmark.clone();
+        let time_places = match state.custody {
+            Custody::Adopted => self.time_places(&name).await?,
+            Custody::Created | Custody::Outdated => BTreeMap::new(),
+        };
         self.round = Round {
             state,
+            time_places,
             table,
             destination: Destination::Table,
         };
@@ -390,6 +398,7 @@ impl Connection {
         let dialect = self.sql.quoting.dialect;
         let mut cells = Vec::with_capacity(rows.len());
         for mut row in rows {
+            columns::check_times(layout, &row, &self.round.time_places)?;
             let positions = layout.key.iter().chain(&others);
             cells.push(
                 positions
@@ -507,6 +516,16 @@ impl Connection {
         let name = self.sql.name(table);
         let is_current = state.custody == Custody::Adopted || self.has_mark(&name).await?;
         Ok(is_current.then_some(state))
+    }
+
+    async fn time_places(&mut self, name: &TableName) -> Result<BTreeMap<String, usize>> {
+        let mut places = BTreeMap::new();
+        if let Some(query) = self.sql.coarse_times(name) {
+            for row in self.query(query).await? {
+                places.insert(row[0].to_string(), row[1].to_string().parse().unwrap_or(0));
+            }
+        }
+        Ok(places)
     }
 
     async fn has_mark(&mut self, name: &TableName) -> Result<bool> {

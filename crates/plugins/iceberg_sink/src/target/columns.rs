@@ -11,6 +11,7 @@ use schema::data::Value;
 
 /// The scale for a `numeric` that declares none. It holds a quotient.
 const DEFAULT_SCALE: i32 = 20;
+const DAY_MICROS: i64 = 86_400_000_000;
 
 /// The schema that a layout needs.
 pub(super) struct Fields {
@@ -163,6 +164,13 @@ fn from_sql(value: &SqlValue, kind: SqlType, field: &Type, utc: &Zone) -> Option
         (SqlValue::Float(number), Type::Double) => Value::Float64(*number),
         (SqlValue::Numeric(number), Type::Decimal { .. }) => (**number).clone().into(),
         (SqlValue::Bytes(bytes), Type::Binary) => Value::Bytes(bytes.clone()),
+        // Iceberg has neither infinite times nor 24:00.
+        (
+            SqlValue::Date(i32::MIN | i32::MAX)
+            | SqlValue::Timestamp(i64::MIN | i64::MAX)
+            | SqlValue::Time(DAY_MICROS..),
+            _,
+        ) => return None,
         (SqlValue::Date(days), Type::Date) => Value::Int32(*days),
         (SqlValue::Int(number), Type::Int | Type::Long | Type::Decimal { .. })
         | (SqlValue::Time(number), Type::Time)

@@ -4,6 +4,7 @@ use crate::database::{address::Dialect, cell::Cell, column::Kind, driver::Error,
 use base::hex::from_hex;
 use connect_api::table_sink::{TableLayout, TargetColumn};
 use schema::data::Decimal;
+use std::collections::BTreeMap;
 
 /// The types that every PostgreSQL has, and whose text does not depend on the server.
 const PORTABLE_TYPES: &str = "bool box bpchar bytea cidr circle date daterange \
@@ -117,6 +118,30 @@ pub(super) fn cell(
             column.name
         ))
     })
+}
+
+/// Fails for a time whose seconds have more places than its column.
+pub(super) fn check_times(
+    layout: &TableLayout,
+    row: &[Option<String>],
+    places: &BTreeMap<String, usize>,
+) -> Result<(), Error> {
+    for (column, cell) in layout.columns.iter().zip(row) {
+        if let (Some(places), Some(text)) = (places.get(&column.name), cell)
+            && let Some((_, fraction)) = text.split_once('.')
+            && fraction
+                .bytes()
+                .take_while(u8::is_ascii_digit)
+                .skip(*places)
+                .any(|it| it != b'0')
+        {
+            return Err(Error::permanent(format!(
+                "the target would round the value {text:.100} of {}; give that column six places",
+                column.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn text(cell: &Cell) -> Option<String> {
