@@ -35,5 +35,5 @@ impl DroppedKeys {
 /// A change event has its row one level down.
 fn has_member(object: &Map<String, Value>, name: &str) -> bool {
     let mut inner = object.values().filter_map(Value::as_object);
-    object.contains_key(name) || inner.any(|it| has_member(it, name))
+    object.keys().any(|it| it.eq_ignore_ascii_case(name)) || inner.any(|it| has_member(it, name))
 }

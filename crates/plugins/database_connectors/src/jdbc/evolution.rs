@@ -63,7 +63,10 @@ impl Evolution<'_> {
             .map(|it| Some(self.table.column(it.name)?.name.clone()))
             .collect();
         let Some(key) = key.filter(|key| {
-            self.follows_key && self.table.unique.len() == 1 && !self.table.is_unique(key)
+            self.follows_key
+                && self.has_captured_key()
+                && !key.is_empty()
+                && !self.table.is_unique(key)
         }) else {
             return Ok(Vec::new());
         };
@@ -87,6 +90,19 @@ impl Evolution<'_> {
             self.quoting.list(key.iter().map(String::as_str))
         ));
         Ok(actions)
+    }
+
+    /// Whether the table's only key can be an earlier one of the source. One that the target fills
+    /// itself is somebody's choice, and stays.
+    fn has_captured_key(&self) -> bool {
+        let is_captured = |name: &String| {
+            self.table.generated.as_ref() != Some(name)
+                && self
+                    .fields
+                    .iter()
+                    .any(|it| it.name.eq_ignore_ascii_case(name))
+        };
+        matches!(&self.table.unique[..], [key] if key.iter().all(is_captured))
     }
 
     fn column_actions(&self, name: &str, declared_type: &str) -> Vec<String> {
