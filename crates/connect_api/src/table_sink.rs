@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 
 /// The topic in which SQL lists the tables of its sinks. With it, a connector delivers tables.
 pub const MANIFEST: &str = "mainstem.table.manifest";
-/// The names of the first tables as a JSON array, for [`check`](crate::connector::Connector::check).
+/// The first tables as a JSON array of names, for [`check`](crate::connector::Connector::check).
 pub const TARGETS: &str = "mainstem.table.targets";
 /// The schema or the namespace of the tables in the target.
 pub const NAMESPACE: &str = "mainstem.table.namespace";
@@ -28,6 +28,8 @@ pub const RECORDS: &str = "mainstem.table.records";
 pub const VALUES: &str = "mainstem.table.values";
 /// If it is set, the key of those records is a struct with this one field.
 pub const KEY_FIELD: &str = "mainstem.table.key.field";
+/// If it is set, the first field of those records has this name, and names their table.
+pub const TABLE_FIELD: &str = "mainstem.table.name.field";
 
 /// Names the schema of microseconds since 1970 in UTC.
 pub const INSTANT_MICROS: &str = "io.mainstem.time.InstantMicros";

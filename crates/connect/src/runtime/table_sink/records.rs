@@ -50,6 +50,7 @@ pub(super) struct RecordFormat {
     columns: Vec<(Type, Arc<Schema>)>,
     value_schema: Arc<Schema>,
     key_field: Option<String>,
+    has_table_field: bool,
     utc: Zone,
 }
 
@@ -70,6 +71,10 @@ impl RecordFormat {
         let key_field = settings.get(table_sink::KEY_FIELD).cloned();
 
         let mut fields = Schema::structure();
+        let table_field = settings.get(table_sink::TABLE_FIELD);
+        if let Some(name) = table_field {
+            fields = fields.field(name, Schema::string());
+        }
         if kind == RecordKind::Events {
             fields = fields
                 .field("_op", Schema::string())
@@ -98,6 +103,7 @@ impl RecordFormat {
             columns,
             value_schema: Arc::new(fields.build()?),
             key_field,
+            has_table_field: table_field.is_some(),
             utc: Zone::utc(),
         })
     }
@@ -121,6 +127,9 @@ impl RecordFormat {
             }
             _ => Vec::new(),
         };
+        if self.has_table_field {
+            values.insert(0, Value::string(self.layout.name.as_str()));
+        }
         for (position, cell) in row.iter().enumerate() {
             values.push(
                 cell.as_deref()
@@ -158,7 +167,6 @@ impl RecordFormat {
         let name = &self.layout.columns[position].name;
         let parsed = query::Value::parse(text, *kind, &self.utc).ok();
 
-        let has_micros = |value: &query::Value| matches!(value, query::Value::Timestamp(micros) if micros % 1000 != 0);
         if self.types == Types::Bson
             && parsed
                 .as_ref()
@@ -223,6 +231,10 @@ impl RecordFormat {
             _ => value.to_text(kind, &self.utc).into(),
         })
     }
+}
+
+fn has_micros(value: &query::Value) -> bool {
+    matches!(value, query::Value::Timestamp(micros) if micros % 1000 != 0)
 }
 
 impl Types {

@@ -2,10 +2,13 @@
 use super::options::{Options, invalid};
 use connect_api::{
     config_def::Settings,
-    table_sink::{INTERVAL, KEY_FIELD, NAMESPACE, RECORDS, VALUES},
+    table_sink::{INTERVAL, KEY_FIELD, NAMESPACE, RECORDS, TABLE_FIELD, VALUES},
     tables::ICEBERG_SINK,
 };
-use query::{Result, definition::CreateSink};
+use query::{
+    Result,
+    definition::{CreateSink, SinkInput},
+};
 
 const CLASS: &str = "connector.class";
 const SYSTEMS: &str = "JDBC, ICEBERG, FILES, HTTP, ELASTICSEARCH, OPENSEARCH, \
@@ -26,7 +29,7 @@ pub(crate) fn sink_settings(
         "jdbc" => sink.jdbc()?,
         "iceberg" => sink.iceberg(schema),
         "files" => sink.files()?,
-        "http" => sink.http()?,
+        "http" => sink.http(&create.input)?,
         "elasticsearch" | "opensearch" => sink.search_index()?,
         "mongodb" => sink.mongodb()?,
         "firestore" => sink.firestore(),
@@ -124,12 +127,15 @@ impl Translation {
         Ok(())
     }
 
-    fn http(&mut self) -> Result<()> {
+    fn http(&mut self, input: &SinkInput) -> Result<()> {
         self.fix(CLASS, "io.confluent.connect.http.HttpSinkConnector");
         self.required("url", "http.api.url")?;
         self.optional("headers", "headers");
         self.fix("request.body.format", "json");
         self.fix("behavior.on.error", "fail");
+        if matches!(input, SinkInput::Schema(_)) {
+            self.fix(TABLE_FIELD, "_table");
+        }
 
         match self.take("send").map(|it| it.to_lowercase()).as_deref() {
             None | Some("changes") => {
