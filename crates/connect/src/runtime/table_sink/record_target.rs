@@ -27,7 +27,7 @@ use connect_api::{
 };
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -44,6 +44,8 @@ pub(super) struct RecordTarget {
     kind: RecordKind,
     outages: Outages,
     stored: BTreeMap<String, Stored>,
+    /// The tables that an earlier sink of this name has delivered.
+    inherited: BTreeSet<String>,
     /// A channel is taken out during a call, so none outlives an error or a call that is dropped.
     channels: BTreeMap<String, Channel>,
 }
@@ -98,6 +100,7 @@ impl RecordTarget {
         };
         Box::pin(async move {
             let mut stored = BTreeMap::new();
+            let mut inherited = BTreeSet::new();
             for mut offset in shared
                 .offsets
                 .read(&connector)
@@ -107,10 +110,14 @@ impl RecordTarget {
             {
                 // Kafka Connect's offsets have only plain values.
                 let json = offset.remove("state").unwrap_or_default();
-                if let Ok(table) = serde_json::from_str::<Stored>(json.as_str().unwrap_or_default())
-                    && settings.get(managed::ID) == Some(&table.sink)
-                {
+                let Ok(table) = serde_json::from_str::<Stored>(json.as_str().unwrap_or_default())
+                else {
+                    continue;
+                };
+                if settings.get(managed::ID) == Some(&table.sink) {
                     stored.insert(table.layout.name.clone(), table);
+                } else {
+                    inherited.insert(table.layout.name);
                 }
             }
 
@@ -122,6 +129,7 @@ impl RecordTarget {
                 kind: RecordKind::of(settings).unwrap_or(RecordKind::Events),
                 outages,
                 stored,
+                inherited,
                 channels: BTreeMap::new(),
             })
         })
@@ -136,6 +144,26 @@ impl RecordTarget {
                 layout: table.clone(),
                 ..Stored::default()
             })
+    }
+
+    /// Deletions are left out only where no earlier delivery can have left their rows.
+    fn copy_mode(&self, name: &str) -> Result<CopyMode> {
+        if self.stored.contains_key(name) {
+            return Ok(CopyMode::Merge);
+        }
+        // Search indexes, Snowflake and some file systems ignore the case of names.
+        if let Some(other) = self.stored.keys().find(|it| it.eq_ignore_ascii_case(name)) {
+            return Err(Error::new(format!(
+                "its name differs from {other} only in case, so the target may mix both; rename it"
+            )));
+        }
+
+        let may_have_rows = self.kind == RecordKind::Documents || self.inherited.contains(name);
+        Ok(if may_have_rows {
+            CopyMode::Merge
+        } else {
+            CopyMode::Replace
+        })
     }
 
     async fn store(&mut self, state: Stored) -> Result<()> {
@@ -276,11 +304,7 @@ impl TableTarget for RecordTarget {
         reason: CopyReason,
     ) -> Step<'a, Result<CopyMode>> {
         Box::pin(async move {
-            let mode = if self.stored.contains_key(&table.name) {
-                CopyMode::Merge
-            } else {
-                CopyMode::Replace
-            };
+            let mode = self.copy_mode(&table.name)?;
             let mut state = self.state(table);
             let loss = state.loss.take();
 
@@ -290,8 +314,8 @@ impl TableTarget for RecordTarget {
             } else if let Some(loss) = loss {
                 return Err(Error::new(loss).without_restart());
             } else if reason == CopyReason::LostPosition || !have_same_log(&state.layout, table) {
-                let message = "the changes since its last delivery are no longer known, so the target \
-                     may keep rows that the table lacks; empty the target";
+                let message = "the changes since its last delivery are no longer known, so the \
+                     target may keep rows that the table lacks; empty the target";
                 return Err(Error::new(message).without_restart());
             }
 
