@@ -166,8 +166,9 @@ fn standalone() -> ConfigDef {
         keys::text(
             "mainstem.sql.secret.variables",
             "",
-            "A pattern of the environment variables that `CREATE SOURCE` and `CREATE SINK` may read \
-             as `env:NAME`, if no configuration provider has the name `env`.",
+            "A pattern of the environment variables that `CREATE SOURCE` and `CREATE SINK` may \
+             read as `env:NAME`, if no configuration provider has the name `env`. Whoever may \
+             create a connector can read them.",
         ),
         keys::flag(
             "mainstem.teams.own.work",

@@ -6,7 +6,7 @@
 //! creates the connector, or `REFRESH` does if that needs a login.
 pub(crate) mod connect;
 mod event_warnings;
-mod options;
+pub(crate) mod options;
 pub(crate) mod service;
 pub(crate) mod sink_settings;
 pub(crate) mod source_settings;

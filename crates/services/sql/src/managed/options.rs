@@ -17,6 +17,15 @@ const RESERVED_PREFIXES: [&str; 11] = [
     "value.converter",
 ];
 
+/// The ends of the names of options whose values are secrets.
+const SECRET_NAMES: [&str; 5] = [
+    "password",
+    "private_key",
+    "credentials",
+    "secret.access.key",
+    "account.key",
+];
+
 /// The options that nobody has taken yet.
 pub(super) struct Options(Settings);
 
@@ -73,6 +82,25 @@ impl Options {
         }
         Ok(self.0)
     }
+}
+
+/// Returns a warning for each option that has a password as plain text.
+pub(crate) fn plain_secrets(given: &[(String, OptionValue)]) -> impl Iterator<Item = String> {
+    let is_secret = |name: &str, text: &str| {
+        let login = text
+            .split_once("://")
+            .and_then(|(_, rest)| rest.rsplit_once('@'));
+        SECRET_NAMES.iter().any(|it| name.ends_with(it))
+            || login.is_some_and(|(login, _)| login.contains(':'))
+            || text.contains("password=")
+    };
+    given.iter().filter_map(move |(name, value)| match value {
+        OptionValue::Plain(text) if is_secret(name, text) && !text.contains("${") => Some(format!(
+            "the command topic keeps the secret in {name} as plain text; \
+             to store only a reference, write SECRET 'env:NAME'"
+        )),
+        _ => None,
+    })
 }
 
 fn is_reference(text: &str) -> bool {

@@ -7,7 +7,9 @@ use crate::{
         objects::{Privileges, View},
     },
     entrance::views::managed::{reach, require_owner},
-    managed::{sink_settings::sink_settings, source_settings::source_settings},
+    managed::{
+        options::plain_secrets, sink_settings::sink_settings, source_settings::source_settings,
+    },
     rights::required::are_checked_by_connect,
     topology::random_seed,
 };
@@ -33,6 +35,7 @@ impl Editor<'_> {
         }
         self.create_schema(name, None, Existing::Refuse)?;
 
+        self.warnings.extend(plain_secrets(&create.options));
         let id = random_seed();
         let system = match create.system {
             DatabaseSystem::Postgres => "postgres",
@@ -107,6 +110,7 @@ impl Editor<'_> {
             &prefix,
             &<_>::default(),
         );
+        self.warnings.extend(plain_secrets(&create.options));
         self.add_connector(sink)
     }
 
