@@ -53,6 +53,25 @@ pub(crate) fn sink_settings(
     Ok((sink.finish()?, table))
 }
 
+/// Whether a source would capture the tables of its schema's sink, and so on without end. It
+/// notices only a database that both name alike.
+pub(crate) fn feeds_source(sink: &Settings, source: &Settings) -> bool {
+    let follows_all_schemas = source.contains_key("database.dbname")
+        && !source.contains_key("mainstem.source.tables")
+        && !source.contains_key("mainstem.source.publication");
+    let urls = sink
+        .get("connection.url")
+        .zip(source.get("mainstem.source.url"));
+    follows_all_schemas && urls.is_some_and(|(one, other)| database_of(one) == database_of(other))
+}
+
+/// Returns a URL without its scheme, login and parameters.
+fn database_of(url: &str) -> &str {
+    let url = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let url = url.split_once('?').map_or(url, |(start, _)| start);
+    url.rsplit_once('@').map_or(url, |(_, rest)| rest)
+}
+
 struct Translation {
     options: Options,
     /// The options that this kind of sink has.

@@ -8,7 +8,9 @@ use crate::{
     },
     entrance::views::managed::{reach, require_owner},
     managed::{
-        options::plain_secrets, sink_settings::sink_settings, source_settings::source_settings,
+        options::plain_secrets,
+        sink_settings::{feeds_source, sink_settings},
+        source_settings::source_settings,
     },
     rights::required::are_checked_by_connect,
     topology::random_seed,
@@ -84,6 +86,14 @@ impl Editor<'_> {
                         "a sink of a schema has no option table, because each table keeps its name",
                     ));
                 };
+                if let Some(source) = self.objects.database_source(input)
+                    && feeds_source(&settings, &source.settings)
+                {
+                    return Err(unsupported(
+                        "the source would capture this sink's tables, without end",
+                    )
+                    .with_hint("Choose another database, or give the source FOR TABLES."));
+                }
                 self.warn_of_undeliverable(input);
                 (
                     settings,
