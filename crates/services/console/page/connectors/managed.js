@@ -11,7 +11,7 @@ import { card, stateBadge } from "../ui/layout.js";
 import { Table } from "../ui/table.js";
 import { tablesOf } from "./connect.js";
 
-const SQL_NAME = /^(\w+|("[^"]*")+)(\.(\w+|("[^"]*")+))?$/;
+const SQL_NAME = /^([a-z\d_]+|(?:"[^"]*")+)(?:\.([a-z\d_]+|(?:"[^"]*")+))?$/;
 
 /** @type {Column<TableStatus>[]} */
 const COLUMNS = [
@@ -21,9 +21,11 @@ const COLUMNS = [
   { title: "Delay", value: (it) => it.delay_ms ?? null, cell: (it) => duration(it.delay_ms), kind: "number" },
 ];
 
-/** Any connector's settings can claim a name, so only a proper one goes into a statement. @param {ConnectorStatus} status */
-export function isManaged(status) {
-  return setup.hasSql && SQL_NAME.test(status.sql_name ?? "");
+/** Any connector's settings can claim a name, so only its own goes into a statement. @param {ConnectorStatus} status */
+export function isManaged({ name, type, sql_name: claimed = "" }) {
+  const parts = SQL_NAME.exec(claimed)?.slice(1).filter(Boolean) ?? [];
+  const words = parts.map((part) => part.replace(/^"|"$/g, "").replaceAll('""', '"'));
+  return setup.hasSql && words.length > 0 && name === [...words, type].join("-");
 }
 
 export function tablesCard() {
