@@ -145,6 +145,7 @@ impl Feed {
         self.log.check_reaches(self.position).await?;
         if is_restored(self.leader_epoch, leader_epoch(&self.log).await?)
             || self.start().await? > self.position
+            || self.has_other_record(self.changes.last_record).await?
         {
             return Err(self.log.shortened());
         }
