@@ -206,7 +206,9 @@ async fn run_until_restore(
                 }
             },
             _ = health_checks.tick() => {
-                actor.assigned.note_problems(|id| actor.shared.metrics.find(id)?.health().shared_problem(Instant::now()));
+                actor.assigned.note_problems(|id| {
+                    actor.shared.metrics.find(id)?.health().shared_problem(Instant::now())
+                });
             }
             _ = key_checks.tick() => Box::pin(actor.follow_active_key()).await,
             () = sleep(pause) => actor.tick().await,

@@ -98,7 +98,10 @@ pub fn only_reads_views(text: &str) -> bool {
     // The server cuts a script by the quotes and comments of ksqlDB's dialect.
     sql_plan::text::split(text).statements.len() <= 1
         && Tokens::new(text).is_any("describe explain flush list refresh show subscribe")
-        && matches!(parse_definition(text), Ok(Some(it)) if !matches!(it, definition::Statement::Refresh(_)))
+        && parse_definition(text)
+            .ok()
+            .flatten()
+            .is_some_and(|it| !matches!(it, definition::Statement::Refresh(_)))
         && !text.contains("/*")
 }
 

@@ -177,7 +177,7 @@ impl Feed {
         Ok(first_unread.is_none() && self.position < end)
     }
 
-    /// Whether what it has read ends at a moment with these columns. Fails while a view's query does.
+    /// Whether it has read up to a moment with these columns. Fails while a view's query does.
     pub fn is_at_moment(&self, format: &RowFormat) -> Result<bool> {
         let RowFormat::View { layout, .. } = format else {
             return Ok(true);

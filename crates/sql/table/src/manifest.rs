@@ -1,4 +1,4 @@
-//! The tables of each sink, as SQL's servers tell them to Connect's workers. This is a stored format.
+//! The tables of each sink, as SQL tells them to Connect's workers. This is a stored format.
 //!
 //! A service has one compacted topic for that. A key is the id of a sink, and its value is a
 //! [`Manifest`] in JSON. So a sink gets new tables and columns without a change of its connector,

@@ -1,4 +1,4 @@
-//! Pure: the records of a view's result log, from which scans, sinks and other views read it exactly.
+//! Pure: the records of a view's result log, which scans, sinks and other views read.
 //!
 //! The log is a compacted topic with one partition, and all generations of a view share it. It has
 //! a key for each row, one for each error, and one for the marker that ends an epoch.

@@ -24,7 +24,8 @@ use crate::{Result, SqlState};
 pub const TEMPORARY: &str = "pg_temp";
 
 /// The words with which such a statement can begin, with spaces between them.
-pub const FIRST_WORDS: &str = "alter check comment create describe drop explain flush grant list refresh revoke show subscribe";
+pub const FIRST_WORDS: &str = "alter check comment create describe drop explain flush grant list \
+    refresh revoke show subscribe";
 
 /// Parses one statement. Returns `None` for another kind of statement, such as one of ksqlDB's.
 pub fn parse(text: &str) -> Result<Option<Statement>> {

@@ -100,7 +100,7 @@ impl RowFormat {
             ),
         };
 
-        // A row can have 1.50 where its deletion has 1.5, so both get the texts of the record's key.
+        // A row can have 1.50 where its deletion has 1.5, so both get the texts of the key.
         row.resize(self.visible_columns().count(), None);
         for (position, text) in self.key().into_iter().zip(key) {
             match row.get_mut(position) {

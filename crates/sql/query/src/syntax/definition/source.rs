@@ -56,7 +56,8 @@ impl Parser<'_> {
         let table = self.create_table(existing)?;
         self.expect("from")?;
         let Some(system) = self.choose(SYSTEMS) else {
-            fail!(FEATURE_NOT_SUPPORTED @ self.at(), "a source is FROM KAFKA or FROM WEBHOOK, or without a schema and columns FROM POSTGRES or FROM MYSQL")
+            fail!(FEATURE_NOT_SUPPORTED @ self.at(), "a source is FROM KAFKA or FROM WEBHOOK, \
+                or without a schema and columns FROM POSTGRES or FROM MYSQL")
         };
 
         Ok(CreateSource {
