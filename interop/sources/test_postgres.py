@@ -191,7 +191,10 @@ def test_partitions_are_one_table(pg: Source) -> None:
 
 
 def test_tables_come_and_go(pg: Source) -> None:
+    pg.run("CREATE TABLE _mainstem_sinks (id int PRIMARY KEY)")
     pg.create()
+    assert "does not exist" in pg.platform.error(f"TABLE {pg.name}._mainstem_sinks")
+
     pg.run(ITEMS)
     until("the new table", lambda: not pg.platform.error(f"TABLE {pg.name}.items"))
 

@@ -29,6 +29,8 @@ const ID: &str = "mainstem.source.id";
 const PUBLICATION: &str = "mainstem.source.publication";
 /// The value of a required setting for which the URL counts.
 const FROM_URL: &str = "-";
+/// Begins the tables in which a sink keeps its state and builds its copies.
+const SINK_PREFIX: &str = "_mainstem_";
 
 /// Debezium's settings that choose or change rows. A table has all of them as they are.
 const REFUSED_PREFIXES: &str = "column. table. schema. database.include database.exclude message. skip signal. \
@@ -200,7 +202,7 @@ impl Source {
 
     pub(in crate::cdc) fn captures(&self, id: &TableId, flavor: Flavor) -> bool {
         if self.tables.is_empty() {
-            self.reads(id, flavor)
+            self.reads(id, flavor) && !id.name.as_str().starts_with(SINK_PREFIX)
         } else {
             self.tables.contains(id)
         }
