@@ -298,11 +298,7 @@ fn in_single_url(value: &str) -> Vec<HiddenRange<'_>> {
     let authority = if has_colon || value.starts_with("jdbc:sqlserver:") {
         authority(rest.split([';', '=']).next().unwrap_or(rest), false)
     } else {
-        // SQL's sinks take these URLs without `jdbc:`.
-        let is_jdbc = ["jdbc:", "postgres:", "postgresql:", "mysql:", "mariadb:"]
-            .iter()
-            .any(|start| value.starts_with(start));
-        authority(rest, is_oracle || is_address && is_jdbc)
+        authority(rest, is_oracle || is_address && value.starts_with("jdbc:"))
     };
 
     if let Some((login, _)) = authority.rsplit_once('@')
