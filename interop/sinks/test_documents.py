@@ -19,7 +19,8 @@ def deliver_types(dev: Dev, name: str, into: str) -> None:
     execute(
         dev,
         f"CREATE TABLE {name}_types (id int PRIMARY KEY, price numeric(6, 2), made timestamptz)",
-        f"INSERT INTO {name}_types VALUES (1, 0.1, '2024-01-01')",
+        f"INSERT INTO {name}_types VALUES (1, 0.1, '2024-01-01'), (2, 0, NULL)",
+        f"DELETE FROM {name}_types WHERE id = 2",
         f"DROP SINK {name}",
         f"CREATE SINK {name} FROM {name}_types INTO {into}",
     )
@@ -41,6 +42,11 @@ def test_mongodb(dev: Dev, name: str, tmp_path: Path) -> None:
         assert found["price"] == Decimal128("0.10")
         assert found["made"] == datetime(2024, 1, 1, tzinfo=UTC)
 
+        client.shop[f"{name}_types"].drop()
+        await_status(dev, name, "REFRESH SINK")
+        dev.query(f"REFRESH SINK {name}")
+        assert list(client.shop[f"{name}_types"].find()) == [found]
+
 
 def test_opensearch(dev: Dev, name: str) -> None:
     url = os.environ["OPENSEARCH_URL"]
@@ -55,3 +61,8 @@ def test_opensearch(dev: Dev, name: str) -> None:
 
     deliver_types(dev, name, into)
     assert len(search(f"{name}_types", "_id:1+AND+made:2024-01-01+AND+price:0.1")) == 1
+
+    fetch(f"{url}/{name}_types", method="DELETE")
+    await_status(dev, name, "REFRESH SINK")
+    dev.query(f"REFRESH SINK {name}")
+    assert len(search(f"{name}_types")) == 1

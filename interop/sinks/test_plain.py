@@ -109,3 +109,14 @@ def test_a_sink_that_drops_a_views_key_warns(dev: Dev, tmp_path: Path) -> None:
 
     await_finding(dev, "the column city of totals is only in the keys")
     until("the file has its literal name", file.exists)
+
+
+def test_a_targets_own_key_stays(dev: Dev, origin: Server, postgres: Server) -> None:
+    origin.query("CREATE SCHEMA c; CREATE TABLE c.t (id int PRIMARY KEY)")
+    origin.query("INSERT INTO c.t VALUES (1)")
+    postgres.query("CREATE TABLE c_t (own serial PRIMARY KEY, id int)")
+    replicate(dev, origin, "c", f"jdbc:postgresql://127.0.0.1:{postgres.port}/postgres", "ada")
+
+    await_finding(dev, "has no primary key or unique index")
+    key = "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conname = 'c_t_pkey'"
+    assert postgres.query(key) == [("PRIMARY KEY (own)",)]

@@ -127,3 +127,28 @@ def test_snowflake(dev: Dev, name: str) -> None:
     with Snowflake() as service:
         login = f"url = '{service.url}', user = 'ada', private_key = '{key}'"
         check_totals(dev, name, f"SNOWFLAKE ({login}, database = 'd', schema = 's')", read)
+
+
+def test_the_events_of_a_schema_name_their_table(dev: Dev, name: str) -> None:
+    dev.query(f"CREATE SCHEMA {name}")
+    for table in ["a", "b"]:
+        dev.query(f"CREATE TABLE {name}.{table} (id int PRIMARY KEY)")
+        dev.query(f"INSERT INTO {name}.{table} VALUES (1)")
+    with Service() as service:
+        dev.query(f"CREATE SINK {name} FROM SCHEMA {name} INTO HTTP (url = '{service.url}')")
+        until_matches(lambda: [row["_table"] for row in service.rows], ["a", "b"])
+
+        dev.query(f'CREATE TABLE {name}."A" (id int PRIMARY KEY)')
+        await_status(dev, name, "only in case")
+
+
+def test_a_sink_that_is_created_again_sends_what_it_missed(dev: Dev, name: str) -> None:
+    with Service() as service:
+        create = f"CREATE SINK {name} FROM {name} INTO HTTP (url = '{service.url}')"
+        dev.query(f"CREATE TABLE {name} (id int PRIMARY KEY)")
+        execute(dev, f"INSERT INTO {name} VALUES (1), (2)", create)
+        await_status(dev, name, "following")
+
+        execute(dev, f"DROP SINK {name}", f"DELETE FROM {name} WHERE id = 1", create)
+        await_status(dev, name, "following")
+        assert [row["id"] for row in replay(service.rows, "id")] == [2]

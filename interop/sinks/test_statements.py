@@ -130,3 +130,20 @@ def test_a_secret_stays_a_reference(
         shown = fetch(f"{dev.addresses['connect']}/connectors/hidden-sink/{part}")
         assert "${env:COPY_URL}" in shown
         assert "sesame" not in shown
+
+
+def test_a_plain_password_gets_a_warning_and_is_not_shown(
+    dev: Dev, postgres: Server, name: str
+) -> None:
+    url = postgres.url.replace("ada@", "ada:sesame@")
+    dev.query(f"CREATE TABLE {name} (id int PRIMARY KEY)")
+    notices = []
+    with dev.connect() as connection:
+        connection.add_notice_handler(lambda it: notices.append(it.message_primary))
+        connection.execute(f"CREATE SINK {name} FROM {name} INTO JDBC (url = '{url}')")
+        shown = dev.query("SELECT * FROM pg_stat_activity")
+
+    shown += dev.query("SHOW SINKS") + dev.query(f'DESCRIBE CONNECTOR "{name}-sink"')
+    shown.append(fetch(dev.addresses["connect"] + "/connectors?expand=info&expand=status"))
+    assert "sesame" not in str([shown, notices])
+    assert "SECRET" in str(notices)

@@ -179,3 +179,36 @@ def test_a_number_is_never_rounded(dev: Dev, target: Target, name: str) -> None:
         await_status(dev, name, "amount")
         dev.query(f"UPDATE {name} SET amount = NULL")
     assert_equal(dev, target, name)
+
+
+def test_names_stay_in_their_quotes(dev: Dev, target: Target, name: str) -> None:
+    odd = "A\"`'); DROP TABLE x; -- ?$1\\ü"
+    column = '"' + odd.replace('"', '""') + '"'
+    table = name if isinstance(target, Iceberg) else column
+    execute(
+        dev,
+        f"CREATE SCHEMA {name}",
+        f'CREATE TABLE {name}.{table} ("select" int, {column} int, "Key" int, '
+        f'PRIMARY KEY ("Key", {column}))',
+        f"INSERT INTO {name}.{table} SELECT n, n, -n FROM generate_series(1, 600) n",
+        f"CREATE SINK {name} FROM SCHEMA {name} INTO {target.into}",
+    )
+    for statement in [
+        "FLUSH",
+        f'UPDATE {name}.{table} SET "Key" = "Key" + 1000',
+        f"ALTER TABLE {name}.{table} ADD \"a.b'\" text DEFAULT 'it''s'",
+        f"REFRESH SINK {name}",
+    ]:
+        dev.query(statement)
+        assert list(results(dev, name).values()) == ["equal"]
+
+
+def test_an_infinite_time_is_not_changed(dev: Dev, target: Target, name: str) -> None:
+    execute(
+        dev,
+        f"CREATE TABLE {name} (id int PRIMARY KEY, due date)",
+        f"INSERT INTO {name} VALUES (1, 'infinity')",
+        f"CREATE SINK {name} FROM {name} INTO {target.into}",
+    )
+    expected = "infinity of due" if isinstance(target, MariaDb | Iceberg) else "equal"
+    assert expected in results(dev, name)[name]

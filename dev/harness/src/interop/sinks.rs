@@ -17,6 +17,8 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
     for tests in [
         "test_statements.py",
         "test_tables.py",
+        "test_foreign_tables.py",
+        "test_cluster.py",
         "test_records.py",
         "test_faults.py",
         "test_owners.py",
@@ -25,6 +27,9 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
     ] {
         pytest::check(session, &mut python(session.tools), tests);
     }
+
+    let mut python = python_with(session.tools, "interop/connect/files");
+    pytest::check(session, &mut python, "test_clouds.py");
     Ok(())
 }
 
@@ -44,18 +49,32 @@ pub(super) fn run_documents(session: &mut Session<'_>) -> Result<()> {
 }
 
 fn python(tools: &Tools) -> Command {
+    python_with(tools, "interop/postgres-clients")
+}
+
+/// Two folders of helpers have a module `servers`, so a test gets only one of them.
+fn python_with(tools: &Tools, helpers: &str) -> Command {
     let libraries = process::python_path([
         postgres_clients::packages(tools).join("python"),
         pytest::packages(tools),
         iceberg::libraries(tools),
         files::libraries(tools),
         tools.root.join("pymongo"),
-        workspace::root().join("interop/postgres-clients"),
+        tools.root.join("cloud-emulators"),
+        tools.python_packages(),
+        workspace::root().join("interop/connect/iceberg"),
+        workspace::root().join("interop/undo"),
+        workspace::root().join(helpers),
     ]);
 
     let mut python = postgres_clients::python(tools);
     python
         .current_dir(workspace::root().join("interop/sinks"))
+        .env("AWS_EC2_METADATA_DISABLED", "true")
+        .env(
+            "AZURITE",
+            tools.root.join("azurite/node_modules/.bin/azurite-blob"),
+        )
         .env("SAMPLES", tools.root.join("samples"))
         .env("PYTHONPATH", libraries);
     python
