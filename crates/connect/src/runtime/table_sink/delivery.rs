@@ -30,6 +30,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// How long a request waits for a view to end its epoch, and how often it looks.
 const EPOCH_TIMEOUT: Duration = Duration::from_secs(30);
 const EPOCH_BACKOFF: Duration = Duration::from_millis(100);
+/// How often a request repeats a round that an outage has ended.
+const REQUEST_RETRIES: usize = 2;
 
 pub(super) struct Delivery {
     pub relation: Relation,
@@ -96,9 +98,15 @@ impl Delivery {
         }
 
         let began = Instant::now();
+        let mut retries = 0;
         loop {
             let outcome = self.round(session, inputs).await;
             self.note(session, outcome.as_ref().err());
+            if outcome.as_ref().is_err_and(Error::is_retriable) && retries < REQUEST_RETRIES {
+                retries += 1;
+                sleep(MIN_BACKOFF).await;
+                continue;
+            }
             if outcome? {
                 break;
             }

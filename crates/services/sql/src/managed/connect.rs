@@ -167,7 +167,8 @@ impl ConnectorClient<'_> {
             {
                 (202, _) => last_contact = Instant::now(),
                 (404, _) => return Err(failed(&self.missing())),
-                (409 | 503, _) if last_contact.elapsed() < START_TIMEOUT => {
+                // A worker answers 500 while the one with the task is gone.
+                (409 | 500 | 503, _) if last_contact.elapsed() < START_TIMEOUT => {
                     if last_contact.elapsed() > RESTART_TIMEOUT
                         && let Ok(status) = self.status().await
                         && status.state == "failed"
