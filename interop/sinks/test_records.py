@@ -29,6 +29,8 @@ def read_files(folder: Path, kind: str) -> list[Record]:
 def test_files(dev: Dev, name: str, tmp_path: Path, kind: str) -> None:
     into = f"FILES (url = '{tmp_path}', format = '{kind}', interval_ms = 100)"
     check_totals(dev, name, into, lambda: replay(read_files(tmp_path / name, kind)))
+    with pytest.raises(psycopg.Error, match="another sink"):
+        dev.query(f"CREATE SINK second FROM {name} INTO {into}")
 
 
 def test_parquet_has_types_and_later_columns(dev: Dev, name: str, tmp_path: Path) -> None:

@@ -34,6 +34,8 @@ def tables(dev: Dev, postgres: Server) -> None:
         ("t INTO JDBC (user = 'ada')", "url is missing"),
         ("t INTO JDBC (url = '{url}', tabel = 'x')", "no option tabel"),
         ("t INTO JDBC (url = '{url}', \"errors.tolerance\" = 'all')", "plain connector"),
+        ("t INTO JDBC (url = '{url}', \"fields.whitelist\" = 'id')", "plain connector"),
+        ("t INTO JDBC (url = '{url}', table = '')", "empty"),
         ("t INTO JDBC (url = '{url}', table = 'child')", "foreign key"),
         ("t INTO JDBC (url = '{url}', table = 'filled')", "rows"),
         ("t INTO JDBC (url = 'postgresql://ada@127.0.0.1:{closed}/x')", "refused"),

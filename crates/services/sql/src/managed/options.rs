@@ -74,10 +74,7 @@ impl Options {
                 );
             }
             if RESERVED_PREFIXES.iter().any(|it| name.starts_with(it)) {
-                return Err(
-                    invalid(format!("the setting {name} is only for a plain connector"))
-                        .with_hint("To choose or change rows, use a materialized view."),
-                );
+                return Err(only_for_plain_connectors(name));
             }
         }
         Ok(self.0)
@@ -108,6 +105,11 @@ fn is_reference(text: &str) -> bool {
         !provider.is_empty() && provider != "jdbc" && !key.is_empty()
     });
     has_provider && !text.contains("://") && !text.contains(['{', '}'])
+}
+
+pub(super) fn only_for_plain_connectors(name: &str) -> Error {
+    invalid(format!("the setting {name} is only for a plain connector"))
+        .with_hint("To choose or change rows, use a materialized view.")
 }
 
 pub(super) fn invalid(message: String) -> Error {

@@ -1,5 +1,5 @@
 //! Pure: the connector behind each kind of `CREATE SINK`.
-use super::options::{Options, invalid};
+use super::options::{Options, invalid, only_for_plain_connectors};
 use connect_api::{
     config_def::Settings,
     table_sink::{INTERVAL, KEY_FIELD, NAMESPACE, RECORDS, TABLE_FIELD, VALUES},
@@ -13,6 +13,25 @@ use query::{
 const CLASS: &str = "connector.class";
 const SYSTEMS: &str = "JDBC, ICEBERG, FILES, HTTP, ELASTICSEARCH, OPENSEARCH, \
      MONGODB, FIRESTORE, FIREBASE or SNOWFLAKE";
+
+/// The prefixes of the settings that JDBC uses for tables. Its others are about records.
+const JDBC_SETTINGS: [&str; 3] = ["connection.", "consumer.override.", "errors."];
+/// The ends of Iceberg's settings that are about records.
+const ICEBERG_RECORD_SETTINGS: [&str; 8] = [
+    "iceberg.tables",
+    "route-field",
+    "route-regex",
+    "dynamic-enabled",
+    "id-columns",
+    "cdc-field",
+    "upsert-mode-enabled",
+    "commit.interval-ms",
+];
+/// The settings that say where the files or the documents of a table go.
+const PLACE_SETTINGS: &str = "connector.class azblob.account.name azblob.container.name \
+    connection.uri connection.url database firestore.url gcp.firebase.database.reference \
+    gcp.firebase.project.id gcs.bucket.name s3.bucket.name snowflake.database.name \
+    snowflake.schema.name snowflake.url.name store.url topics.dir";
 
 /// Returns the settings, and the option `table`. `schema` is that of the sink's input.
 pub(crate) fn sink_settings(
@@ -50,7 +69,37 @@ pub(crate) fn sink_settings(
         sink.fix(INTERVAL, &interval);
     }
     let table = sink.take("table");
-    Ok((sink.finish()?, table))
+    if table.as_deref() == Some("") {
+        return Err(invalid("the option table is empty".to_owned()));
+    }
+
+    let settings = sink.finish()?;
+    if let Some((key, _)) = create
+        .options
+        .iter()
+        .find(|(key, _)| is_ignored(&create.system, key))
+    {
+        return Err(only_for_plain_connectors(key));
+    }
+    Ok((settings, table))
+}
+
+/// Whether the connector has a setting that would have no effect on tables.
+fn is_ignored(system: &str, key: &str) -> bool {
+    match system {
+        "jdbc" => key.contains('.') && !JDBC_SETTINGS.iter().any(|it| key.starts_with(it)),
+        "iceberg" => ICEBERG_RECORD_SETTINGS.iter().any(|it| key.ends_with(it)),
+        _ => false,
+    }
+}
+
+/// Whether two sinks would mix their tables of one name. Targets that keep tables know their sink.
+pub(crate) fn share_place(one: &Settings, other: &Settings) -> bool {
+    one.contains_key(RECORDS)
+        && !one.contains_key("http.api.url")
+        && PLACE_SETTINGS
+            .split(' ')
+            .all(|key| one.get(key) == other.get(key))
 }
 
 /// Whether a source would capture the tables of its schema's sink, and so on without end. It

@@ -9,7 +9,7 @@ use crate::{
     entrance::views::managed::{reach, require_owner},
     managed::{
         options::plain_secrets,
-        sink_settings::{feeds_source, sink_settings},
+        sink_settings::{feeds_source, share_place, sink_settings},
         source_settings::source_settings,
     },
     rights::required::are_checked_by_connect,
@@ -229,6 +229,19 @@ impl Editor<'_> {
             rights.push(Operation::Alter.on_cluster());
         }
         self.scope.execution.require(rights)?;
+
+        for other in self
+            .objects
+            .sinks()
+            .filter(|it| share_place(&connector.settings, &it.settings))
+        {
+            let taken = self.objects.delivered_by(&other.role);
+            if let Some(name) = inputs.keys().find(|it| taken.contains_key(*it)) {
+                let message = format!("another sink delivers {name} to this target");
+                return Err(Error::new(codes::DUPLICATE_TABLE, message)
+                    .with_hint("Choose another target, or set the option table."));
+            }
+        }
 
         // This transaction may have dropped the object whose connector still has the name.
         let client = self.scope.client;
