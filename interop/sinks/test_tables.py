@@ -212,3 +212,17 @@ def test_an_infinite_time_is_not_changed(dev: Dev, target: Target, name: str) ->
     )
     expected = "infinity of due" if isinstance(target, MariaDb | Iceberg) else "equal"
     assert expected in results(dev, name)[name]
+
+
+def test_iceberg_gets_names_that_it_allows(dev: Dev, name: str) -> None:
+    lake = Iceberg()
+    execute(
+        dev,
+        f"CREATE SCHEMA {name}",
+        f'CREATE TABLE {name}."order details" (id int PRIMARY KEY)',
+        f'INSERT INTO {name}."order details" VALUES (1)',
+        f"CREATE TABLE {name}.order_details (id int PRIMARY KEY)",
+        f"CREATE SINK {name} FROM SCHEMA {name} INTO {lake.into}",
+    )
+    assert "has the rows of order details" in results(dev, name)["order_details"]
+    assert lake.read("order_details") == [{"id": 1}]

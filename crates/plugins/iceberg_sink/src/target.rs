@@ -33,6 +33,12 @@ struct Tables {
     open: BTreeMap<String, TableCopy>,
 }
 
+/// Returns the name of a table in the catalog, with `_` for each character that it cannot have.
+pub(super) fn table_name(namespace: &str, table: &str) -> String {
+    let name = table.replace(|it: char| !it.is_alphanumeric() && it != '-', "_");
+    format!("{namespace}.{name}")
+}
+
 impl Target {
     pub(super) fn new(plan: Plan, namespace: &str) -> Self {
         Self(Blocking::new(Tables {
@@ -72,7 +78,7 @@ impl Tables {
                 let index = self.new_index()?;
                 TableCopy::open(
                     &self.plan,
-                    &format!("{}.{}", self.namespace, layout.name),
+                    &table_name(&self.namespace, &layout.name),
                     layout,
                     index,
                 )?

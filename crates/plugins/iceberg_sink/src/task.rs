@@ -91,7 +91,7 @@ impl Connector for Task {
         let targets = Vec::from_iter(
             names
                 .iter()
-                .map(|name| format!("{}.{name}", setting(NAMESPACE))),
+                .map(|name| target::table_name(setting(NAMESPACE), name)),
         );
         Box::pin(async {
             Vec::from_iter(

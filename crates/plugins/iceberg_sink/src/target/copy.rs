@@ -52,6 +52,13 @@ impl TableCopy {
     ) -> Result<Self> {
         let mut table = load_or_create(plan, name, layout)?;
         let stored = State::of_own(&table, |owner| owner == layout.owner)?;
+        if stored.layout.name != layout.name {
+            return Err(Error::new(format!(
+                "the table {name} has the rows of {}; rename one of both, or drop that table",
+                stored.layout.name
+            )));
+        }
+
         let metadata = table.metadata();
         let present = metadata.schema.children();
 
