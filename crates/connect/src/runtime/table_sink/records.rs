@@ -82,9 +82,13 @@ impl RecordFormat {
         }
         let mut columns = Vec::new();
         for (position, column) in layout.columns.iter().enumerate() {
-            if key_field.as_ref() == Some(&column.name) && layout.key != [position] {
+            let is_reserved = table_field == Some(&column.name)
+                || kind == RecordKind::Events
+                    && matches!(column.name.as_str(), "_op" | "_sequence")
+                || key_field.as_ref() == Some(&column.name) && layout.key != [position];
+            if is_reserved {
                 return Err(Error::new(format!(
-                    "the target needs the field {} for the key; rename that column in a view",
+                    "the sink needs the field {} itself; rename that column in a view",
                     column.name
                 )));
             }

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::database::{
     address::{Address, Dialect},
-    driver::{self, Database, Error, Row, Statement, Write},
+    driver::{self, Database, Error, ErrorClass, Row, Statement, Write},
     names::{Quoting, TableName},
     table::Table,
 };
@@ -424,7 +424,16 @@ impl Connection {
         // rest.
         self.round.state.has_rows &= change != Change::Delete;
         writes.push(self.round.state.write(&self.sql));
-        self.database.write(&[], &writes).await?;
+        self.database
+            .write(&[], &writes)
+            .await
+            .map_err(|mut error| {
+                if error.class == ErrorClass::Duplicate && shape.has_other_key {
+                    error.message +=
+                        " Rows arrive in any order; drop that index, or run REFRESH SINK.";
+                }
+                error
+            })?;
         Ok(self)
     }
 
