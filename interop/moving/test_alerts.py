@@ -77,10 +77,11 @@ def prometheus(cluster: Cluster) -> Iterator[Prometheus]:
         for index, expression in enumerate(expressions)
     ]
     targets = [node.addresses["admin"] for node in cluster.nodes.values()]
+    job = {"job_name": "kafka", "static_configs": [{"targets": targets}]}
     settings = {
         "global": {"scrape_interval": "2s", "evaluation_interval": "1s"},
         "rule_files": ["rules.yml"],
-        "scrape_configs": [{"job_name": "kafka", "static_configs": [{"targets": targets}]}],
+        "scrape_configs": [job | {"params": {"partitions": ["own"]}}],
     }
     (cluster.home / "rules.yml").write_text(
         json.dumps({"groups": [{"name": "kafka", "rules": rules}]})
@@ -109,6 +110,9 @@ def test_each_alert_fires_at_its_fault(cluster: Cluster, prometheus: Prometheus)
     cluster.write("pair", range(2000))
     prometheus.expect("sum(up)", 4)
     assert_counted_once(prometheus)
+    without_replica = fetch(f"http://{cluster.nodes[3].addresses['admin']}/metrics")
+    assert 'kafka_topic_partitions{topic="pair"} 1' in without_replica
+    assert 'kafka_topic_partition_leader{topic="pair",partition="0"} 1' in without_replica
     prometheus.clears(*(fault for fault in ALERTS if not fault.startswith("isr")))
 
     cluster.commit("slow", "pair", 1)
@@ -119,6 +123,7 @@ def test_each_alert_fires_at_its_fault(cluster: Cluster, prometheus: Prometheus)
     prometheus.fires("under_replicated", "under_min_isr", "imbalance", "isr_shrinks")
     two.kill()
     prometheus.fires("offline_partition")
+    prometheus.expect('kafka_topic_partition_leader{topic="pair"}', -1)
     assert_counted_once(prometheus)
 
     one.start().wait()

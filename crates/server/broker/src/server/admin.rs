@@ -14,7 +14,7 @@ mod login;
 use crate::{
     api::services::Services,
     context::{NodeContext, error::StartError, security::providers},
-    server::scrape,
+    server::scrape::{self, PartitionScope},
 };
 use axum::{
     Json, extract,
@@ -216,8 +216,9 @@ async fn serve(
 }
 
 fn routes(status: Arc<NodeStatus>, security: Security) -> Routes {
-    let metrics =
-        move |node: extract::State<Arc<NodeStatus>>| async move { metrics(&node, &security).await };
+    let metrics = move |node: extract::State<Arc<NodeStatus>>, uri: Uri| async move {
+        metrics(&node, &security, &uri).await
+    };
     let unknown = async || {
         (
             StatusCode::NOT_FOUND,
@@ -243,8 +244,7 @@ async fn readyz(extract::State(node): extract::State<Arc<NodeStatus>>, uri: Uri)
         None => vec![node.stage.lock().reason()],
     };
 
-    let mut parameters = uri.query().unwrap_or_default().split('&');
-    let awaits_replicas = parameters.any(|parameter| parameter == "replicas=in-sync");
+    let awaits_replicas = has_parameter(&uri, "replicas=in-sync");
     if awaits_replicas && reasons.is_empty() && !node.has_caught_up() {
         reasons.push("the broker's replicas are catching up");
     }
@@ -260,9 +260,19 @@ async fn readyz(extract::State(node): extract::State<Arc<NodeStatus>>, uri: Uri)
         .into_response()
 }
 
-async fn metrics(node: &NodeStatus, security: &Security) -> Response {
+fn has_parameter(uri: &Uri, wanted: &str) -> bool {
+    let mut parameters = uri.query().unwrap_or_default().split('&');
+    parameters.any(|parameter| parameter == wanted)
+}
+
+async fn metrics(node: &NodeStatus, security: &Security, uri: &Uri) -> Response {
+    let scope = if has_parameter(uri, "partitions=own") {
+        PartitionScope::Own
+    } else {
+        PartitionScope::All
+    };
     let text = match node.services.get() {
-        Some(services) if services.node.is_running() => scrape::text(services).await,
+        Some(services) if services.node.is_running() => scrape::text(services, scope).await,
         services => scrape::text_while_not_running(services.map(|services| &**services)),
     };
     (

@@ -23,7 +23,16 @@ use crate::{api::services::Services, context::metrics::Totals};
 use std::time::{Duration, Instant};
 use telemetry::{Encoder, collect_process};
 
-pub(crate) async fn text(services: &Services) -> String {
+/// The partitions whose leaders and replicas a node reports under the names of kafka_exporter.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PartitionScope {
+    All,
+    /// Those that it leads, so that sums over all nodes count each once. The live broker with the
+    /// lowest id also has those without a leader.
+    Own,
+}
+
+pub(crate) async fn text(services: &Services, scope: PartitionScope) -> String {
     let mut encoder = Encoder::default();
     {
         let totals = services.node.metrics.totals();
@@ -40,7 +49,7 @@ pub(crate) async fn text(services: &Services) -> String {
     }
     health::write(services, &mut encoder);
     security::write(&services.node.security, &mut encoder);
-    cluster::write(services, &mut encoder);
+    cluster::write(services, scope, &mut encoder);
     replication::write(services, &mut encoder);
     logs::write(services, &mut encoder);
     disks::write(services, &mut encoder);

@@ -1,13 +1,13 @@
 //! The broker as a replica of partitions, the controller, and the metadata that both go by.
-use super::MetricsWindow;
+use super::{MetricsWindow, PartitionScope};
 use crate::{api::services::Services, context::contact::Contact};
 use ::metadata::{MetadataImage, Partition};
-use base::{CollectOrdered, NodeId, Offset};
+use base::{CollectOrdered, Offset};
 use quorum::{Quorum, QuorumDescription};
 use std::collections::BTreeSet;
 use telemetry::{Encoder, Kind};
 
-pub(super) fn write(services: &Services, encoder: &mut Encoder) {
+pub(super) fn write(services: &Services, scope: PartitionScope, encoder: &mut Encoder) {
     let image = services.node.image();
     let hosted = HostedPartitions::of(services, &image);
     broker(services, encoder);
@@ -16,7 +16,7 @@ pub(super) fn write(services: &Services, encoder: &mut Encoder) {
     controller(services, &image, encoder);
     quorum(services, encoder);
     cluster(&image, encoder);
-    partitions(&image, services.node.node_id, encoder);
+    partitions(services, &image, scope, encoder);
 }
 
 /// A partition that this broker leads.
@@ -449,23 +449,31 @@ fn cluster(image: &MetadataImage, encoder: &mut Encoder) {
     }
 }
 
-/// What kafka_exporter tells of partitions. Dashboards add these series up, so each comes from one
-/// broker: the leader, or else the live broker with the lowest id.
-fn partitions(image: &MetadataImage, this_node: NodeId, encoder: &mut Encoder) {
+/// What kafka_exporter tells of partitions.
+fn partitions(
+    services: &Services,
+    image: &MetadataImage,
+    scope: PartitionScope,
+    encoder: &mut Encoder,
+) {
+    // Without any live broker, the controllers must tell that no partition has a leader.
     let substitute = image.live_brokers().map(|broker| broker.id).min();
-    let is_reported = |partition: &Partition| partition.leader.or(substitute) == Some(this_node);
+    let is_reported = |partition: &Partition| {
+        let reporter = partition.leader.or(substitute);
+        scope == PartitionScope::All || reporter.is_none_or(|id| id == services.node.node_id)
+    };
 
     let mut family = encoder.family(
         "kafka_topic_partitions",
         Kind::Gauge,
         "Partitions of the topic.",
     );
-    for topic in image.topics() {
+    for topic in services.topics.load().iter() {
         if image
             .partition(topic.id, 0)
             .is_some_and(|first| is_reported(first))
         {
-            family.sample(&[("topic", &*topic.name)], topic.partitions.len());
+            family.sample(&[("topic", &*topic.name)], topic.partition_count);
         }
     }
 
