@@ -23,6 +23,7 @@ use client::{
     admin::{CommittedOffset, DescribeClusterOptions},
 };
 use config::Properties;
+use copies::COPY_OF;
 use host::Host;
 use std::collections::BTreeMap;
 use terminal::counted;
@@ -117,9 +118,16 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
         .try_into()
         .unwrap_or(-1);
     let mut settings = saved.settings.clone();
+    if latest
+        .as_ref()
+        .is_some_and(|it| !it.settings.contains_key(COPY_OF))
+    {
+        // The copy of a mirror stays promoted.
+        settings.remove(COPY_OF);
+    }
     settings.extend(arguments.topic_config.iter().cloned());
 
-    let restore = Restore {
+    let mut restore = Restore {
         arguments,
         name,
         repository,
@@ -139,6 +147,9 @@ pub(super) async fn run(arguments: &Arguments) -> Result<(), Failure> {
             "warning: `{name}` cannot keep its id and its offsets, because {obstacle}; queries, views and sinks report a loss, and sources do not write again what it lacks"
         );
     }
+
+    // With other offsets, no mirror can continue the topic.
+    restore.settings.remove(COPY_OF);
     Box::pin(restore.as_copy()).await
 }
 

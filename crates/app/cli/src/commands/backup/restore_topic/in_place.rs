@@ -98,6 +98,12 @@ impl Restore<'_> {
             return Err(failure.next_step("remove the cause, and run the command again"));
         }
 
+        if self.settings.contains_key(copies::COPY_OF) {
+            note!(
+                "note: `{}` is the read-only copy of a mirror; `mainstem mirror finish --force` promotes it",
+                self.name
+            );
+        }
         if !placement.has_share_state {
             self.warn_of_share_groups();
         }
