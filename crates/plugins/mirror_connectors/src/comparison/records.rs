@@ -6,7 +6,8 @@ use crate::{
     names::Patterns,
     position::{Gap, Position},
     records::source_partition,
-    topics::list,
+    topic_settings::value_of,
+    topics::{list, settings},
 };
 use base::CollectOrdered;
 use client::{
@@ -107,13 +108,27 @@ impl Comparison {
         for topic in existing.into_keys().map(|at| at.topic).collect_set() {
             let is_doubled = doubled.contains(&topic);
             let message = if is_doubled {
-                "has records of the source in the target already, and would get them twice"
+                "has records in the target already that the source has too, and would get them \
+                 twice; exactly.once.source.support=disabled allows that"
             } else {
                 "has records in the target already, and the copies would follow them"
             };
-            report.add(Severity::Conflict, &topic, message).is_fatal = is_doubled;
+            let is_fatal = is_doubled && !self.tolerates_repeats(&topic).await?;
+            report.add(Severity::Conflict, &topic, message).is_fatal = is_fatal;
         }
         Ok(())
+    }
+
+    /// A mirror without transactions can be killed before it has stored any position, and must
+    /// start again. A compacted topic ends with the same values either way.
+    async fn tolerates_repeats(&self, copy: &str) -> Result<bool> {
+        let support = self.flow.worker.get("exactly.once.source.support");
+        if !support.is_some_and(|it| it.eq_ignore_ascii_case("enabled")) {
+            return Ok(true);
+        }
+
+        let settings = settings(&self.topics.target, copy).await?;
+        Ok(value_of(&settings, "cleanup.policy").is_some_and(|it| it.contains("compact")))
     }
 
     /// Returns the partitions that are copied, and their copies.
