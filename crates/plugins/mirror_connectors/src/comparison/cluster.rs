@@ -51,6 +51,15 @@ impl Comparison {
                 }
             }
         }
+
+        for (entity, quotas) in &target {
+            for (key, value) in quotas {
+                if !source.get(entity).is_some_and(|it| it.contains_key(key)) {
+                    let message = format!("has only in the target: {key}={value}");
+                    report.add(Severity::Note, &entity.to_string(), &message);
+                }
+            }
+        }
         Ok(format!(
             "users and clients that have their quotas: {}",
             source.len()

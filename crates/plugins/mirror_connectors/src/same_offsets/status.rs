@@ -20,7 +20,7 @@ use client::{
     Topic, TopicPartition,
     admin::{ConfigSource, Resource, TransactionFilter},
 };
-use connect_api::Result;
+use connect_api::{Error, Result};
 use copies::ledger::Loss;
 use tokio::time::sleep;
 
@@ -85,6 +85,15 @@ impl OffsetMirror {
 
         for area in CLUSTER_AREAS {
             let findings = Box::pin(self.compare_area(area, &pairs)).await;
+            let obstacle = findings
+                .iter()
+                .find(|it| it.severity == Severity::Conflict && it.name.is_empty());
+            if let Some(Finding { message, .. }) = obstacle {
+                let area = area.name();
+                result = result.and(Err(Error::new(format!(
+                    "{area} are not copied: {message}; correct that, or use --skip {area}"
+                ))));
+            }
             result = result.and(self.comparison.repair(findings).await.map(drop));
         }
         result
