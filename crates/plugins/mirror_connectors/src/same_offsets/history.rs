@@ -26,6 +26,7 @@ pub(super) struct LogView<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Fingerprint {
     offset: i64,
+    timestamp: i64,
     checksum: u64,
 }
 
@@ -70,6 +71,11 @@ impl<'a> LogView<'a> {
         let original = source.last_record(common).await?;
         let last = copied.iter().chain(&original).map(|it| it.offset).max();
         Ok(last.filter(|_| copied != original))
+    }
+
+    /// Returns the timestamp of the last committed record in a range.
+    pub(super) async fn last_timestamp(&self, range: Range<i64>) -> Result<Option<i64>> {
+        Ok(self.last_record(range).await?.map(|it| it.timestamp))
     }
 
     async fn last_record(&self, mut range: Range<i64>) -> Result<Option<Fingerprint>> {
@@ -128,11 +134,11 @@ fn last_in(
 
 fn fingerprint(record: &Record<'_>) -> Fingerprint {
     let mut digest = Digest::new(Crc64Nvme);
-    digest.update(&record.timestamp.to_be_bytes());
     digest.update(record.key.unwrap_or_default());
     digest.update(record.value.unwrap_or_default());
     Fingerprint {
         offset: record.offset.0,
+        timestamp: record.timestamp,
         checksum: digest.finalize(),
     }
 }

@@ -22,6 +22,8 @@ use copies::{
 pub(super) struct Cleanup {
     /// `delete.retention.ms`, if the topic is compacted.
     pub tombstone_retention_ms: Option<i64>,
+    /// Retention deletes no younger record. `None` if it also goes by size.
+    pub min_age_ms: Option<i64>,
     /// Whether its consumers delete what they have processed.
     pub is_purged: bool,
 }
@@ -152,11 +154,22 @@ impl OffsetMirror {
 
     pub(super) async fn cleanup(&self, name: &str) -> Result<Cleanup> {
         let settings = settings(&self.topics().source, name).await?;
-        let is_compacted =
-            value_of(&settings, "cleanup.policy").is_some_and(|it| it.contains("compact"));
-        let retention = value_of(&settings, "delete.retention.ms").and_then(|it| it.parse().ok());
+        let policy = value_of(&settings, "cleanup.policy").unwrap_or("delete");
+        let limit = |key: &str| {
+            value_of(&settings, key)?
+                .parse::<i64>()
+                .ok()
+                .filter(|it| *it >= 0)
+        };
+        let retention = |key: &str| limit(key).filter(|_| policy.contains("delete"));
+
         Ok(Cleanup {
-            tombstone_retention_ms: is_compacted.then_some(retention.unwrap_or(i64::MAX)),
+            tombstone_retention_ms: policy
+                .contains("compact")
+                .then(|| limit("delete.retention.ms").unwrap_or(i64::MAX)),
+            min_age_ms: retention("retention.bytes")
+                .is_none()
+                .then(|| retention("retention.ms").unwrap_or(i64::MAX)),
             is_purged: Patterns::purged_topics(&self.comparison.config)?.matches(name),
         })
     }

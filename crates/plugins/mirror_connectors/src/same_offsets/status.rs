@@ -2,7 +2,7 @@
 use super::{
     OffsetMirror,
     history::LogView,
-    one_line,
+    now_ms, one_line,
     pairs::{Pair, copied_sources},
     preparation::Cleanup,
     progress,
@@ -271,14 +271,7 @@ impl OffsetMirror {
             )));
         }
 
-        // Retention removes whole segments, and those of the two sides end at other offsets.
-        let missing = source.offsets.start..copy.offsets.start;
-        let message = format!(
-            "has the offsets {} to {} only in the source, because the target has deleted them",
-            missing.start,
-            missing.end - 1
-        );
-        Ok((!missing.is_empty()).then_some((Severity::Note, message)))
+        compare_starts(&source, &copy, cleanup).await
     }
 
     /// Names the transaction that begins at an offset, as far as the source tells.
@@ -354,4 +347,37 @@ impl OffsetMirror {
         self.comparison.compare_group_settings(report).await?;
         Ok("topics and groups have their settings".to_owned())
     }
+}
+
+/// Retention removes whole segments, and those of the two sides end at other offsets. Younger
+/// records are missing if somebody has deleted them in the copy, or brought them back in the source.
+async fn compare_starts(
+    source: &LogView<'_>,
+    copy: &LogView<'_>,
+    cleanup: Cleanup,
+) -> Result<Option<(Severity, String)>> {
+    let missing = source.offsets.start..copy.offsets.start;
+    let Some(timestamp) = source.last_timestamp(missing.clone()).await? else {
+        return Ok(None);
+    };
+
+    let what = format!(
+        "has the offsets {} to {} only in the source",
+        missing.start,
+        missing.end - 1
+    );
+    let age_ms = now_ms().saturating_sub(timestamp);
+    Ok(Some(
+        if cleanup.min_age_ms.is_some_and(|min| age_ms < min) {
+            (
+                Severity::Conflict,
+                format!("{what}; delete the copy to have it made anew"),
+            )
+        } else {
+            (
+                Severity::Note,
+                format!("{what}, because the target has deleted them"),
+            )
+        },
+    ))
 }
