@@ -22,12 +22,16 @@ use client::{
 };
 use connect_api::{Error, Result};
 use copies::ledger::Loss;
+use futures_util::future::join_all;
 use tokio::time::sleep;
 
 /// The areas that do not belong to a topic.
 const CLUSTER_AREAS: [Area; 4] = [Area::Defaults, Area::Quotas, Area::Acls, Area::Users];
 /// A new leader takes a moment to serve.
 const ATTEMPTS: usize = 5;
+/// Clients stand still during a cutover, and each partition costs several round trips.
+const TOPICS_AT_ONCE: usize = 4;
+const PARTITIONS_AT_ONCE: usize = 8;
 
 impl OffsetMirror {
     /// Returns the conflicts that keep topics from being copied.
@@ -133,15 +137,9 @@ impl OffsetMirror {
 
         let sources = copied_sources(pairs);
         let before = requests::ends(&self.topics().source, &sources).await?;
-        for pair in pairs {
-            let name = &pair.source.name;
-            match (&pair.role, pair.copy()) {
-                (_, Some(copy)) => self.compare_copy(pair, copy, report).await?,
-                (Role::Promoted, _) => self.compare_promoted(pair, report).await?,
-                (Role::Conflict(conflict), _) => {
-                    _ = report.add(Severity::Conflict, name, conflict.message())
-                }
-                _ => _ = report.add(Severity::Waiting, name, "has no copy yet"),
+        for some in pairs.chunks(TOPICS_AT_ONCE) {
+            for findings in join_all(some.iter().map(|pair| self.compare_topic(pair))).await {
+                report.findings.extend(findings?);
             }
         }
 
@@ -198,11 +196,32 @@ impl OffsetMirror {
         Ok(())
     }
 
+    async fn compare_topic(&self, pair: &Pair) -> Result<Vec<Finding>> {
+        let name = &pair.source.name;
+        let mut report = Report::new(Area::Records);
+        match (&pair.role, pair.copy()) {
+            (_, Some(copy)) => self.compare_copy(pair, copy, &mut report).await?,
+            (Role::Promoted, _) => self.compare_promoted(pair, &mut report).await?,
+            (Role::Conflict(conflict), _) => {
+                report.add(Severity::Conflict, name, conflict.message());
+            }
+            _ => _ = report.add(Severity::Waiting, name, "has no copy yet"),
+        }
+        Ok(report.findings)
+    }
+
     async fn compare_copy(&self, pair: &Pair, copy: &Topic, report: &mut Report) -> Result<()> {
         let cleanup = self.cleanup(&copy.name).await?;
-        let earlier_findings = report.findings.len();
-        for at in requests::partitions(&pair.source) {
-            let difference = self.compare_partition(pair, copy, &at, cleanup).await;
+        let partitions: Vec<_> = requests::partitions(&pair.source).collect();
+        let mut differences = Vec::new();
+        for some in partitions.chunks(PARTITIONS_AT_ONCE) {
+            let comparisons = some
+                .iter()
+                .map(|at| self.compare_partition(pair, copy, at, cleanup));
+            differences.extend(join_all(comparisons).await);
+        }
+
+        for (at, difference) in partitions.iter().zip(differences) {
             let difference =
                 difference.unwrap_or_else(|error| Some((Severity::Waiting, one_line(&error))));
             if let Some((severity, message)) = difference {
@@ -210,10 +229,7 @@ impl OffsetMirror {
             }
         }
 
-        if report.findings[earlier_findings..]
-            .iter()
-            .all(|it| it.severity.is_safe())
-        {
+        if report.findings.iter().all(|it| it.severity.is_safe()) {
             report.add(
                 Severity::Unfinished,
                 &copy.name,
