@@ -5,12 +5,13 @@ import shutil
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Producer
 from nodes import Cluster, Settings, with_backups
 from pipeline import Pipeline
 
 from suitekit.processes import run
 from suitekit.servers import MAINSTEM
-from suitekit.waiting import until, until_matches
+from suitekit.waiting import TIMEOUT_S, until, until_matches
 
 TIERED = ["--config=remote.storage.enable=true", "--config=local.retention.ms=1"]
 
@@ -65,6 +66,57 @@ def test_a_restored_topic_gets_a_new_tier(tmp_path: Path) -> None:
         cluster.restart()
         assert cluster.read("t") == numbered(10, range(10, 30), range(100, 150))
         assert "accept-loss" not in cluster.output("doctor")
+
+
+def test_a_partition_that_no_point_has_does_not_come_back(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 1, with_tier(tmp_path)) as cluster:
+
+        def add_partition(value: str) -> None:
+            cluster.run("topic", "alter", "t", "--partitions", 2)
+            cluster.run("produce", "t", "-p", 1, value)
+            wait_until_only_tiered(cluster, "t")
+
+        cluster.run("topic", "create", "t", *TIERED)
+        upload(cluster, range(1))
+        point = cluster.make_point()
+        add_partition("undone")
+        cluster.run("topic", "delete", "t")
+        cluster.restore("t", point)
+        add_partition("new")
+        assert cluster.read("t") == [(0, "0"), (0, "new")]
+
+
+def test_a_share_group_goes_on_in_a_restored_table_with_aborts(tmp_path: Path) -> None:
+    with Cluster(tmp_path, 1, with_tier(tmp_path) | {"log.cleaner.backoff.ms": 200}) as cluster:
+
+        def transact(numbers: range) -> None:
+            """Commits the numbers under ten keys, and then aborts other values for those."""
+            producer = Producer({"bootstrap.servers": cluster.address, "transactional.id": "t"})
+            producer.init_transactions(TIMEOUT_S)
+            for sign, end in [(1, producer.commit_transaction), (-1, producer.abort_transaction)]:
+                producer.begin_transaction()
+                for number in numbers:
+                    producer.produce("t", str(sign * number), str(number % 10))
+                producer.flush(TIMEOUT_S)
+                end(TIMEOUT_S)
+            until_matches(lambda: [int(it) for _, it in cluster.read("t")], list(numbers))
+
+        compacted = ["--config=cleanup.policy=compact", "--config=min.cleanable.dirty.ratio=0"]
+        cluster.run("topic", "create", "t", *TIERED, *compacted)
+        cluster.run("config", "set", "group", "queue", "share.isolation.level=read_committed")
+        transact(range(10, 20))
+        assert cluster.take_shared("t", 10) == list(range(10, 20))
+        transact(range(20, 30))
+        saved = cluster.read("t")
+        point = cluster.make_point()
+        transact(range(30, 40))
+
+        cluster.run("topic", "delete", "t")
+        cluster.restore("t", point)
+        assert cluster.read("t") == saved
+        assert cluster.take_shared("t", 10) == list(range(20, 30))
+        transact(range(40, 50))
+        assert cluster.take_shared("t", 10) == list(range(40, 50))
 
 
 def test_a_restored_tiered_input_changes_no_total(tmp_path: Path) -> None:

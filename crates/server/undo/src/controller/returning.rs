@@ -60,6 +60,20 @@ pub(super) fn reserve(
     Ok(())
 }
 
+/// A partition that is added again would find the tier of the lost one. No restore point need have
+/// that partition, so the command cannot always tell. With this error code, it makes a copy.
+fn check_tiered_partitions(deleted: Option<&KeptTopic>, saved: &SavedTopic) -> Result<(), Error> {
+    let is_tiered = saved.settings.iter().any(|(key, value)| {
+        key == "remote.storage.enable" && value.trim().eq_ignore_ascii_case("true")
+    });
+    let restored = usize::try_from(saved.partitions).unwrap_or(0);
+    if is_tiered && deleted.is_some_and(|topic| topic.partitions > restored) {
+        let reason = "it has got further tiered partitions after this point";
+        return Err(Error::refused(ErrorCode::UNSUPPORTED_VERSION, reason));
+    }
+    Ok(())
+}
+
 pub(super) fn reserve_for_restore(
     draft: &mut Draft,
     attempt: &Attempt,
@@ -77,6 +91,7 @@ pub(super) fn reserve_for_restore(
         if let Some(topic) = draft.image.topic(id) {
             return Err(Error::Exists(topic.name.to_string()));
         }
+        check_tiered_partitions(KeptTopic::of(&draft.image, id).as_ref(), saved)?;
 
         let replaced = free_name(draft, attempt, replace, moment)?;
         let layout = place(&draft.image, attempt, saved, moment)?;
