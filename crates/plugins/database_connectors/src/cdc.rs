@@ -11,7 +11,7 @@
 //! incremental snapshots.
 //!
 //! For `CREATE SOURCE`, `tables` takes the place of `reader` and `events`. `shape` classifies
-//! migrations for it, and for the warnings of `drift`.
+//! migrations for it, and for the warnings of `drift`, which `migrated` keeps.
 
 mod connector;
 mod database;
@@ -24,6 +24,7 @@ mod form;
 pub mod fuzz;
 mod incremental;
 mod mask;
+mod migrated;
 mod mysql;
 #[doc(hidden)]
 pub mod names;

@@ -136,7 +136,7 @@ pub(super) trait Database: Send + Sync {
     /// error if the snapshot cannot see its rows.
     fn describe<'a>(&'a mut self, table: &'a TableId) -> Step<'a, Result<Option<Description>>>;
 
-    /// Returns the shapes of all captured tables, or only of one. Partitions are merged.
+    /// Returns the shapes of all captured tables, or only of one.
     fn shapes<'a>(&'a mut self, only: Option<&'a TableId>) -> Step<'a, Result<Vec<Shape>>>;
 
     /// Makes the log have the changes of a source's tables. Returns whether their shapes change.

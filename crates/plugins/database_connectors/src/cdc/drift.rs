@@ -1,32 +1,36 @@
 //! Warns of what leaves a copy wrong although a plain connector sends all of Debezium's events.
 
-use super::{database::Database, settings::Settings};
+use super::{database::Database, settings::Settings, table_set::MAX_LISTED};
 use connect_api::Result;
 use std::time::{Duration, Instant};
 
 /// The log is not read meanwhile.
 const MAX_LOOK_TIME: Duration = Duration::from_secs(10);
 
-/// Takes the first look of a connection. Returns whether further ones are quick enough.
-pub(super) async fn begin(database: &mut dyn Database, settings: &Settings) -> Result<bool> {
+/// Takes the first look of a connection, and decides whether further ones are quick enough.
+pub(super) async fn begin(database: &mut dyn Database, settings: &Settings) -> Result<()> {
     note_cascades(database, settings).await?;
 
+    settings.report.migrated().is_unwatched = false;
     let began = Instant::now();
     note_migrations(database, settings).await?;
-    let is_quick = began.elapsed() < MAX_LOOK_TIME;
-    if !is_quick {
-        settings
-            .report
-            .warn("migrations are not noticed, because the catalog is too large".to_owned());
+    if began.elapsed() >= MAX_LOOK_TIME {
+        settings.report.migrated().is_unwatched = true;
+        settings.report.warn(
+            "migrations are noticed only at a start, because the catalog is too large".to_owned(),
+        );
     }
-    Ok(is_quick)
+    Ok(())
 }
 
-/// Compares the catalog with that of the last call, also of an earlier connection.
+/// Compares the catalog with that of the last call, also of an earlier task.
 pub(super) async fn note_migrations(
     database: &mut dyn Database,
     settings: &Settings,
 ) -> Result<()> {
+    if settings.report.migrated().is_unwatched {
+        return Ok(());
+    }
     let Some(mut shapes) = unless_refused(database.shapes(None).await, settings)? else {
         return Ok(());
     };
@@ -35,15 +39,15 @@ pub(super) async fn note_migrations(
         shape.retain_columns(|name| settings.columns.allows(&format!("{id}.{name}")));
     }
 
-    let earlier = settings.report.replace_shapes(&shapes);
-    for shape in &shapes {
-        let id = shape.id();
-        if let Some(effect) = earlier.get(&id).and_then(|it| it.effect_on_events(shape)) {
-            settings.report.warn(format!(
-                "copies of `{id}` can be wrong, because {effect}, which gives no events for its \
-                 rows; take an incremental snapshot, or use CREATE SOURCE, which follows migrations"
-            ));
-        }
+    if settings.report.migrated().misses_names(&shapes) {
+        settings.report.warn(format!(
+            "tables were changed while the task was stopped, and of more than {MAX_LISTED} it \
+             cannot tell which; copies can be wrong, unlike those of CREATE SOURCE"
+        ));
+    }
+    let warnings = settings.report.migrated().compare(shapes);
+    for warning in warnings {
+        tracing::warn!(connector = settings.name, "{warning}");
     }
     Ok(())
 }

@@ -12,6 +12,7 @@
 
 use super::{
     database::{Database, rows},
+    drift,
     events::Events,
     names::{Patterns, TableId},
     scan::{Key, Scan, key_from_json, key_to_json},
@@ -187,6 +188,9 @@ impl Incremental {
             ("snapshot-window-close", _) => {}
             (_, Err(finding)) => refuse(&format!("{} {}", finding.key, finding.message)),
             ("execute-snapshot", Ok(patterns)) => {
+                // A migration that is noticed later would count as one that the snapshot lacks.
+                drift::note_migrations(database, &self.settings).await?;
+
                 let tables = database.tables().await?;
                 let tables = tables
                     .iter()
@@ -329,6 +333,13 @@ impl Incremental {
             return Ok(None);
         }
 
+        if self.after.is_none() && request.condition.is_none() {
+            self.settings
+                .report
+                .migrated()
+                .begin_snapshot(scan.table.id());
+        }
+
         let sql = scan.select(flavor, self.after.as_ref(), request.condition.as_deref());
         scan.begin(database, &format!("{sql} LIMIT {size}")).await?;
         let mut found = Vec::new();
@@ -451,7 +462,16 @@ impl Incremental {
                 "the snapshot of `{}` is complete",
                 scan.table.id()
             );
-            self.requests.pop_front();
+            if self
+                .requests
+                .pop_front()
+                .is_some_and(|it| it.condition.is_none())
+            {
+                self.settings
+                    .report
+                    .migrated()
+                    .end_snapshot(scan.table.id());
+            }
         }
 
         self.after = end;

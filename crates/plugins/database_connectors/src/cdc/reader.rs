@@ -6,6 +6,7 @@ use super::{
     drift,
     events::Events,
     incremental::{Incremental, is_watermark},
+    migrated::Migrated,
     settings::{Settings, SnapshotMode},
     signals::{Signal, SignalChannel, SignalTopic},
     snapshot::{Progress, Snapshot},
@@ -53,7 +54,6 @@ pub(super) struct Reader {
     pub(super) generation: String,
     review: Review,
     review_at: Instant,
-    watches_catalog: bool,
     /// How long the log was awaited since its last message.
     pub(super) silence: Duration,
     lag: Option<Duration>,
@@ -103,8 +103,12 @@ impl Reader {
             }
             (_, Some(offset)) => Progress::of(offset),
         };
-        let watches_catalog =
-            settings.follows_log() && drift::begin(&mut *database, settings).await?;
+        if progress.as_ref().is_some_and(Progress::is_at_beginning) && settings.snapshots_all() {
+            *settings.report.migrated() = Migrated::default();
+        }
+        if settings.follows_log() {
+            drift::begin(&mut *database, settings).await?;
+        }
         database.start(offset, progress.is_some()).await?;
 
         let tables = database.tables().await?;
@@ -135,7 +139,6 @@ impl Reader {
             generation: String::new(),
             review: Review::default(),
             review_at: Instant::now(),
-            watches_catalog,
             silence: Duration::ZERO,
             lag: None,
             snapshot_rows: 0,
@@ -155,6 +158,7 @@ impl Reader {
             snapshot.store(&mut offset);
         }
         self.incremental.store(&mut offset);
+        self.settings.report.migrated().store(&mut offset);
         self.signals
             .iter()
             .for_each(|signals| signals.store(&mut offset));
@@ -192,9 +196,7 @@ impl Reader {
         if self.snapshot.is_none() && self.review_at <= began {
             self.review = self.database.review().await?;
             self.settings.report.set_findings(&self.review.findings);
-            if self.watches_catalog {
-                drift::note_migrations(&mut *self.database, &self.settings).await?;
-            }
+            drift::note_migrations(&mut *self.database, &self.settings).await?;
             self.review_at =
                 Instant::now() + REVIEW_INTERVAL.max(began.elapsed() * REVIEW_PAUSE_FACTOR);
         }

@@ -1,12 +1,9 @@
 //! Collects what the status of a task shows although the task goes on: warnings, and the number of
 //! dropped changes.
 
-use super::{names::TableId, shape::Shape};
+use super::{migrated::Migrated, names::TableId, table_set::MAX_LISTED};
 use connect_api::{connector::Finding, progress::Progress};
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 const MAX_WARNINGS: usize = 20;
 
@@ -16,6 +13,7 @@ pub(super) struct Report {
     /// Whether the connector is a source, which copies its tables again after a divergence.
     repairs: bool,
     state: Mutex<State>,
+    migrated: Mutex<Migrated>,
 }
 
 #[derive(Debug, Default)]
@@ -26,8 +24,6 @@ struct State {
     findings: Vec<String>,
     divergence: Option<String>,
     dropped: u64,
-    /// The catalog at the last look for migrations.
-    shapes: HashMap<TableId, Shape>,
 }
 
 impl Report {
@@ -36,6 +32,7 @@ impl Report {
             connector,
             repairs: false,
             state: Mutex::default(),
+            migrated: Mutex::default(),
         }
     }
 
@@ -107,10 +104,8 @@ impl Report {
         state.findings = texts;
     }
 
-    /// Stores the present catalog, and returns the one before.
-    pub(super) fn replace_shapes(&self, shapes: &[Shape]) -> HashMap<TableId, Shape> {
-        let shapes = shapes.iter().map(|it| (it.id(), it.clone())).collect();
-        std::mem::replace(&mut self.state().shapes, shapes)
+    pub(super) fn migrated(&self) -> MutexGuard<'_, Migrated> {
+        self.migrated.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn count_dropped(&self) {
@@ -118,6 +113,11 @@ impl Report {
     }
 
     pub(super) fn add_to(&self, progress: &mut Progress) {
+        // SQL finds the warning of a table by its name, so these have a higher limit.
+        progress
+            .warnings
+            .extend(self.migrated().warnings().take(MAX_LISTED));
+
         let state = self.state();
         progress.dropped_records = state.dropped;
         progress

@@ -319,6 +319,11 @@ impl Settings {
         self.snapshot_tables.is_empty() || self.snapshot_tables.matches(&id.to_string())
     }
 
+    /// Whether the first snapshot reads all rows of all captured tables.
+    pub(super) fn snapshots_all(&self) -> bool {
+        self.snapshot_tables.is_empty() && self.snapshot_queries.is_empty()
+    }
+
     /// Whether the connector needs the changes of a table.
     pub(super) fn reads(&self, id: &TableId) -> bool {
         if let Some(source) = &self.source {

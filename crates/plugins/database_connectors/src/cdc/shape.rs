@@ -27,7 +27,7 @@ pub(super) struct Shape {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Relation {
     pub(super) oid: u32,
-    /// `relfilenode`. A rewrite changes it, and so do `TRUNCATE` and `VACUUM FULL`.
+    /// Stands for its files. A rewrite changes it, and so do `TRUNCATE` and `VACUUM FULL`.
     pub(super) file: String,
     /// The number of columns that it has ever had.
     pub(super) attributes: usize,
@@ -51,8 +51,10 @@ pub(super) struct ColumnShape {
     /// Its type in PostgreSQL, with `modifier`.
     pub(super) type_name: String,
     pub(super) modifier: i32,
-    /// Whatever else decides its values, such as the labels of an enum.
+    /// Whatever else decides its values, such as the fields of a composite type.
     pub(super) details: String,
+    /// Stands for the labels of its enums. A new one makes it longer.
+    pub(super) labels: String,
     /// The transaction that has last changed its row in PostgreSQL's catalog.
     pub(super) revision: String,
     pub(super) is_required: bool,
@@ -240,7 +242,11 @@ impl Shape {
             _ => true,
         };
 
+        // A new label may have had another name in the log.
+        let has_same_labels = self.kept(new).all(|(old, new)| old.labels == new.labels);
+
         let keeps_rows = new.error.is_none()
+            && has_same_labels
             && is_same_table
             && !is_ambiguous
             && self.key_identities() == new.key_identities()
@@ -345,6 +351,7 @@ impl ColumnShape {
 
         let is_longer = new.modifier < 0 || (0..=new.modifier).contains(&self.modifier);
         self.details == new.details
+            && new.labels.starts_with(&self.labels)
             && match (self.type_name.as_str(), new.type_name.as_str()) {
                 ("varchar" | "text", "varchar" | "text") => is_longer,
                 ("numeric", "numeric") => {

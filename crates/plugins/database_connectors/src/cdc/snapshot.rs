@@ -70,6 +70,10 @@ impl Progress {
         })
     }
 
+    pub(super) fn is_at_beginning(&self) -> bool {
+        self.table == TableId::default()
+    }
+
     /// Returns which of today's tables are finished. If that is not certain, none is.
     fn finished_among(&self, tables: &[TableId]) -> TableSet {
         if let Some(listed) = self.finished.as_deref().and_then(TableSet::parse) {
@@ -129,7 +133,7 @@ impl Snapshot {
             settings: Arc::clone(settings),
             tables: tables.into(),
             open: None,
-            is_first_table: progress.table == TableId::default(),
+            is_first_table: progress.is_at_beginning(),
             follows_loss: progress.follows_loss,
             progress: Some(progress),
             sent: None,

@@ -9,6 +9,7 @@ use super::{
     database::{self, GAP, IMPASSABLE_GAP},
     events::Events,
     flavor::Flavor,
+    migrated::Migrated,
     names::TableId,
     reader::{GENERATION, Occasion, Reader},
     settings::{Settings, SnapshotMode},
@@ -274,6 +275,8 @@ impl SourceTask for Task {
 
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
         self.offset = from.get(&self.settings.partition()).cloned();
+        *self.settings.report.migrated() =
+            self.offset.as_ref().map(Migrated::of).unwrap_or_default();
         self.generation = self
             .offset
             .as_ref()

@@ -234,8 +234,12 @@ fn column(facts: [String; 10], is_mariadb: bool) -> ColumnShape {
         _ => OlderRows::Unknown,
     };
 
+    let labels = match (data_type.as_str(), full_type.strip_suffix(')')) {
+        ("enum" | "set", Some(list)) => format!("{list},"),
+        _ => String::new(),
+    };
     // The modifier has the length of a `varchar`, which may grow.
-    let declared = if data_type == "varchar" {
+    let declared = if data_type == "varchar" || !labels.is_empty() {
         data_type
     } else {
         full_type
@@ -246,6 +250,7 @@ fn column(facts: [String; 10], is_mariadb: bool) -> ColumnShape {
         type_name: type_name.to_owned(),
         modifier,
         details: format!("{declared} {charset} {extra}"),
+        labels,
         is_required,
         older_rows,
         form,

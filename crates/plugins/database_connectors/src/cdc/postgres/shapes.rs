@@ -44,6 +44,7 @@ struct Attribute {
     type_name: String,
     modifier: i32,
     details: Option<String>,
+    labels: Option<String>,
     revision: String,
     is_required: bool,
     is_generated: bool,
@@ -60,6 +61,7 @@ impl Postgres {
             )
         });
         let sql = QUERY
+            .replace(":is_source", &self.settings.source.is_some().to_string())
             .replace(":owns_publication", &self.owns_publication().to_string())
             .replace(":publication", &SQL.text(self.publication()))
             .replace(":condition", &condition);
@@ -173,6 +175,7 @@ fn column(attribute: Attribute) -> ColumnShape {
         type_name: attribute.type_name,
         modifier: attribute.modifier,
         details: attribute.details.unwrap_or_default(),
+        labels: attribute.labels.unwrap_or_default(),
         revision: attribute.revision,
         is_required: attribute.is_required,
         older_rows: attribute

@@ -12,7 +12,10 @@ roots AS MATERIALIZED (
                 WHERE attrelid = c.oid AND attnum = ANY (indkey) AND attgenerated <> '')
         ORDER BY indisreplident AND relkind = 'r' DESC LIMIT 1) AS key
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-    WHERE relkind IN ('r', 'p') AND NOT relispartition AND relpersistence <> 't' AND c.oid >= 16384
+    WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND c.oid >= 16384
+        -- By default, a plain connector captures each partition as a table.
+        AND CASE WHEN :is_source OR (SELECT to_jsonb(p) ->> 'pubviaroot' = 'true' FROM publication p)
+            THEN NOT relispartition ELSE relkind = 'r' END
         AND nspname <> 'information_schema' AND :condition
         AND NOT EXISTS (
             SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')),
@@ -60,14 +63,14 @@ parts(type, part) AS (
     FROM parts JOIN pg_type t ON t.oid = part LEFT JOIN pg_attribute ON attrelid = typrelid AND attnum > 0),
 
 details AS MATERIALIZED (
-    SELECT type, md5(string_agg(
-        concat_ws(':', part, enumlabel, atttypid), ',' ORDER BY part, e.oid, attnum)) AS details
+    SELECT type, md5(string_agg(DISTINCT concat_ws(':', part, attnum, atttypid), ',')) AS details,
+        string_agg(left(md5(e.xmin::text || enumlabel), 8), '' ORDER BY e.oid) AS labels
     FROM parts JOIN pg_type t ON t.oid = part LEFT JOIN pg_enum e ON enumtypid = part
         LEFT JOIN pg_attribute ON attrelid = typrelid AND attnum > 0
     GROUP BY type),
 
 types AS MATERIALIZED (
-    SELECT type, modifier, details, t.oid < 16384 AS is_built_in,
+    SELECT type, modifier, details, labels, t.oid < 16384 AS is_built_in,
         CASE WHEN t.oid < 16384 THEN typname::text
             WHEN typcategory = 'A' AND typdelim = ',' THEN '_text' ELSE 'text' END AS type_name
     FROM bases JOIN pg_type t ON t.oid = base LEFT JOIN details USING (type) WHERE typtype <> 'd')
@@ -76,7 +79,7 @@ SELECT json_build_object(
     'namespace', nspname,
     'name', relname,
     'oid', r.oid::int8,
-    'file', relfilenode::text,
+    'file', concat(relfilenode, partitions),
     'attributes', relnatts,
     'partitions', partitions,
     'entry', CASE WHEN e.oid IS NOT NULL OR is_covered THEN concat_ws(':', p.oid, p.revision, e.oid) END,
@@ -96,6 +99,7 @@ SELECT json_build_object(
             'type_name', type_name,
             'modifier', CASE WHEN is_built_in THEN greatest(atttypmod, modifier) ELSE -1 END,
             'details', details,
+            'labels', labels,
             'revision', a.xmin::text,
             'is_required', attnotnull,
             'is_generated', attgenerated <> '',
