@@ -33,6 +33,8 @@ pub(super) struct Relation {
     pub(super) attributes: usize,
     /// Its partitions with their files. The log lacks the rows that come or go with one.
     pub(super) partitions: String,
+    /// The object ids of those partitions.
+    pub(super) members: Vec<u32>,
     /// Its entry in the publication, if it is published. The log has a gap between two entries.
     pub(super) entry: Option<String>,
     /// Whether the application could still write it if it were published.

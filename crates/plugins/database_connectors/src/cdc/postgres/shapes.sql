@@ -33,6 +33,7 @@ members AS MATERIALIZED (
         min(member) FILTER (WHERE kind = 'r') AS first_leaf,
         md5(string_agg(concat_ws(':', member, relfilenode, attachment), ',' ORDER BY member)
             FILTER (WHERE member <> root)) AS partitions,
+        json_agg(member::int8 ORDER BY member) FILTER (WHERE member <> root) AS member_ids,
         json_agg(member::regclass::text ORDER BY member)
             FILTER (WHERE relpersistence = 'u' OR kind = 'f') AS unlogged,
         json_agg(member::regclass::text ORDER BY member)
@@ -82,6 +83,7 @@ SELECT json_build_object(
     'file', concat(relfilenode, partitions),
     'attributes', relnatts,
     'partitions', partitions,
+    'members', member_ids,
     'entry', CASE WHEN e.oid IS NOT NULL OR is_covered THEN concat_ws(':', p.oid, p.revision, e.oid) END,
     'is_filtered', (NOT (pubinsert AND pubupdate AND pubdelete AND pubtruncate)
         OR relkind = 'p' AND to_jsonb(p) ->> 'pubviaroot' IS DISTINCT FROM 'true'

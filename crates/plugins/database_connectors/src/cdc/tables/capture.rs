@@ -61,6 +61,9 @@ pub(super) struct Capture<'a> {
 struct LogState {
     /// By the log's numbers.
     tables: HashMap<u32, LoggedTable>,
+    /// The table that was described since the last change. PostgreSQL describes a partition
+    /// before its first row, which has the number of the whole table.
+    just_described: Option<u32>,
     cascades: Vec<Cascade>,
     is_following: bool,
     is_in_transaction: bool,

@@ -29,6 +29,7 @@ impl Capture<'_> {
         match within(self.query_timeout(), self.database.next()).await? {
             Entry::Begin => {
                 self.log.is_in_transaction = true;
+                self.log.just_described = None;
                 self.context
                     .status
                     .lock()
@@ -37,6 +38,7 @@ impl Capture<'_> {
             }
             Entry::Commit => self.log.is_in_transaction = false,
             Entry::Table(number, description) => {
+                self.log.just_described = Some(number);
                 self.log.tables.insert(
                     number,
                     LoggedTable {
@@ -72,6 +74,11 @@ impl Capture<'_> {
             Box::pin(self.check_logged(change.table)).await?;
         }
         self.note_cascades(&change);
+        let partition = self
+            .log
+            .just_described
+            .take()
+            .filter(|it| *it != change.table);
 
         let logged = self
             .log
@@ -85,6 +92,13 @@ impl Capture<'_> {
         else {
             return Ok(());
         };
+        if let (Some(partition), Some(relation)) = (partition, &table.shape.relation)
+            && !relation.members.contains(&partition)
+        {
+            table.make_stale("a partition has come and gone");
+            return Ok(());
+        }
+
         if matches!(logged.binding, Binding::Unbound)
             && let Some(places) = places(table, change.table, &logged.description)
         {
@@ -123,6 +137,7 @@ impl Capture<'_> {
     }
 
     async fn truncate(&mut self, number: u32) -> Result<()> {
+        self.log.just_described = None;
         self.check_logged(number).await?;
         let id = self.logged(number)?.description.id.clone();
         let Some(table) = self.tables.get_mut(&id).filter(|it| it.is_following()) else {
