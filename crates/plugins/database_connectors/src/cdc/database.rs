@@ -144,6 +144,11 @@ pub(super) trait Database: Send + Sync {
         Box::pin(async { Ok(false) })
     }
 
+    /// Returns the statements that end the capture of the tables whose writes it blocks.
+    fn unblocking_statements(&mut self) -> Step<'_, Result<Vec<String>>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
     /// Whether a snapshot would wait for a transaction that was open at the last call already.
     fn has_long_transaction(&mut self) -> Step<'_, Result<bool>> {
         Box::pin(async { Ok(false) })

@@ -8,9 +8,11 @@
 //! - A gap in the log stops the source until `REFRESH SOURCE`.
 //!
 //! `task` connects and repeats after errors, `capture` does the work, and `status` reports it.
+//! `guard` keeps the application's writes working meanwhile.
 
 mod capture;
 mod connector;
+mod guard;
 mod settings;
 mod status;
 mod task;

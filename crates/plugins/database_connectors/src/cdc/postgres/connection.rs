@@ -691,6 +691,10 @@ impl Database for Postgres {
         Box::pin(self.align_publication(shapes))
     }
 
+    fn unblocking_statements(&mut self) -> Step<'_, Result<Vec<String>>> {
+        Box::pin(self.removals_of_blocked_tables())
+    }
+
     fn has_long_transaction(&mut self) -> Step<'_, Result<bool>> {
         const OLDEST: &str = "SELECT backend_xid FROM pg_catalog.pg_stat_activity WHERE backend_xid IS NOT NULL \
              ORDER BY pg_catalog.age(backend_xid) DESC LIMIT 1";

@@ -76,6 +76,27 @@ impl Postgres {
         Ok(has_changed)
     }
 
+    /// Whether it refuses updates if the replica identity has an unpublished generated column.
+    pub(super) fn refuses_generated_identity(&self) -> bool {
+        self.version >= 18
+    }
+
+    pub(super) async fn removals_of_blocked_tables(&mut self) -> Result<Vec<String>> {
+        let sql = include_str!("blocked.sql")
+            .replace(
+                ":refuses_generated",
+                &self.refuses_generated_identity().to_string(),
+            )
+            .replace(":publication", &SQL.text(self.publication()));
+        let tables = rows(self, &sql).await?.concat();
+
+        let name = SQL.quote(self.publication());
+        Ok(tables
+            .iter()
+            .map(|it| format!("{LOCK_TIMEOUT}; ALTER PUBLICATION {name} DROP TABLE ONLY {it}"))
+            .collect())
+    }
+
     pub(super) async fn drop_publication(&mut self) -> Result<()> {
         if self.owns_publication() {
             let sql = format!(
@@ -157,6 +178,9 @@ impl Postgres {
         }
         let mut tables = self.candidates().await?;
         tables.retain(|it| it.is_covered && !it.is_partitioned && !it.has_identity);
+        if tables.is_empty() && self.refuses_generated_identity() {
+            return self.blocked_by_generated_column().await;
+        }
 
         Ok(tables.first().map(|first| {
             format!(
@@ -166,6 +190,29 @@ impl Postgres {
                 first.id,
                 self.publication(),
                 run(tables.iter().map(|it| SQL.full_rows(&it.id)))
+            )
+        }))
+    }
+
+    async fn blocked_by_generated_column(&mut self) -> Result<Option<String>> {
+        let sql = format!(
+            "SELECT c.oid::regclass FROM pg_catalog.pg_get_publication_tables({}) p JOIN \
+             pg_catalog.pg_class c ON c.oid = relid JOIN pg_catalog.pg_attribute ON attrelid = \
+             c.oid WHERE attgenerated <> '' AND attnum <> ALL (attrs) AND (relreplident = 'f' OR \
+             EXISTS (SELECT FROM pg_catalog.pg_index WHERE indrelid = c.oid AND (indisreplident \
+             OR indisprimary AND relreplident = 'd') AND attnum = ANY \
+             ((indkey::int2[])[0:indnkeyatts - 1]))) LIMIT 1",
+            SQL.text(self.publication())
+        );
+        let table = scalar(self, &sql).await?;
+
+        Ok((!table.is_empty()).then(|| {
+            format!(
+                "PostgreSQL refuses the application's updates and deletes in `{table}`, because \
+                 the publication `{}` lacks a generated column of its replica identity; give it a \
+                 primary key of other columns, and run: ALTER TABLE {table} REPLICA IDENTITY \
+                 DEFAULT; CREATE SOURCE publishes no such tables",
+                self.publication()
             )
         }))
     }

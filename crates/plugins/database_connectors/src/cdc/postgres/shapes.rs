@@ -62,6 +62,10 @@ impl Postgres {
             )
         });
         let sql = QUERY
+            .replace(
+                ":refuses_generated",
+                &self.refuses_generated_identity().to_string(),
+            )
             .replace(":is_source", &self.settings.source.is_some().to_string())
             .replace(":owns_publication", &self.owns_publication().to_string())
             .replace(":publication", &SQL.text(self.publication()))
@@ -97,6 +101,17 @@ impl Postgres {
 
         let (problem, remedy) = if let Some(tables) = &facts.unlogged {
             ("is unlogged", alter(tables, "SET LOGGED"))
+        } else if let Some(tables) = &facts.without_identity
+            && self.refuses_generated_identity()
+            && facts.columns.iter().flatten().any(|it| it.is_generated)
+        {
+            (
+                "has generated columns, so the log needs a primary key without them",
+                format!(
+                    "give it one, and {}",
+                    alter(tables, "REPLICA IDENTITY DEFAULT")
+                ),
+            )
         } else if let Some(tables) = &facts.without_identity {
             (
                 "has no key in the log",

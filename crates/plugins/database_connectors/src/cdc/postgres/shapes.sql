@@ -37,10 +37,17 @@ members AS MATERIALIZED (
         json_agg(member::regclass::text ORDER BY member)
             FILTER (WHERE relpersistence = 'u' OR kind = 'f') AS unlogged,
         json_agg(member::regclass::text ORDER BY member)
-            FILTER (WHERE relreplident <> 'f' AND NOT (has_key AND EXISTS (
-                SELECT FROM pg_index WHERE indrelid = member AND (
-                    indisprimary AND (relreplident = 'd' OR indisreplident)
-                    OR indisreplident AND member = root AND kind = 'r')))) AS without_identity,
+            FILTER (WHERE CASE WHEN relreplident = 'f'
+                THEN :refuses_generated AND EXISTS (
+                    SELECT FROM pg_attribute WHERE attrelid = member AND attgenerated <> '')
+                ELSE NOT (has_key AND EXISTS (
+                    SELECT FROM pg_index WHERE indrelid = member AND (
+                        indisprimary AND (relreplident = 'd' OR indisreplident)
+                        OR indisreplident AND member = root AND kind = 'r')
+                    AND NOT EXISTS (
+                        SELECT FROM pg_attribute
+                        WHERE attrelid = member AND attnum = ANY (indkey) AND attgenerated <> '')))
+                END) AS without_identity,
         bool_or(member IN (
             SELECT relid FROM publication, pg_get_publication_tables(pubname::text)
             WHERE NOT :owns_publication)) AS is_covered

@@ -225,7 +225,7 @@ impl<'a> Capture<'a> {
     async fn between_transactions(&mut self) -> Result<()> {
         let began = Instant::now();
         self.take_requests().await?;
-        if self.schedule.review <= began {
+        if self.context.guard.take_news() || self.schedule.review <= began {
             self.review_unasked().await?;
         }
         if self.schedule.upkeep <= began {

@@ -3,6 +3,7 @@
 use super::{
     Source,
     capture::Capture,
+    guard::Guard,
     settings,
     status::{Failure, SharedStatus},
 };
@@ -25,6 +26,7 @@ use std::{
 use table::source::SourceWriter;
 use tokio::{
     sync::{Mutex, mpsc},
+    task::JoinSet,
     time::{sleep, timeout},
 };
 
@@ -40,6 +42,8 @@ const LOSS: &str = "loss";
 pub(in crate::cdc) struct Task {
     context: Context,
     work: Option<Step<'static, Infallible>>,
+    /// Ends the guard when the task is dropped.
+    guarding: JoinSet<Infallible>,
     is_preview: bool,
 }
 
@@ -48,6 +52,7 @@ pub(in crate::cdc) struct Task {
 pub(super) struct Context {
     pub(super) settings: Arc<Settings>,
     pub(super) status: SharedStatus,
+    pub(super) guard: Guard,
     pub(super) requests: Arc<Mutex<Requests>>,
     /// It doubles after each timeout, because a server is also silent while it skips much log.
     pub(super) silence_timeout: Duration,
@@ -58,14 +63,27 @@ impl Task {
         let context = Context {
             settings: Arc::new(settings::read(config, flavor)?),
             status: SharedStatus::default(),
+            guard: Guard::default(),
             requests: Arc::new(mpsc::channel(1).1.into()),
             silence_timeout: SILENCE_TIMEOUT,
         };
         Ok(Self {
             context,
             work: None,
+            guarding: JoinSet::new(),
             is_preview: false,
         })
+    }
+
+    fn start_guard(&mut self) {
+        let Context {
+            settings, guard, ..
+        } = &self.context;
+        let has_publication =
+            settings.flavor == Flavor::Postgres && Source::of(settings).owns_publication;
+        if has_publication && self.guarding.is_empty() {
+            self.guarding.spawn(guard.clone().run(Arc::clone(settings)));
+        }
     }
 }
 
@@ -77,6 +95,7 @@ impl SourceTask for Task {
     fn poll(&mut self, _: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
         Box::pin(async {
             if !self.is_preview {
+                self.start_guard();
                 let work = self
                     .work
                     .get_or_insert_with(|| Box::pin(self.context.clone().keep_running()));
