@@ -85,7 +85,7 @@ impl RowCodec {
 
             match self.fields[column].1 {
                 kind @ (Type::Int2 | Type::Int4 | Type::Int8 | Type::Uuid) => {
-                    write_text(Some(text), kind, &mut json)
+                    write_text(Some(text), kind, &mut json);
                 }
                 // Readers parse each key, and 1.0 is the same key as 1.
                 kind => {

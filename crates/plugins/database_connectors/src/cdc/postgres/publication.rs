@@ -69,7 +69,7 @@ impl Postgres {
                 Ok(_) => has_changed = true,
                 // The table is locked or gone. It has an error until the next review succeeds.
                 Err(error) => {
-                    tracing::warn!(connector = self.settings.name, "{sql} has failed: {error}")
+                    tracing::warn!(connector = self.settings.name, "{sql} has failed: {error}");
                 }
             }
         }

@@ -165,7 +165,7 @@ impl<'a> Capture<'a> {
             match within(self.query_timeout(), self.database.follow()).await {
                 Ok(()) => self.log.is_following = true,
                 Err(error) if error.is_retriable() && began.elapsed() < Duration::from_secs(3) => {
-                    sleep(MOMENT_INTERVAL).await
+                    sleep(MOMENT_INTERVAL).await;
                 }
                 Err(error) => return Err(error),
             }

@@ -31,7 +31,7 @@ pub(in crate::cdc::mysql) fn alteration(table: TableId, database: &str, sql: &st
         for clause in clauses(words.get(name + 1..).unwrap_or_default()) {
             found.reach = found.reach.max(read_clause(clause, &mut found.renamed));
         }
-    } else if !(1..5).any(|it| is(it, "INDEX")) && !(is(0, "CREATE") && is(2, "IF")) {
+    } else if !((1..5).any(|it| is(it, "INDEX")) || is(0, "CREATE") && is(2, "IF")) {
         found.reach = Reach::Rows;
     }
 

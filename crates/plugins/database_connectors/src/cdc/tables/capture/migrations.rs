@@ -74,7 +74,7 @@ impl Capture<'_> {
                 Phase::Stopped {
                     fingerprint: known, ..
                 } if known != fingerprint(shapes.get(id)) => {
-                    table.make_stale("it has changed since its error")
+                    table.make_stale("it has changed since its error");
                 }
                 // MySQL's migrations are in its log.
                 Phase::Following if table.shape.relation.is_some() => followed.push(id.clone()),
