@@ -35,6 +35,8 @@ pub(super) struct Relation {
     pub(super) partitions: String,
     /// The object ids of those partitions.
     pub(super) members: Vec<u32>,
+    /// The constraint or index of its key. Between two of them, the log can have duplicates.
+    pub(super) key_origin: Option<u32>,
     /// Its entry in the publication, if it is published. The log has a gap between two entries.
     pub(super) entry: Option<String>,
     /// Whether the application could still write it if it were published.
@@ -239,6 +241,7 @@ impl Shape {
         let is_same_table = match (&self.relation, &new.relation) {
             (Some(old), Some(new)) => {
                 (old.oid, &old.entry, &old.partitions) == (new.oid, &new.entry, &new.partitions)
+                    && old.key_origin == new.key_origin
                     && old.attributes + added.len() == new.attributes
             }
             _ => true,

@@ -32,6 +32,7 @@ struct Facts {
     owner: String,
     may_select: bool,
     key: Option<Vec<i32>>,
+    key_origin: Option<u32>,
     /// These two have the table or some of its partitions.
     without_identity: Option<Vec<String>>,
     unlogged: Option<Vec<String>>,
@@ -177,6 +178,7 @@ fn shape(facts: Facts) -> Shape {
             attributes: facts.attributes,
             partitions: facts.partitions.unwrap_or_default(),
             members: facts.members.unwrap_or_default(),
+            key_origin: facts.key_origin,
             entry: facts.entry,
             is_publishable: facts.without_identity.is_none() && facts.unlogged.is_none(),
             is_owned: facts.is_owned,

@@ -99,6 +99,10 @@ SELECT json_build_object(
     'owner', relowner::regrole::text,
     'may_select', (has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(r.oid, 'SELECT')) IS TRUE,
     'key', key,
+    'key_origin', (
+        SELECT coalesce(k.oid, indexrelid)::int8
+        FROM pg_index LEFT JOIN pg_constraint k ON conrelid = r.oid AND conindid = indexrelid AND contype <> 'f'
+        WHERE indrelid = r.oid AND (indisprimary OR indisreplident) ORDER BY indisreplident DESC LIMIT 1),
     'without_identity', without_identity,
     'unlogged', unlogged,
     'columns', (

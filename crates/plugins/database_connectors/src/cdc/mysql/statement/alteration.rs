@@ -35,6 +35,14 @@ pub(in crate::cdc::mysql) fn alteration(table: TableId, database: &str, sql: &st
         found.reach = Reach::Rows;
     }
 
+    // The log can have duplicates, although the catalog has the same key again by now.
+    let names_key = words
+        .iter()
+        .any(|(word, _)| word.eq_ignore_ascii_case("PRIMARY"));
+    if names_key && is(0, "ALTER DROP") {
+        found.reach = Reach::Rows;
+    }
+
     // IGNORE deletes duplicates. The words lack executable comments, and do not know escapes.
     if is(1, "IGNORE") || is(2, "IGNORE") || ["/*!", "/*M!", "\\"].iter().any(|it| sql.contains(it))
     {
