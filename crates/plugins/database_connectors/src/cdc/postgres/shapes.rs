@@ -31,6 +31,7 @@ struct Facts {
     is_owned: bool,
     owner: String,
     may_select: bool,
+    has_heirs: bool,
     key: Option<Vec<i32>>,
     key_origin: Option<u32>,
     /// These two have the table or some of its partitions.
@@ -161,13 +162,19 @@ fn shape(facts: Facts) -> Shape {
     let position = |number: &i32| logged.iter().position(|it| it.number == *number);
     let generated = Vec::from_iter(generated.into_iter().map(|it| it.name)).join(", ");
 
+    let mut lacks = Vec::new();
+    if facts.has_heirs {
+        lacks.push("the rows of the tables that inherit from it".to_owned());
+    }
+    if !generated.is_empty() {
+        lacks.push(format!(
+            "its generated columns, which PostgreSQL does not log: {generated}"
+        ));
+    }
+
     Shape {
-        warning: (!generated.is_empty()).then(|| {
-            format!(
-                "{} lacks its generated columns, which PostgreSQL does not log: {generated}",
-                facts.name
-            )
-        }),
+        warning: (!lacks.is_empty())
+            .then(|| format!("{} lacks {}", facts.name, lacks.join(", and "))),
         namespace: facts.namespace,
         name: facts.name,
         key: facts.key.iter().flatten().filter_map(position).collect(),

@@ -105,6 +105,7 @@ SELECT json_build_object(
         WHERE indrelid = r.oid AND (indisprimary OR indisreplident) ORDER BY indisreplident DESC LIMIT 1),
     'without_identity', without_identity,
     'unlogged', unlogged,
+    'has_heirs', relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = r.oid),
     'columns', (
         SELECT json_agg(json_build_object(
             'number', attnum,
