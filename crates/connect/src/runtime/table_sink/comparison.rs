@@ -103,7 +103,7 @@ impl<'a> Comparison<'a> {
         match self.unseen.get(key.as_bytes())? {
             None => self.note(Mismatch::Extra, &key, self.preview(row).as_bytes()),
             Some(entry) if !entry.starts_with(&hash) => {
-                self.note(Mismatch::Different, &key, &entry[HASH_BYTES..])
+                self.note(Mismatch::Different, &key, &entry[HASH_BYTES..]);
             }
             Some(_) => {}
         }

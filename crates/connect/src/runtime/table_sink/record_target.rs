@@ -441,7 +441,7 @@ impl Channel {
                 Ok(Durable::Before(offsets))
                     if offsets.get(&self.partition) < Some(&self.next_sequence) =>
                 {
-                    sleep(MIN_BACKOFF).await
+                    sleep(MIN_BACKOFF).await;
                 }
                 Ok(_) => self.has_unflushed = false,
                 Err(error) if error.is_retriable() => outages.wait(&error, &mut backoff).await,

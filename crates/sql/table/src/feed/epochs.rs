@@ -40,7 +40,7 @@ impl Epochs {
             ([ROW, ..], _) => return Ok(true),
             (MARKER, Some(json)) => self.marker = Some(from_json(json)?),
             ([FAILURE, ..], Some(json)) => {
-                drop(self.failures.insert(key.to_vec(), from_json(json)?))
+                drop(self.failures.insert(key.to_vec(), from_json(json)?));
             }
             ([FAILURE, ..], None) => drop(self.failures.remove(key)),
             _ => return Err(Loss::ForeignRecords(record.at.topic.to_string())),
