@@ -47,6 +47,8 @@ struct Position {
 #[derive(Debug)]
 pub struct SourceWriter {
     journal: Log,
+    /// The offset behind its last known record.
+    journal_end: i64,
     topic_prefix: String,
     producer: TransactionalProducer,
     /// What readers see.
@@ -73,7 +75,8 @@ impl SourceWriter {
             .await?;
 
         let mut tail = JournalTail::default();
-        Box::pin(tail.read(&journal, journal.end(ReadUncommitted).await?)).await?;
+        let journal_end = journal.end(ReadUncommitted).await?;
+        Box::pin(tail.read(&journal, journal_end)).await?;
         let mut position: Position = match tail.entries.get(POSITION_KEY.as_bytes()) {
             Some(json) => from_json(json)?,
             None => Position::default(),
@@ -112,6 +115,7 @@ impl SourceWriter {
 
         Ok(Self {
             journal,
+            journal_end,
             topic_prefix,
             producer,
             shown: tail.moment,
@@ -202,6 +206,7 @@ impl SourceWriter {
     /// Returns the tables whose topics have lost records. They must be described and replaced.
     pub async fn find_damage(&mut self) -> Result<Vec<String>> {
         self.journal.check_identity().await?;
+        self.journal.check_reaches(self.journal_end).await?;
         let states = Vec::from_iter(self.tables.values().map(SourceTable::state));
         let damaged = topics::damaged(&self.journal.cluster, &states).await?;
 

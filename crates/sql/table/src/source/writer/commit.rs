@@ -94,17 +94,15 @@ impl SourceWriter {
             entries.push((MOMENT_KEY.to_owned(), Some(to_json(&moment))));
         }
 
-        for (key, value) in &entries {
-            transaction
-                .send(record(
-                    &self.journal.topic.name,
-                    key.as_bytes(),
-                    value.as_deref(),
-                ))
-                .await?;
+        // A moment must not build on descriptions that a power cut has taken.
+        let journal = &self.journal.topic.name;
+        let end = send_entries(&transaction, journal, &entries).await?;
+        if end < self.journal_end + entries.len() as i64 {
+            return Err(Loss::Shortened(journal.clone()).into());
         }
         transaction.commit().await?;
 
+        self.journal_end = end;
         self.shown = moment;
         self.pending_bytes = 0;
         Ok(())
@@ -141,6 +139,23 @@ fn new_descriptions(tables: &mut Tables) -> Entries {
         }
     }
     entries
+}
+
+/// Returns the offset behind the last entry.
+async fn send_entries(
+    transaction: &Transaction<'_>,
+    journal: &str,
+    entries: &Entries,
+) -> Result<i64> {
+    let mut last = None;
+    for (key, value) in entries {
+        let entry = record(journal, key.as_bytes(), value.as_deref());
+        last = Some(transaction.send(entry).await?);
+    }
+    transaction.flush().await;
+
+    let last = last.expect("each commit has a position");
+    Ok(last.wait().await?.offset.ok_or(Error::Conflict)? + 1)
 }
 
 /// Sends the rows of all tables, and notes where each one ends.
