@@ -1,13 +1,18 @@
 """What a plain connector cannot get right is a warning in its status, in doctor and in SQL."""
 
 import json
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import psycopg
+import pytest
 from stage import Source
 
-from suitekit.waiting import until_matches
-from suitekit.web import http
+from suitekit.processes import run
+from suitekit.servers import MAINSTEM
+from suitekit.waiting import until, until_matches
+from suitekit.web import fetch, http
 
 CLASSES = {"POSTGRES": "postgresql.PostgresConnector", "MYSQL": "mysql.MySqlConnector"}
 ITEMS = (
@@ -92,3 +97,72 @@ def test_cascades_are_named_at_the_start(maria: Source) -> None:
             lambda: maria.platform.task(maria.name).get("warnings"),
             f"cascade into `{maria.name}.parts`",
         )
+
+
+@contextmanager
+def stopped(source: Source) -> Iterator[None]:
+    """Stops the connector. In the end, its new task has sent a change of `items`."""
+    url = f"{source.platform.addresses['connect']}/connectors/{source.name}"
+    fetch(f"{url}/stop", method="PUT")
+    until_matches(lambda: source.platform.task(source.name), {})
+    yield
+    fetch(f"{url}/resume", method="PUT")
+    await_change(source)
+
+
+def await_change(source: Source) -> None:
+    namespace = "public" if source.server.system == "POSTGRES" else source.name
+    [(key,)] = source.run("INSERT INTO items (id) SELECT max(id) + 100000 FROM items RETURNING id")
+    query = f'TABLE topics."{source.name}.{namespace}.items"'
+    until("the event", lambda: key in str(source.platform.run(query)), ignoring=(psycopg.Error,))
+
+
+def migrated(source: Source) -> list[str]:
+    warnings = str(source.platform.task(source.name).get("warnings"))
+    return re.findall(r"copies of `\w+\.(\w+)`", warnings)
+
+
+def test_migrations_of_a_stopped_task_warn_until_a_snapshot(source: Source) -> None:
+    is_postgres = source.server.system == "POSTGRES"
+    migrations = {
+        "added": "ADD active boolean DEFAULT true",
+        "dropped": "DROP price",
+        "renamed": "RENAME COLUMN price TO cost",
+        "retyped": "ALTER price TYPE int USING price * 100" if is_postgres else "MODIFY price text",
+    }
+    for table in ["items", *migrations]:
+        source.run(ITEMS.replace("items", table))
+
+    with plain_connector(source, ".*") as prefix:
+        await_change(source)
+        with stopped(source):
+            source.run("ALTER TABLE items ADD harmless int")
+            for table, migration in migrations.items():
+                source.run(f"ALTER TABLE {table} {migration}")
+        until_matches(lambda: migrated(source), list(migrations))
+
+        # This restarts the task.
+        connect = source.platform.addresses["connect"]
+        run(MAINSTEM, "connect", "snapshot", f"{prefix}.added", "--url", connect)
+        until_matches(lambda: migrated(source), ["dropped", "renamed", "retyped"])
+        with stopped(source):
+            pass
+        until_matches(lambda: migrated(source), ["dropped", "renamed", "retyped"])
+
+
+def test_partitions_are_named_and_a_new_label_is_harmless(pg: Source) -> None:
+    pg.run(f"""{ITEMS}; CREATE TYPE mood AS ENUM ('sad'); ALTER TABLE items ADD mood mood;
+        CREATE TABLE pay (id int PRIMARY KEY, n int) PARTITION BY LIST (id);
+        CREATE TABLE rest PARTITION OF pay DEFAULT""")
+    with plain_connector(pg, "items|rest"):
+        pg.run("ALTER TYPE mood ADD VALUE 'glad'; ALTER TABLE pay ALTER n TYPE int USING n * 2")
+        until_matches(lambda: migrated(pg), ["rest"])
+
+
+def test_a_generated_column_that_blocks_writes_is_urgent(pg: Source) -> None:
+    if int(pg.run("SHOW server_version_num")[0][0]) < 180_000:
+        pytest.skip("only PostgreSQL 18 refuses these writes")
+    pg.run(ITEMS)
+    with plain_connector(pg):
+        pg.run("ALTER TABLE items REPLICA IDENTITY FULL, ADD g int GENERATED ALWAYS AS (id) STORED")
+        until_matches(lambda: pg.platform.task(pg.name).get("urgent"), "generated column")

@@ -20,7 +20,7 @@ from .processes import run, start, stop
 from .web import StatusError, fetch, http
 
 MAINSTEM = os.environ["MAINSTEM_BINARY"]
-POSTGRES = Path("/usr/lib/postgresql/15/bin")
+POSTGRES = Path(os.environ.get("MAINSTEM_TEST_POSTGRES", "/usr/lib/postgresql/15/bin"))
 os.environ.update(
     TZ="UTC", PGCLIENTENCODING="UTF8", PGGSSENCMODE="disable", XDG_CONFIG_HOME="/nonexistent"
 )

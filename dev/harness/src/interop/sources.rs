@@ -18,7 +18,9 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
         "test_postgres.py",
         "test_mariadb.py",
         "test_plain.py",
+        "test_traces.py",
         "test_faults.py",
+        "test_cluster.py",
         "test_sizes.py",
     ] {
         check(session, tests);
@@ -48,6 +50,8 @@ fn python(session: &Session<'_>) -> std::process::Command {
         pytest::packages(tools),
         iceberg::libraries(tools),
         files::libraries(tools),
+        tools.python_packages(),
+        workspace::root().join("interop/undo"),
     ];
 
     let mut python = postgres_clients::python(tools);

@@ -546,7 +546,12 @@ pub(super) const SUITES: &[Suite] = &[
         name: "sources-long",
         about: "sources on PostgreSQL and MariaDB: types, migrations, restores and sizes",
         set: Set::All,
-        needs: &[Need::Databases, Need::PostgresClients, Need::Pytest],
+        needs: &[
+            Need::Databases,
+            Need::PostgresClients,
+            Need::Pytest,
+            Need::PythonClient,
+        ],
         minutes: 20,
         placement: Placement::Shared,
         run: sources::run_long,
