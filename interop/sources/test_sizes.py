@@ -1,13 +1,14 @@
-"""The room and the memory of a source. With `-s`, it also prints its speed and its delay."""
+"""The room and the memory of a source. `cargo xtask bench sources` also shows its speed and delay."""
 
 import os
 import time
 from collections.abc import Callable
-from pathlib import Path
 
+import pytest
 from stage import Platform, Source
 from test_plain import plain_connector
 
+from suitekit.measurements import CpuTimer, report
 from suitekit.processes import peak_memory_mib
 from suitekit.waiting import until
 
@@ -18,13 +19,15 @@ INSERT = """INSERT INTO items (customer, amount, note, made)
 
 
 def cpu_seconds(platform: Platform, work: Callable[[], object]) -> float:
-    def used() -> float:
-        fields = Path(f"/proc/{platform.process.pid}/stat").read_text().split()
-        return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
-
-    before = used()
+    timer = CpuTimer(platform.process.pid)
     work()
-    return used() - before
+    return timer.seconds()
+
+
+@pytest.fixture(autouse=True)
+def new_line() -> None:
+    """A measurement must begin its line, and pytest prints a dot after each test."""
+    print()
 
 
 def test_memory_does_not_grow_with_a_transaction_and_topics_are_small(pg: Source) -> None:
@@ -34,12 +37,12 @@ def test_memory_does_not_grow_with_a_transaction_and_topics_are_small(pg: Source
         pg.run(INSERT.format(rows))
         pg.platform.run("FLUSH")
         peak = peak_memory_mib(pg.platform.process.pid)
-        print(f"{rows} rows in one transaction: {peak:.0f} MiB")
+        report(f"memory for a transaction of {rows} rows", "MiB", peak)
         assert peak < 512
 
     topics = sum(it.stat().st_size for it in pg.platform.data.rglob(f"{pg.name}-*/*.log"))
     table = int(pg.run("SELECT pg_table_size('items')")[0][0])
-    print(f"topics: {topics >> 20} MiB; table without indexes: {table >> 20} MiB")
+    report("topics, as a share of the table without indexes", "%", 100 * topics / table)
     assert 0 < topics < table
 
 
@@ -64,9 +67,9 @@ def test_a_source_costs_no_more_than_a_plain_connector(pg: Source) -> None:
         pg.run(insert)
         plain_stream = cpu_seconds(sql, lambda: await_events(f"{prefix}.items", ROWS // 5))
 
-    print(
-        f"CPU seconds: snapshot {snapshot:.1f} and {plain_snapshot:.1f}, log {stream:.1f} and {plain_stream:.1f}"
-    )
+    for name, own, plain in [("snapshot", snapshot, plain_snapshot), ("log", stream, plain_stream)]:
+        report(name, "rows per CPU-s", ROWS / 10 / own)
+        report(name, "rows per CPU-s", ROWS / 10 / plain, "peer")
     assert snapshot <= plain_snapshot
     assert stream <= plain_stream
 
@@ -83,4 +86,4 @@ def test_each_commit_reaches_a_view_without_a_flush(pg: Source) -> None:
         until("the row", lambda count=count: pg.platform.query("TABLE counted") == [(count,)])
         delays.append(time.monotonic() - began)
     delays.sort()
-    print(f"delay: median {delays[49]:.2f} s, p99 {delays[98]:.2f} s")
+    report("from a commit to a view, p99", "ms", delays[98] * 1000)

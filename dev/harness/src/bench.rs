@@ -21,6 +21,7 @@ mod report;
 mod results;
 mod scale;
 mod script;
+mod sources;
 mod sql_queries;
 mod sql_server;
 mod trickle;
@@ -51,6 +52,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         "adhoc" => adhoc::run(rest),
         "views" => views::run(rest),
         "large-views" => views::run_large(rest),
+        "sources" => sources::run(rest),
         "all" => all::run(&all::Options::parse(rest)?),
         "broker" => peers::run(&peers::Options::parse(rest)?),
         "buckets" => buckets::run(rest),

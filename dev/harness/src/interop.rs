@@ -60,7 +60,7 @@ pub(crate) mod security;
 mod session;
 mod shells;
 mod sinks;
-mod sources;
+pub(crate) mod sources;
 mod sql;
 pub(crate) mod sql_peers;
 mod streams;

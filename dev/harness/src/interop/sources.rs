@@ -1,7 +1,9 @@
 //! `CREATE SOURCE` on PostgreSQL and MariaDB, which are also the judges. The checks are in
 //! `interop/sources`.
 
-use super::{files, iceberg, postgres_clients, process, pytest, session::Session};
+use super::{
+    files, iceberg, postgres_clients, process, provision::Tools, pytest, session::Session,
+};
 use crate::workspace;
 use anyhow::Result;
 
@@ -31,7 +33,7 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
 pub(super) fn run_transfers(session: &mut Session<'_>) -> Result<()> {
     session.random_rounds(|session, seed| {
         println!("    seed {seed}");
-        let mut python = python(session);
+        let mut python = python(session.tools);
         python.env("MAINSTEM_TEST_SEED", seed.to_string());
         pytest::check(session, &mut python, "test_transfers.py");
         Ok(())
@@ -39,12 +41,11 @@ pub(super) fn run_transfers(session: &mut Session<'_>) -> Result<()> {
 }
 
 fn check(session: &mut Session<'_>, tests: &str) {
-    let mut python = python(session);
+    let mut python = python(session.tools);
     pytest::check(session, &mut python, tests);
 }
 
-fn python(session: &Session<'_>) -> std::process::Command {
-    let tools = session.tools;
+pub(crate) fn python(tools: &Tools) -> std::process::Command {
     let packages = [
         postgres_clients::packages(tools).join("python"),
         pytest::packages(tools),
