@@ -42,6 +42,10 @@ pub(super) struct Snapshot {
     pub warnings: Vec<String>,
 }
 
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a subscription has only two at a time"
+)]
 pub(super) enum Rows {
     Table {
         rows: table::Snapshot,
