@@ -30,9 +30,13 @@ pub struct TableIndex {
     pub codec: Arc<RowCodec>,
 }
 
+/// A source can be a migration ahead of the catalog. The index of the catalog's version cannot place
+/// the rows after that, so it must not serve a statement that can read them.
 impl PartialEq for TableIndex {
     fn eq(&self, other: &Self) -> bool {
-        self.columns == other.columns && self.codec.versions() == other.codec.versions()
+        self.columns == other.columns
+            && self.codec.versions() == other.codec.versions()
+            && self.codec.readable_versions() == other.codec.readable_versions()
     }
 }
 
@@ -201,4 +205,29 @@ impl Indexes {
 
 fn prefix(number: u32) -> Bytes {
     [&[u8::MAX][..], &number.to_be_bytes()].concat().into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Versions;
+
+    #[test]
+    fn an_index_does_not_serve_a_reader_of_further_versions() {
+        let description = r#"{"key":[1],"checks":[],"columns":[
+            {"id":1,"name":"id","type":"int4","modifier":-1,"isRequired":true}]}"#;
+        let known = Versions::new(serde_json::from_str(description).unwrap());
+        let mut renamed = known.current().clone();
+        renamed.columns[0].name = "number".to_owned();
+        let mut all = known.clone();
+        all.push(renamed);
+
+        let order = |codec: RowCodec| TableIndex {
+            columns: Vec::new(),
+            codec: Arc::new(codec),
+        };
+        let stored = order(RowCodec::new(&known));
+        assert_eq!(stored, order(RowCodec::pinned(&known, &known)));
+        assert_ne!(stored, order(RowCodec::pinned(&known, &all)));
+    }
 }

@@ -25,7 +25,7 @@ impl Draft {
 
     /// Returns its rows in the order of an index.
     ///
-    /// The copy lacks one that is not committed, or was dropped after the statement's planning. That
+    /// The copy lacks one that is not committed, was just dropped, or is of other versions. That
     /// is built in a space of its own, and `check` can interrupt the build.
     pub fn by_index(
         &self,

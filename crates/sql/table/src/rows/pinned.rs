@@ -23,6 +23,11 @@ impl RowCodec {
         }
         codec
     }
+
+    /// Returns the number of the versions whose rows it reads.
+    pub(crate) fn readable_versions(&self) -> usize {
+        self.names.len()
+    }
 }
 
 /// Returns the descriptions of a table, at least up to the one with this number.
