@@ -42,13 +42,9 @@ pub(super) struct Snapshot {
     pub warnings: Vec<String>,
 }
 
-#[expect(
-    clippy::large_enum_variant,
-    reason = "a subscription has only two at a time"
-)]
 pub(super) enum Rows {
     Table {
-        rows: table::Snapshot,
+        rows: Box<table::Snapshot>,
         codec: Arc<RowCodec>,
         columns: Vec<usize>,
     },
@@ -123,7 +119,7 @@ impl Snapshot {
             warnings: rows.warnings(),
             rows: Rows::Table {
                 codec: table.codec_for(&rows),
-                rows,
+                rows: Box::new(rows),
                 columns,
             },
         })
