@@ -4,6 +4,7 @@
 //! All servers run all generations, and learn how far these are only from the brokers. So no server
 //! leads, and any of them can answer for any view.
 
+mod awaited_moment;
 pub(crate) mod common_moment;
 pub(crate) mod context;
 pub(crate) mod copy;

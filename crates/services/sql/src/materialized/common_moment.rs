@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 /// Views over logs that change now and then meet by themselves within this time.
 const TIME_WITHOUT_TICKS: Duration = Duration::from_millis(150);
-/// A view may be hours behind. Its readers then get a warning.
+/// A view may be hours behind. Its readers then get a warning, and only the first ones wait.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A view that a statement reads.
@@ -82,7 +82,8 @@ impl MaterializedViews {
                 continue;
             }
 
-            if began.elapsed() > TIMEOUT || self.check_running(view.definition).is_err() {
+            let wanted = coverage_of(snapshots);
+            if began.elapsed() > TIMEOUT || !self.may_arrive(view.definition, current, &wanted) {
                 return false;
             }
             if began.elapsed() > TIME_WITHOUT_TICKS {
@@ -90,7 +91,7 @@ impl MaterializedViews {
                 self.context
                     .relay
                     .ticks
-                    .with(|ticks| ticks.request(&coverage_of(snapshots), now));
+                    .with(|ticks| ticks.request(&wanted, now));
             }
 
             pause(began).await;
@@ -99,6 +100,15 @@ impl MaterializedViews {
             }
         }
         true
+    }
+
+    /// Whether a view runs, and has not kept earlier statements waiting in vain.
+    fn may_arrive(&self, view: &Definition, current: &ViewSnapshot, wanted: &Coverage) -> bool {
+        let Ok(generation) = self.check_running(view).and_then(|()| self.current(view)) else {
+            return false;
+        };
+        let mut awaited = generation.awaited.lock();
+        awaited.note(&current.coverage, wanted, Instant::now()) <= TIMEOUT
     }
 }
 

@@ -1,5 +1,6 @@
 //! Keeps one generation of a view running on this server, for as long as the catalog wants it.
 use super::{
+    awaited_moment::AwaitedMoment,
     context::{SUSPENSION_MS, ViewContext, namespace},
     fencing::{delete_topics, retire, take_over},
     horizon::keep_current,
@@ -59,6 +60,8 @@ pub(super) struct Generation {
     pub deletion_warning: Mutex<Option<String>>,
     /// Ends of its sources that it had not reached at some moment.
     pub backlog: Mutex<Option<(Offsets, Instant)>>,
+    /// What statements that also read other views have waited for.
+    pub awaited: Mutex<AwaitedMoment>,
 }
 
 impl Generation {
@@ -71,6 +74,7 @@ impl Generation {
             obstacle: Mutex::default(),
             deletion_warning: Mutex::default(),
             backlog: Mutex::default(),
+            awaited: Mutex::default(),
         }
     }
 
