@@ -19,6 +19,7 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
     for tests in [
         "test_postgres.py",
         "test_mariadb.py",
+        "test_indexes.py",
         "test_plain.py",
         "test_traces.py",
         "test_faults.py",
