@@ -315,6 +315,15 @@ pub(super) const SUITES: &[Suite] = &[
         run: |session| moving::run(session, "test_standby.py"),
     },
     Suite {
+        name: "standby-operations",
+        about: "a standby with logins, few rights and many partitions, and after undo and restores",
+        set: Set::All,
+        needs: &[Need::PostgresClients, Need::Pytest, Need::PythonClient],
+        minutes: 4,
+        placement: Placement::Shared,
+        run: |session| moving::run(session, "test_standby_operations.py"),
+    },
+    Suite {
         name: "standby-kafka",
         about: "the same offsets from Apache Kafka and back, through kills, with Spark",
         set: Set::All,

@@ -1,0 +1,185 @@
+"""A standby with logins and few rights, with many partitions, and after an operator's mistake."""
+
+from collections.abc import Iterator
+
+import pytest
+from clusters import AUTHORIZER, Cluster, attempt, log_path
+from mirrors import Mirror
+
+from suitekit.ports import free_port
+from suitekit.processes import kill, run, start
+from suitekit.servers import MAINSTEM, folder
+from suitekit.waiting import TIMEOUT_S, until, until_matches
+
+SCRAM = "SCRAM-SHA-256"
+JAAS = "org.apache.kafka.common.security.scram.ScramLoginModule required"
+READ_CLUSTER = "--operation Describe --operation DescribeConfigs --group billing --cluster"
+
+
+def start_cluster(name: str) -> Iterator[Cluster]:
+    """The tests use a listener without a login. The other one knows the user `mirror`."""
+    settings = AUTHORIZER | {
+        "mainstem.undo.retention.ms": 3_600_000,
+        "mainstem.backup.url": f"file://{folder()}",
+        "auto.create.topics.enable": "false",
+        "sasl.enabled.mechanisms": SCRAM,
+        f"listener.name.login.{SCRAM.lower()}.sasl.jaas.config": f"{JAAS};",
+    }
+    with Cluster(name, settings=settings) as cluster:
+        node = cluster.nodes[1]
+        node.addresses["login"] = f"127.0.0.1:{free_port()}"
+        listeners = f"{node.settings()['listeners']},LOGIN://{node.addresses['login']}"
+        cluster.settings["listeners"] = listeners
+        cluster.settings["listener.security.protocol.map"] += ",LOGIN:SASL_PLAINTEXT"
+        node.format(f"--add-scram={SCRAM}=[name=mirror,password={name}]")
+        yield cluster.start()
+
+
+@pytest.fixture
+def old() -> Iterator[Cluster]:
+    yield from start_cluster("old")
+
+
+@pytest.fixture
+def new() -> Iterator[Cluster]:
+    yield from start_cluster("new")
+
+
+def command(cluster: Cluster, *words: object) -> str:
+    return run(MAINSTEM, *words, "-b", cluster.address)
+
+
+def with_logins(source: Cluster, target: Cluster) -> Mirror:
+    mirror = Mirror(source, target, ".*")
+    mirror.arguments = []
+    for option, alias, cluster in [("--from", "old", source), ("--to", "new", target)]:
+        login = f'{JAAS} username="mirror" password="{cluster.name}";'
+        mirror.arguments += [
+            f"{option}={cluster.nodes[1].addresses['login']}",
+            f"--override={alias}.security.protocol=SASL_PLAINTEXT",
+            f"--override={alias}.sasl.mechanism={SCRAM}",
+            f"--override={alias}.sasl.jaas.config={login}",
+        ]
+    return mirror
+
+
+def allow(cluster: Cluster, rights: str) -> None:
+    cluster.tool("acls", f"--add --allow-principal User:mirror {rights}")
+
+
+def test_the_rights_in_the_manual_suffice(old: Cluster, new: Cluster) -> None:
+    old.create("orders")
+    old.write("orders", range(10))
+    old.commit("billing", "orders", 7)
+    allow(old, "--operation Read --operation DescribeConfigs --topic orders")
+    allow(new, "--operation All --topic orders --topic __mainstem_mirror --group billing")
+    allow(new, "--operation Alter --operation AlterConfigs --cluster")
+
+    with with_logins(old, new) as mirror:
+        mirror.catch_up("orders")
+        assert mirror.command("finish").returncode == 1
+        until_matches(mirror.health, "acls are not copied")
+        allow(old, READ_CLUSTER)
+        mirror.finish()
+    mirror.assert_same("orders")
+    assert new.committed("billing", "orders").offset == 7
+
+
+def test_status_names_what_the_source_has_removed(old: Cluster, new: Cluster) -> None:
+    acl = "--allow-principal User:shop --operation Read --topic orders"
+    old.create("orders")
+    old.tool("acls", f"--add {acl}")
+    old.tool("configs", "--alter --user shop --add-config producer_byte_rate=1234")
+    with Mirror(old, new, ".*") as mirror:
+        mirror.catch_up("orders")
+
+    old.tool("acls", f"--remove --force {acl}")
+    old.tool("configs", "--alter --user shop --delete-config producer_byte_rate")
+    status = mirror.status()
+    assert "User:shop has only in the target" in status
+    assert "has only in the target: producer_byte_rate=1234" in status
+
+
+def test_many_partitions_and_a_large_record(old: Cluster, new: Cluster) -> None:
+    def fill(partitions: int) -> None:
+        producer = old.producer({"message.max.bytes": 9_000_000, "compression.type": "none"})
+        for index in range(partitions):
+            producer.produce("wide", "x" * (index or 6_000_000), partition=index)
+        assert producer.flush(TIMEOUT_S) == 0
+
+    def ends(cluster: Cluster) -> str:
+        return cluster.tool("get-offsets", "--topic wide")
+
+    old.create("wide", 400, {"max.message.bytes": 9_000_000})
+    fill(400)
+    with Mirror(old, new, ".*") as mirror:
+        mirror.catch_up("wide")
+        old.tool("topics", "--alter --topic wide --partitions 500")
+        fill(500)
+        until("all partitions are copied", lambda: ends(new) == ends(old))
+        mirror.finish()
+    for partition in (0, 399, 499):
+        mirror.assert_same("wide", partition)
+
+
+def test_a_deleted_copy_comes_back(old: Cluster, new: Cluster) -> None:
+    old.create("orders")
+    old.transact("orders", [True, False, True])
+    with Mirror(old, new, ".*") as mirror:
+        mirror.catch_up("orders")
+    point = command(new, "backup", "now").split()[2]
+    restore = ["backup", "restore-topic", "orders", "-c", new.nodes[1].file(), "--point", point]
+
+    for way in (["undo", "topic", "orders"], restore):
+        command(new, "topic", "delete", "orders")
+        command(new, *way)
+        old.write("orders", range(5))
+        with mirror:
+            mirror.catch_up("orders")
+        mirror.assert_same("orders")
+
+    command(new, *restore, "--as", "earlier")
+    new.write("earlier", ["more"])
+    assert list(new.read("earlier")) == list(range(7))
+
+    mirror.finish()
+    command(new, "backup", "now")
+    command(new, "topic", "delete", "orders")
+    command(new, *restore)
+    new.write("orders", ["still promoted"])
+
+
+def test_records_that_the_source_has_got_back_are_missed(old: Cluster, new: Cluster) -> None:
+    old.create("orders")
+    old.write("orders", range(10))
+    with Mirror(old, new, ".*") as mirror:
+        mirror.catch_up("orders")
+        old.delete_records("orders", 8)
+        mirror.catch_up("orders")
+        command(old, "undo", "records", "orders")
+        assert "conflict orders-0 has the offsets 0 to 7 only in the source" in mirror.status()
+
+        command(new, "topic", "delete", "orders")
+        mirror.catch_up("orders")
+        mirror.finish()
+        mirror.assert_same("orders")
+
+
+def test_the_connectors_read_a_copy_and_repeat_it_on_request(old: Cluster, new: Cluster) -> None:
+    old.create("orders")
+    old.write("orders", range(5))
+    old.tool("configs", "--alter --topic orders --add-config mainstem.copy.of=a:b")
+    mirror = ["mirror", "--from", old.address, "--to", new.address]
+
+    def copy(count: int, *options: str) -> None:
+        process = start(MAINSTEM, *mirror, *options, log=log_path("connectors"))
+        try:
+            until("the topic", lambda: "orders" in new.topics())
+            until_matches(lambda: len(new.read("orders")), count)
+        finally:
+            kill(process)
+
+    copy(5)
+    anew = [f"--override={kind}.storage.topic=other-{kind}" for kind in ("offset", "config")]
+    assert "would get them twice" in attempt(*mirror, *anew).stderr
+    copy(10, *anew, "--override=exactly.once.source.support=disabled")
