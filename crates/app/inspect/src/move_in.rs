@@ -88,7 +88,7 @@ pub async fn survey(admin: &Admin, goal: Software) -> Result<Survey, Error> {
         match value(&settings, OWN_CONTROLLERS).parse::<bool>() {
             Ok(true) => layout.controllers = Software::Mainstem,
             Err(_) if broker.software == Software::Mainstem => {
-                obstacles.push(Obstacle::UnknownController)
+                obstacles.push(Obstacle::UnknownController);
             }
             _ => {}
         }

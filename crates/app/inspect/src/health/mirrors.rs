@@ -30,7 +30,7 @@ pub(super) async fn check(cluster: &Cluster) -> Outcome {
             match Box::pin(standby::check(cluster, topic, &topics)).await {
                 Ok(found) => problems.extend(found),
                 Err(error) => {
-                    problems.push(error.problem(Part::Mirrors, "mirrors that keep offsets"))
+                    problems.push(error.problem(Part::Mirrors, "mirrors that keep offsets"));
                 }
             }
         }

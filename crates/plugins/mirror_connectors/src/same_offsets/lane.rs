@@ -144,7 +144,7 @@ impl Lane {
         for assignment in assignments {
             match former.remove_entry(&assignment.source.at) {
                 Some((at, cursor)) if cursor.assignment == *assignment => {
-                    _ = self.cursors.insert(at, cursor)
+                    _ = self.cursors.insert(at, cursor);
                 }
                 _ => self.waiting.push((Instant::now(), assignment.clone())),
             }

@@ -43,7 +43,7 @@ impl OffsetMirror {
                 self.topics().alter(&target.name, change).await?;
             }
             Role::Candidate(_) | Role::Copy if !pair.is_in_ledger => {
-                self.link(pair, target).await?
+                self.link(pair, target).await?;
             }
             Role::Copy if target.partitions.len() < pair.source.partitions.len() => {
                 let more = [NewPartitions {
@@ -136,7 +136,7 @@ impl OffsetMirror {
             let is_needed = protects_records(&change.0);
             match topics.alter(name, change).await {
                 Err(error) if !is_needed => {
-                    tracing::warn!(error = one_line(&error), "a setting is not copied")
+                    tracing::warn!(error = one_line(&error), "a setting is not copied");
                 }
                 altered => altered?,
             }

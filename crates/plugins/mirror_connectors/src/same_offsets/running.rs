@@ -125,7 +125,7 @@ impl Supervisor<'_> {
                             "{} is not copied: {}",
                             pair.source.name,
                             one_line(&error)
-                        )))
+                        )));
                     }
                 }
             }
