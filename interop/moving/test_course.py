@@ -51,6 +51,15 @@ def test_a_small_segment_size_is_rounded_up(broker: str, port: int) -> None:
     assert "segment.bytes=1048576" in run(*topics, "--describe")
 
 
+@pytest.mark.usefixtures("broker")
+def test_a_registry_finds_the_brokers_through_zookeeper(port: int, tmp_path: Path) -> None:
+    url = f"http://127.0.0.1:{free_port()}"
+    settings = {"listeners": url, "kafkastore.connection.url": f"127.0.0.1:{port}"}
+    write_settings(tmp_path / "registry", settings)
+    with running([MAINSTEM, "schema-registry-start", "registry"], tmp_path):
+        assert eventually(fetch, f"{url}/subjects") == "[]"
+
+
 def test_a_second_worker_takes_its_rest_port(broker: str, tmp_path: Path) -> None:
     def worker(port: int) -> list[str]:
         settings = {"bootstrap.servers": broker, "group.id": "course", "rest.port": port}

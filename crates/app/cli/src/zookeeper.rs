@@ -10,6 +10,8 @@ mod shipped;
 
 use crate::failure::Failure;
 use config::Properties;
+use inspect::zookeeper::Ensemble;
+use std::time::Duration;
 
 /// The name of the controllers' listener. Files of that time can use `CONTROLLER` for another one.
 const LISTENER: &str = "ZOOKEEPER";
@@ -32,6 +34,22 @@ enum Content {
 
 fn set(settings: &mut Properties, key: &str, value: impl Into<String>) {
     settings.insert(key.to_owned(), value.into());
+}
+
+/// Asks the controllers for the brokers, if a registry has only the address of ZooKeeper.
+pub(crate) fn find_brokers_of_registry(settings: &mut Properties) -> Result<(), Failure> {
+    const BROKERS: &str = "kafkastore.bootstrap.servers";
+    const TIMEOUT: Duration = Duration::from_secs(40);
+
+    if !settings.contains_key(BROKERS)
+        && let Some(ensemble) = settings
+            .get("kafkastore.connection.url")
+            .and_then(|url| Ensemble::parse(url))
+        && let Some(found) = search(ensemble.find_brokers(TIMEOUT))?
+    {
+        settings.insert(BROKERS.to_owned(), found.bootstrap_servers());
+    }
+    Ok(())
 }
 
 /// Runs a search for controllers before the runtime of the server exists.

@@ -7,11 +7,7 @@ use crate::{
 };
 use clap::Args;
 use config::Properties;
-use inspect::zookeeper::Ensemble;
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::path::{Path, PathBuf};
 
 /// Run what the variables of a container describe.
 ///
@@ -72,7 +68,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         }
         Role::Registry => {
             let mut settings = services::registry(&mut variables);
-            find_brokers_of_registry(&mut settings)?;
+            zookeeper::find_brokers_of_registry(&mut settings)?;
             run_services(
                 variables,
                 Services {
@@ -195,22 +191,6 @@ fn run_broker(mut variables: Variables, file: Properties) -> Result<(), Failure>
             is_admin_port_optional,
         },
     )
-}
-
-/// Asks the controllers for the brokers, if a registry has only the address of ZooKeeper.
-fn find_brokers_of_registry(settings: &mut Properties) -> Result<(), Failure> {
-    const BROKERS: &str = "kafkastore.bootstrap.servers";
-    const TIMEOUT: Duration = Duration::from_secs(40);
-
-    if !settings.contains_key(BROKERS)
-        && let Some(ensemble) = settings
-            .get("kafkastore.connection.url")
-            .and_then(|url| Ensemble::parse(url))
-        && let Some(found) = zookeeper::search(ensemble.find_brokers(TIMEOUT))?
-    {
-        settings.insert(BROKERS.to_owned(), found.bootstrap_servers());
-    }
-    Ok(())
 }
 
 /// The settings of the roles that are clients of a cluster.

@@ -3,6 +3,7 @@ use super::roles;
 use crate::{
     failure::Failure,
     image::{Variables, services},
+    zookeeper,
 };
 use clap::{Args, Subcommand};
 use node::registry::Settings;
@@ -48,6 +49,7 @@ pub(crate) fn run(Command::Server(arguments): Command) -> Result<(), Failure> {
     properties.extend(services::registry_variables(&mut variables));
     properties.extend(arguments.overrides);
     services::add_registry_users(&variables, &mut properties);
+    zookeeper::find_brokers_of_registry(&mut properties)?;
     let settings = Settings::review(&properties)?;
     roles::serve(|node| roles::add_registry(node, settings))
 }
