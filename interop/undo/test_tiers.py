@@ -84,6 +84,7 @@ def test_a_partition_that_no_point_has_does_not_come_back(tmp_path: Path) -> Non
         cluster.restore("t", point)
         add_partition("new")
         assert cluster.read("t") == [(0, "0"), (0, "new")]
+        assert not list(tmp_path.glob("tier/**/loss"))
 
 
 def test_a_share_group_goes_on_in_a_restored_table_with_aborts(tmp_path: Path) -> None:
