@@ -110,3 +110,50 @@ def test_an_index_follows_the_columns_of_its_table(both: Pair) -> None:
     both.run("TRUNCATE parts", "DROP INDEX by_spare")
     assert "by_size" in both.compare("SELECT * FROM parts WHERE width = 4")
     assert "Index" not in both.compare("SELECT * FROM parts WHERE spare = 4")
+
+
+@pytest.mark.parametrize(
+    ("kind", "values"),
+    [
+        ("numeric", ["-1.50", "0", "1.0", "100"]),
+        ("float8", ["-Infinity", "0", "0.5", "NaN"]),
+        ("char(3)", ["", "a", "a b", "b"]),
+        ("bytea", [r"\x", r"\x00", r"\xff", r"\xffff"]),
+    ],
+)
+def test_a_key_in_another_order_than_the_columns(both: Pair, kind: str, values: list[str]) -> None:
+    def compare() -> None:
+        both.compare("SELECT * FROM keyed ORDER BY b DESC, a DESC LIMIT 3")
+        for value in values:
+            for condition in ["b = 2 AND a =", "b = 1 AND a >", "a <="]:
+                both.compare(f"SELECT * FROM keyed WHERE {condition} '{value}'")
+
+    rows = ", ".join(f"('{a}', {b})" for a in values for b in [1, 2])
+    both.run(
+        "DROP TABLE IF EXISTS keyed",
+        f"CREATE TABLE keyed (spare int, a {kind}, b int, PRIMARY KEY (b, a))",
+        "CREATE INDEX ON keyed (a DESC)",
+        f"INSERT INTO keyed (a, b) VALUES {rows}",
+        "BEGIN",
+        f"DELETE FROM keyed WHERE a = '{values[1]}'",
+        f"UPDATE keyed SET b = b + 2 WHERE a > '{values[2]}'",
+    )
+    compare()
+    both.run("COMMIT", "BEGIN", "ALTER TABLE keyed DROP spare")
+    compare()
+    both.run("ROLLBACK")
+    compare()
+
+
+def test_a_new_table_has_its_index_before_the_commit(both: Pair) -> None:
+    both.run(
+        "BEGIN",
+        "CREATE TABLE fresh (id int PRIMARY KEY, note text)",
+        "CREATE INDEX by_note ON fresh (note)",
+        "INSERT INTO fresh SELECT n, repeat('x', 70000) || n % 3 FROM generate_series(1, 6) n",
+        "SAVEPOINT filled",
+    )
+    for statement in ["DELETE FROM fresh WHERE id > 3", "ROLLBACK TO filled", "COMMIT"]:
+        both.run(statement)
+        assert "by_note" in both.compare("SELECT id FROM fresh WHERE note > 'x'")
+        both.compare("SELECT id FROM fresh WHERE note = repeat('x', 70000) || 1")

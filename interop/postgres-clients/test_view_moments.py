@@ -13,7 +13,7 @@ from itertools import count
 from typing import Any
 
 import pytest
-from view_fixtures import Table, command, kafka, records, statuses
+from view_fixtures import Table, command, kafka, produce, records, statuses
 
 from suitekit.processes import kill, start
 from suitekit.servers import MAINSTEM, SqlServer, until
@@ -214,3 +214,32 @@ class TestFaults:
         for view in ["all", "sum", "count", "copy"]:
             second.query(f"DROP MATERIALIZED VIEW visits_{view} DELETE TOPIC")
         until(lambda: TICKS not in command("topic", "list", "--internal"))
+
+    def test_an_old_view_meets_a_new_one_after_its_topic_is_emptied_and_grown(
+        self, server: SqlServer
+    ) -> None:
+        server.query(
+            "CREATE STREAM taps (n INT) WITH (KAFKA_TOPIC='taps', FORMAT='JSON', PARTITIONS=1)"
+        )
+        produce("taps", ['|{"n": 1}'])
+        create(server, all_taps="SELECT count(*) AS a FROM taps")
+        command("topic", "empty", "taps", "--yes")
+        create(server, kept_taps="SELECT count(*) AS b FROM taps")
+        row, warnings = read(server, "SELECT * FROM all_taps, kept_taps")
+        assert row == (1, 0) and "different moments" not in warnings
+
+        command("topic", "alter", "taps", "--partitions", "2")
+        produce("taps", ['|{"n": 1}'], "-p", "1")
+        create(server, lost_taps="SELECT a - (SELECT count(*) FROM taps) FROM all_taps")
+        assert server.query("TABLE lost_taps") == [(1,)]
+        see_equal_columns(server, "SELECT a - 1, b FROM all_taps, kept_taps", moments=1)
+
+    def test_views_of_a_quiet_table_follow_a_busy_journal(self, server: SqlServer) -> None:
+        server.query("CREATE TABLE quiet (n int); CREATE TABLE busy (n int)")
+        create(server, none="SELECT count(*) FROM quiet WHERE n < 0")
+        create(server, busiest="SELECT max(n) FROM busy")
+        create(server, mixed="SELECT count + (SELECT max(n) FROM busy) AS n FROM none")
+
+        insert = "INSERT INTO busy VALUES (%s)"
+        with server.connect() as writer, repeating(lambda n: writer.execute(insert, [n])):
+            see_equal_columns(server, "SELECT count + max, n FROM none, busiest, mixed")
