@@ -46,6 +46,15 @@ const RIGHTS: &[(&str, [&str; 4])] = &[
     ("cluster balance", MOVES),
     ("cluster decommission", MOVES),
     ("cluster maintenance", MOVES),
+    (
+        "cluster move-in",
+        [
+            "describe,describe-configs",
+            "",
+            "",
+            "describe,describe-configs",
+        ],
+    ),
     ("cluster replicate", MOVES),
     ("txn abort", ["read", "", "write", "alter"]),
     ("txn find-hanging", ["read", "", "describe", ""]),
