@@ -5,36 +5,14 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from nodes import Cluster, write_settings
+from distributed import Worker
+from nodes import Cluster
 from sinks import await_rows, await_status, execute, results
 
-from suitekit.ports import free_port
-from suitekit.processes import kill, start
-from suitekit.servers import MAINSTEM, Server, SqlServer
-from suitekit.waiting import until, until_matches
-from suitekit.web import fetch, http
-
-
-class Worker:
-    def __init__(self, cluster: Cluster) -> None:
-        port = free_port()
-        self.url = f"http://127.0.0.1:{port}"
-        settings = {
-            "bootstrap.servers": cluster.address,
-            "listeners": self.url,
-            "group.id": "workers",
-            "key.converter": "StringConverter",
-            "value.converter": "StringConverter",
-            "scheduled.rebalance.max.delay.ms": 0,
-        }
-        for kind in ["config", "offset", "status"]:
-            settings[f"{kind}.storage.topic"] = f"connect-{kind}"
-            settings[f"{kind}.storage.replication.factor"] = 1
-
-        file = write_settings(cluster.home / f"worker-{port}", settings)
-        self.process = start(MAINSTEM, "connect", "run", file, log=file.with_suffix(".log"))
-        cluster.callback(kill, self.process)
-        until("a ready worker", lambda: http("GET", f"{self.url}/health")[0] == 200)
+from suitekit.processes import kill
+from suitekit.servers import Server, SqlServer
+from suitekit.waiting import until_matches
+from suitekit.web import fetch
 
 
 @pytest.fixture
