@@ -20,6 +20,7 @@ use connect_api::{
     progress::Progress,
     record::SinkRecord,
     resources,
+    table_sink::MANIFEST,
 };
 use connector_support::service::{
     self,
@@ -188,6 +189,12 @@ impl Task {
                 .note(&index, &service::body(&response), Instant::now())
             {
                 self.prepared.retain(|(known, _), _| *known != index);
+                // A sink of SQL promises an equal copy, and a warning would end with this task.
+                if self.settings.contains_key(MANIFEST) {
+                    let message = format!("the index {index} was deleted or restored");
+                    return Err(Error::loss(&index, message));
+                }
+
                 let warning = format!(
                     "the index {index} was deleted or restored, and may lack documents; reset \
                      the connector's offsets to write them again"
