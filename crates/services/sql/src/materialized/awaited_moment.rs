@@ -1,7 +1,6 @@
 //! Pure: limits for how long all statements together wait for a view that lags.
 use incremental::Coverage;
-use std::time::Duration;
-use tokio::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The oldest moment that a view has not reached, and when a statement first waited for it.
 #[derive(Default)]

@@ -108,7 +108,7 @@ impl MaterializedViews {
             return false;
         };
         let mut awaited = generation.awaited.lock();
-        awaited.note(&current.coverage, wanted, Instant::now()) <= TIMEOUT
+        awaited.note(&current.coverage, wanted, Instant::now().into_std()) <= TIMEOUT
     }
 }
 
