@@ -60,7 +60,7 @@ def test_statements_reach_the_task_on_any_worker(
 def test_a_running_sink_notices_that_the_logs_lost_their_ends(
     cluster: Cluster, postgres: Server
 ) -> None:
-    """As after a power cut, the brokers have gone back while the target has not."""
+    """As after the loss of a disk's cache, the brokers have gone back while the target has not."""
     worker = Worker(cluster)
     sql = start_sql(cluster, worker)
     execute(
@@ -80,11 +80,14 @@ def test_a_running_sink_notices_that_the_logs_lost_their_ends(
     await_status(sql, "cut", "paused")
     kill(sql.process)
     node.kill()
+    for log in node.data.glob("*.wal"):
+        log.unlink()
     for log, content in flushed.items():
         log.write_bytes(content)
     cluster.start([node])
     sql = start_sql(cluster, worker)
 
     execute(sql, *(f"INSERT INTO cut VALUES ({key})" for key in [3, 4]))
+    assert sql.query("SELECT id FROM cut ORDER BY id") == [(1,), (3,), (4,)]
     fetch(f"{worker.url}/connectors/cut-sink/resume", method="PUT")
     await_rows(postgres, "TABLE cut", [(1,), (3,), (4,)])

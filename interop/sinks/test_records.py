@@ -133,14 +133,14 @@ def test_snowflake(dev: Dev, name: str) -> None:
 
 def test_the_events_of_a_schema_name_their_table(dev: Dev, name: str) -> None:
     dev.query(f"CREATE SCHEMA {name}")
-    for table in ["a", "b"]:
+    for table in ["ant", "bee"]:
         dev.query(f"CREATE TABLE {name}.{table} (id int PRIMARY KEY)")
         dev.query(f"INSERT INTO {name}.{table} VALUES (1)")
     with Service() as service:
         dev.query(f"CREATE SINK {name} FROM SCHEMA {name} INTO HTTP (url = '{service.url}')")
-        until_matches(lambda: [row["_table"] for row in service.rows], ["a", "b"])
+        until_matches(lambda: [row["_table"] for row in service.rows], ["ant", "bee"])
 
-        dev.query(f'CREATE TABLE {name}."A" (id int PRIMARY KEY)')
+        dev.query(f'CREATE TABLE {name}."Ant" (id int PRIMARY KEY)')
         await_status(dev, name, "only in case")
 
 
