@@ -156,7 +156,9 @@ impl History {
     /// Learns the UUIDs of the collections that were written for the first time.
     pub(super) async fn watch(&mut self, client: &mut Client) -> Result<()> {
         for Bookmark { namespace, .. } in self.bookmarks.values() {
-            if !self.collection_ids.contains_key(namespace) {
+            // A delete creates no collection, so an earlier write may have found no id.
+            let known = self.collection_ids.get(namespace);
+            if known.is_none_or(|id| id.as_deref() == Some("")) {
                 let id = id_of(client, namespace).await?;
                 self.collection_ids.insert(namespace.clone(), id);
             }
