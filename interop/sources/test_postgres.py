@@ -292,3 +292,20 @@ def test_a_new_table_waits_alone_for_a_long_transaction(pg: Source) -> None:
         pg.run("DELETE FROM items WHERE id > 1")
         until("the deletion", lambda: len(pg.platform.run(f"TABLE {pg.name}.items")) == 1)
     pg.assert_equal("items", "later")
+
+
+def test_a_view_is_rebuilt_when_its_table_has_the_first_topic_name_again(pg: Source) -> None:
+    sql = pg.platform
+    pg.run(ITEMS)
+    pg.create()
+    sql.run(f"CREATE MATERIALIZED VIEW twice AS SELECT sum(qty) FROM {pg.name}.items")
+
+    # Without its column, the view misses the topic in between.
+    pg.run("ALTER TABLE items DROP qty")
+    for key in ("note", "id"):
+        pg.run(f"ALTER TABLE items DROP CONSTRAINT items_pkey, ADD PRIMARY KEY ({key})")
+        sql.run(f"FLUSH {pg.name}.items")
+
+    pg.run("ALTER TABLE items ADD qty int DEFAULT 2")
+    sql.run("FLUSH twice")
+    assert sql.run("TABLE twice") == [("100",)]

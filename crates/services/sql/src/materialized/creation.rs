@@ -353,7 +353,15 @@ fn lost_history(new: &NewView, extents: &[Extent]) -> Option<String> {
         .iter()
         .filter(|it| !it.is_frozen)
         .flat_map(|it| &it.extents);
-    for before in earlier {
+    // A database source fills each new topic with all rows, and can use a name again.
+    let is_captured = |topic: &str| {
+        new.sources.iter().any(|source| {
+            source.topic() == topic
+                && matches!(source, ViewSource::Table(table) if table.captured.is_some())
+        })
+    };
+
+    for before in earlier.filter(|it| !is_captured(&it.topic)) {
         let Some(now) = extents.iter().find(|it| it.topic == before.topic) else {
             continue;
         };
