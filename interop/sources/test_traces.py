@@ -97,6 +97,14 @@ def test_a_key_that_went_and_came_in_mariadb(maria: Source) -> None:
     maria.assert_equal("t")
 
 
+def test_a_unique_index_that_went_and_came_in_mariadb(maria: Source) -> None:
+    maria.run("CREATE TABLE t (id int NOT NULL UNIQUE, n int); INSERT INTO t VALUES (1, 1)")
+    maria.create()
+    with paused(maria):
+        maria.run("DROP INDEX id ON t; " + DUPLICATE.replace("PRIMARY KEY", "UNIQUE"))
+    maria.assert_equal("t")
+
+
 def test_unusual_columns_of_mariadb(maria: Source) -> None:
     maria.run("""CREATE TABLE t (id serial, m mediumint, e enum('a', 'b'), b binary(3), h int INVISIBLE DEFAULT 4);
         INSERT INTO t VALUES (18446744073709551000, -8000000, 'b', 'x')""")

@@ -15,6 +15,8 @@ pub(super) struct Shape {
     pub(super) columns: Vec<ColumnShape>,
     /// Indexes of `columns`.
     pub(super) key: Vec<usize>,
+    /// Whether MySQL takes a unique index for the key, because there is no primary key.
+    pub(super) has_implicit_key: bool,
     /// What only PostgreSQL has.
     pub(super) relation: Option<Relation>,
     /// Why it cannot be followed, with the remedy.

@@ -133,12 +133,14 @@ impl Mysql {
             "SELECT table_schema, table_name, column_name FROM information_schema.statistics \
              WHERE {place} AND index_name = 'PRIMARY' ORDER BY seq_in_index"
         );
+        for shape in shapes.values_mut() {
+            shape.has_implicit_key = !shape.key.is_empty();
+        }
         for [namespace, table, name] in records(self, &sql).await? {
-            if let Some(Shape { key, columns, .. }) =
-                shapes.get_mut(&TableId::new(&namespace, &table))
-            {
+            if let Some(shape) = shapes.get_mut(&TableId::new(&namespace, &table)) {
+                shape.has_implicit_key = false;
                 // Each column moves to the end in its turn.
-                key.sort_by_key(|it| columns[*it].name == name);
+                shape.key.sort_by_key(|it| shape.columns[*it].name == name);
             }
         }
         Ok(())

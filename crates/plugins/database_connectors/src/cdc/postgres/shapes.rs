@@ -175,6 +175,7 @@ fn shape(facts: Facts) -> Shape {
     Shape {
         warning: (!lacks.is_empty())
             .then(|| format!("{} lacks {}", facts.name, lacks.join(", and "))),
+        has_implicit_key: false,
         namespace: facts.namespace,
         name: facts.name,
         key: facts.key.iter().flatten().filter_map(position).collect(),

@@ -176,6 +176,8 @@ impl Capture<'_> {
 
         table.shape.rename(&alteration.renamed);
         let is_explained = match alteration.reach {
+            // It may drop that index, and the log can have duplicates until another one is added.
+            _ if table.shape.has_implicit_key => false,
             Reach::Indexes => true,
             Reach::Columns => table.is_settled(),
             Reach::Rows => false,
