@@ -55,21 +55,24 @@ pub(in crate::cdc) struct Source {
 pub(in crate::cdc) fn keys() -> Vec<Key> {
     vec![
         optional(
-            NAME,
+            "mainstem.source.name",
             "The name of the source. `CREATE SOURCE` sets this group, with which the connector \
              writes tables in place of events.",
         ),
         optional(
-            ID,
+            "mainstem.source.id",
             "Tells the source from others of its name, in hexadecimal digits.",
         ),
-        secret(URL, "The database, in place of its host, port and name."),
+        secret(
+            "mainstem.source.url",
+            "The database, in place of its host, port and name.",
+        ),
         optional(
-            TABLES,
+            "mainstem.source.tables",
             "A JSON array of the tables to follow. The default is all.",
         ),
         optional(
-            PUBLICATION,
+            "mainstem.source.publication",
             "A publication of PostgreSQL that exists. By default, the source has its own.",
         ),
     ]
