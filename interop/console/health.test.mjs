@@ -122,7 +122,8 @@ for (const [what, name, config, repair] of [
     await run(`produce ${name} a b`);
     await sink(name, config);
     const finding = await site.shows(name, "has failed");
-    assert.match(await run("connect list"), /FAILED/);
+    // The worker restarts the task after a delay, and a single look can fall into that moment.
+    await eventually("the list shows the failure", async () => /FAILED/.test(await run("connect list")));
     await site.flow.locator(".node.connector.bad").waitFor();
     await site.assertUsable();
     await alerts("PartIsBroken", "ConnectorIsUnhealthy");
