@@ -39,15 +39,16 @@ fn set(settings: &mut Properties, key: &str, value: impl Into<String>) {
 /// Asks the controllers for the brokers, if a registry has only the address of ZooKeeper.
 pub(crate) fn find_brokers_of_registry(settings: &mut Properties) -> Result<(), Failure> {
     const BROKERS: &str = "kafkastore.bootstrap.servers";
+    const ZOOKEEPER: &str = "kafkastore.connection.url";
     const TIMEOUT: Duration = Duration::from_secs(40);
 
     if !settings.contains_key(BROKERS)
-        && let Some(ensemble) = settings
-            .get("kafkastore.connection.url")
-            .and_then(|url| Ensemble::parse(url))
+        && let Some(ensemble) = settings.get(ZOOKEEPER).and_then(|url| Ensemble::parse(url))
         && let Some(found) = search(ensemble.find_brokers(TIMEOUT))?
     {
         settings.insert(BROKERS.to_owned(), found.bootstrap_servers());
+        // Otherwise the registry would warn that the setting has had no effect.
+        settings.remove(ZOOKEEPER);
     }
     Ok(())
 }
