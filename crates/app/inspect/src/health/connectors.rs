@@ -26,6 +26,7 @@ pub fn connector_state<'a>(own: &'a str, tasks: &[Value]) -> &'a str {
         "RUNNING" if any_task_has("health", "unhealthy") => "UNHEALTHY",
         "RUNNING" if tasks.iter().any(is_retrying) => "RETRYING",
         "RUNNING" if any_task_has("state", "UNASSIGNED") => "UNASSIGNED",
+        "RUNNING" if any_task_has("state", "RESTARTING") => "RESTARTING",
         own => own,
     }
 }

@@ -275,3 +275,11 @@ fn a_sink_has_read_nothing_only_if_none_of_its_tasks_has() {
         assert_eq!(connectors::problems(&status, &[], NOW_MS).len(), expected);
     }
 }
+
+#[test]
+fn a_connector_is_called_running_only_if_all_its_tasks_run() {
+    for state in ["RUNNING", "FAILED", "UNASSIGNED", "RESTARTING"] {
+        let tasks = [json!({ "state": "RUNNING" }), json!({ "state": state })];
+        assert_eq!(connector_state("RUNNING", &tasks), state);
+    }
+}

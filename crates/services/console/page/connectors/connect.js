@@ -76,7 +76,8 @@ export function stateOf({ connector, tasks }) {
   if (connector.state !== "RUNNING") return connector.state;
   if (tasks.some(({ health }) => health === "unhealthy")) return "UNHEALTHY";
   if (tasks.some(({ waits_for }) => /^(another attempt|the database(:|$))/.test(waits_for ?? ""))) return "RETRYING";
-  return tasks.some(({ state }) => state === "UNASSIGNED") ? "UNASSIGNED" : "RUNNING";
+  if (tasks.some(({ state }) => state === "UNASSIGNED")) return "UNASSIGNED";
+  return tasks.some(({ state }) => state === "RESTARTING") ? "RESTARTING" : "RUNNING";
 }
 
 /** Adds up a number of the tasks, if all know it. @param {ConnectorStatus} status @param {string} name */
