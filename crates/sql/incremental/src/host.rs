@@ -49,6 +49,13 @@ pub enum Output {
         /// How many copies are inserted, or retracted if it is negative.
         weight: i64,
     },
+    /// A change of a trunk, for [`Task::push_shared`](crate::Task::push_shared) of its branches.
+    Shared {
+        /// The row, and which output it belongs to.
+        row: Vec<u8>,
+        /// How many copies are inserted, or retracted if it is negative.
+        weight: i64,
+    },
     /// A change of the result. A key always comes from the same task, at most once in an epoch.
     Row {
         /// The values of [`ViewPlan::key_columns`](crate::ViewPlan::key_columns).

@@ -13,6 +13,7 @@
 //! partition, or one group of an aggregate such as `string_agg`, must fit into the task's limit.
 //!
 //! A [`ChunkStore`] holds the state. [`Coverage`] and [`Ticks`] bring several views to one moment.
+//! A [`SharedPart`] is the work that views over the same tables can do once.
 //!
 //! Not here: topics, transactions, clocks, and when an epoch starts.
 //! Source: Budiu and others, "DBSP: Automatic Incremental View Maintenance for Rich Query
@@ -39,7 +40,7 @@ pub use change::decode_row;
 pub use chunks::{ChunkCache, ChunkState, ChunkStore};
 pub use coverage::{Coverage, Cut};
 pub use host::{Error, Output, Progress, Sink, State};
-pub use plan::{PlanOptions, Plans, Stage, ViewPlan, compile};
+pub use plan::{PlanOptions, Plans, SharedPart, Stage, ViewPlan, compile};
 pub use query::algebra::{Source, encode_key, encode_row};
 pub use source_filter::SourceFilter;
 pub use task::Task;

@@ -9,6 +9,7 @@ mod group;
 mod join;
 mod percentile;
 mod publish;
+mod share;
 mod stateless;
 mod threshold;
 mod top;
@@ -143,6 +144,7 @@ pub(crate) fn open(
         StepKind::PartialAggregate(key) => {
             return Ok(Box::new(PartialAggregate::new(plan, number, key)?));
         }
+        StepKind::Share(output) => return Ok(Box::new(share::Share(*output))),
         StepKind::Publish => return Ok(Box::new(publish::Publish::open(plan, number, state)?)),
     };
 

@@ -6,6 +6,9 @@
 mod comparison;
 mod explain;
 mod placement;
+mod sharing;
+
+pub use sharing::SharedPart;
 
 use crate::{
     host::{Error, Result},
@@ -146,6 +149,8 @@ pub(crate) enum StepKind {
     /// Like an exchange by these columns, but sums the rows for the aggregation that reads it.
     PartialAggregate(Vec<usize>),
     Publish,
+    /// Ends the output of a trunk that has this number.
+    Share(usize),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -132,6 +132,16 @@ impl Task {
         self.backlog.queues[0].push_back(Change::new(row, weight));
     }
 
+    /// Queues the content of an [`Output::Shared`](crate::Output::Shared) in a branch. Its epoch may
+    /// end only where one of the trunk has ended.
+    pub fn push_shared(&mut self, mut row: &[u8], weight: i64) -> Result<()> {
+        let queue = split_address(&mut row)
+            .and_then(|output| self.backlog.queues.get_mut(output))
+            .ok_or(Error::Corrupt("a shared row belongs to no output"))?;
+        queue.push_back(Change::new(decode_row(row)?, weight));
+        Ok(())
+    }
+
     /// Queues the content of an [`Output::Send`](crate::Output::Send).
     pub fn push(&mut self, mut row: &[u8], weight: i64) -> Result<()> {
         let port = split_address(&mut row)

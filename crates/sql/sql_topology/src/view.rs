@@ -10,6 +10,9 @@
 //! 3. Worker 0 writes the changed rows to the view's topic and to its [result log](results), and
 //!    then a marker.
 //!
+//! The trunk of a family runs in the same way, but writes weighted rows to its log. Each branch has
+//! that log as its only source.
+//!
 //! Invariants:
 //!
 //! - At a marker, the result log has the query's result for a prefix of every source partition.
@@ -38,6 +41,8 @@ mod sources;
 mod stages;
 mod store;
 mod tables;
+mod trunk;
+mod trunk_log;
 mod worker;
 
 pub use job::{

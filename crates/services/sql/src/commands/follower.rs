@@ -126,8 +126,7 @@ impl CommandFollower {
             .catalogue()
             .sources()
             .map(|source| views::namespace(source));
-        let generations = engine
-            .materialized_views()
+        let generations = materialized::family::trunks_and_views(&engine)
             .into_iter()
             .flat_map(|view| materialized::context::kept_namespaces(&view));
         self.services.storage.keep_only(

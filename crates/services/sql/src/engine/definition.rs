@@ -1,5 +1,5 @@
 //! What a command stores about a materialized view, so that it runs without being planned again.
-use super::{source::TopicSource, stored_table::TableTopics};
+use super::{objects::View, source::TopicSource, stored_table::TableTopics};
 use crate::{
     catalogue::{Formats, Schema, Source, TimestampColumn, WindowInfo, is_system_column},
     text::{ColumnRole, SourceKind},
@@ -33,6 +33,55 @@ pub(crate) struct Definition {
     pub is_frozen: bool,
     pub skips_errors: bool,
     pub max_state_bytes: Option<i64>,
+    /// If set, its workers run the branch of this in the place of its plan.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub family: Option<Box<Membership>>,
+}
+
+/// How a generation shares the work on its tables with other views.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Membership {
+    /// The same for all members. Its topic is its log.
+    pub trunk: Definition,
+    /// With whose rights the trunk runs, in the stored form.
+    pub owner: Option<String>,
+    #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
+    pub branch: ViewPlan,
+    pub start: TrunkStart,
+    /// Where the log ended when this generation was defined.
+    pub backfill_end: i64,
+}
+
+impl View {
+    /// Returns that of its generation and that of its replacement, as far as they have one.
+    pub(crate) fn families(&self) -> impl Iterator<Item = &Membership> {
+        let next = self.replacement.iter().map(|it| &it.definition);
+        self.definition
+            .iter()
+            .chain(next)
+            .filter_map(|it| it.family.as_deref())
+    }
+
+    /// A family has one owner. So the commit builds a member anew that has got another one.
+    pub(crate) fn leave_foreign_family(&mut self) {
+        if self.families().all(|it| it.owner == self.privileges.owner) {
+            return;
+        }
+
+        self.definition = None;
+        if let Some(next) = self.replacement.take() {
+            self.query = next.query;
+        }
+    }
+}
+
+/// From where a branch looks for a snapshot: the end of its trunk's log at some time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct TrunkStart {
+    pub offset: i64,
+    pub listed_ms: i64,
 }
 
 impl Definition {
@@ -70,6 +119,11 @@ impl Definition {
             || is_system_column(&upper)
             || self.plan.columns().iter().any(has_twin);
         if stays { name.to_owned() } else { upper }
+    }
+
+    /// Returns the trunk of its family, if it has one.
+    pub(crate) fn trunk(&self) -> Option<&Self> {
+        Some(&self.family.as_ref()?.trunk)
     }
 
     /// Returns the topics whose rights its sources have.

@@ -52,7 +52,7 @@ impl Changes {
 
     fn needs_second_format(&self) -> bool {
         let mut views = self.views.values().flatten();
-        views.any(|it| it.stored.is_some() || it.source.is_some())
+        views.any(|it| it.stored.is_some() || it.source.is_some() || it.families().next().is_some())
             || !self.functions.is_empty()
             || !self.connectors.is_empty()
     }

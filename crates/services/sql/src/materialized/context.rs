@@ -9,7 +9,10 @@ use crate::{
         Engine,
         definition::{Definition, RecordSource, ViewRole, WantedView},
     },
-    persistent::applications::{Applications, Queries},
+    persistent::{
+        applications::{Applications, Queries},
+        status::ServiceStatus,
+    },
     runtime::{outage::RegistryWait, services::Services, storage::Replaceable},
 };
 use client::{Admin, Cluster};
@@ -50,6 +53,7 @@ pub(crate) struct ViewContext {
     pub engine: Arc<SharedEngine>,
     pub services: Arc<Services>,
     pub queries: Arc<dyn Queries>,
+    pub status: Arc<ServiceStatus>,
     pub open_decoder: OpenDecoder,
     /// The maximum size of one group or window partition in memory.
     pub max_memory_bytes: usize,
@@ -146,7 +150,10 @@ pub(super) fn namespace(view: &Definition) -> String {
 
 /// Returns the topics that the workers of a generation read.
 pub(super) fn input_topics(view: &Definition) -> Vec<&str> {
-    view.extents.iter().map(|it| it.topic.as_str()).collect()
+    match view.trunk() {
+        Some(trunk) => vec![&trunk.topic],
+        None => view.extents.iter().map(|it| it.topic.as_str()).collect(),
+    }
 }
 
 /// Returns the application id of a generation, which also names its group.

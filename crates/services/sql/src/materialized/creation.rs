@@ -3,6 +3,8 @@ use super::{
     context::{MAX_RECORD_BYTES, SUSPENSION_MS},
     copy::TOMBSTONE_RETENTION_MS,
     detours::detour_warning,
+    fencing::delete_topics,
+    joining::{FamilyRequest, Relatives},
     losses,
     meaning::{Difference, Meaning, difference},
     options::ViewOptions,
@@ -43,6 +45,7 @@ pub(crate) struct NewView {
     /// One for each source of the plan.
     pub sources: Vec<ViewSource>,
     pub options: ViewOptions,
+    pub relatives: Relatives,
     pub topic: String,
     pub is_frozen: bool,
     /// The replaced or dropped view that has this topic.
@@ -137,7 +140,12 @@ impl MaterializedViews {
         let wants_state = self.known(previous).is_some_and(|it| it.check().is_ok())
             || previous.max_state_bytes != new.options.max_state_bytes
             || (would_lose && new.dropped_at_ms.is_some() && !new.options.accepts_loss);
-        self.has_state(new) && wants_state && fits
+        // A limit must also cover the state of the tables.
+        let family = new
+            .options
+            .family
+            .or(new.options.max_state_bytes.map(|_| false));
+        self.has_state(new) && wants_state && fits && new.relatives.allow(previous, family)
     }
 
     fn has_state(&self, new: &NewView) -> bool {
@@ -180,7 +188,7 @@ impl MaterializedViews {
         Err(Error::new(NOT_READY, message).with_hint(hint))
     }
 
-    async fn is_intact(&self, previous: &Definition) -> Result<bool> {
+    pub(super) async fn is_intact(&self, previous: &Definition) -> Result<bool> {
         match losses::check(&self.context, previous).await {
             Err(loss) if loss.code() == NOT_READY => Ok(false),
             checked => checked.map(|()| true),
@@ -239,11 +247,27 @@ impl MaterializedViews {
             is_frozen: new.is_frozen,
             skips_errors: new.options.skips_errors,
             max_state_bytes: new.options.max_state_bytes,
+            family: None,
         };
         if let Some(previous) = previous.filter(|it| has_same_layout(it, &view)) {
             view.layout = previous.layout;
         }
-        Ok(view)
+
+        let request = FamilyRequest {
+            relatives: &new.relatives,
+            wanted: new.options.family,
+            previous,
+            log,
+        };
+        match Box::pin(self.choose_family(&view, request)).await {
+            Ok(family) => Ok(Definition { family, ..view }),
+            Err(error) => {
+                if previous.is_none() {
+                    delete_topics(&self.context, &self.context.result_log(&view.id)).await?;
+                }
+                Err(error)
+            }
+        }
     }
 
     /// Without its result log, nothing tells which rows the previous view has left in the topic.
@@ -328,7 +352,7 @@ impl MaterializedViews {
     }
 
     /// Creates a topic unless it exists, and returns its id.
-    async fn create(&self, topic: &NewTopic) -> Result<String> {
+    pub(super) async fn create(&self, topic: &NewTopic) -> Result<String> {
         self.context
             .environment
             .cluster

@@ -84,6 +84,17 @@ impl MaterializedViews {
         loop {
             let generation = self.current(view)?;
             generation.check()?;
+            if let Some(trunk) = generation.view.trunk() {
+                if let Err(error) = Box::pin(self.follow(trunk, Goal::Published)).await {
+                    // A trunk ends when its last member is replaced.
+                    if Arc::ptr_eq(&generation, &self.current(view)?) {
+                        return generation.check().and(Err(error));
+                    }
+                    continue;
+                }
+                until_stable(self.context.cluster(), &[&trunk.topic]).await?;
+            }
+
             if self.follow(&generation.view, goal).await? {
                 break;
             }

@@ -8,6 +8,7 @@ use super::{
     losses,
     progress::Progress,
     ticks,
+    trimming::keep_trimming,
 };
 use crate::{
     cluster::brokers::{NOT_READY, Offsets, pause, system_error},
@@ -20,7 +21,10 @@ use query::{Error, Result};
 use sql_topology::view::{Gate, LatestHorizon};
 use std::{
     future::pending,
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicI64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 use streams::{Handle, Health};
@@ -52,6 +56,10 @@ pub(super) struct Generation {
     context: Arc<ViewContext>,
     pub view: Arc<Definition>,
     application_id: String,
+    /// Set for a member of a family.
+    pub trunk: Option<Arc<Self>>,
+    /// For a trunk: the highest offset at which one of its branches starts.
+    latest_branch_start: Arc<AtomicI64>,
     /// Why it does not run on this server.
     pub error: Mutex<Option<String>>,
     /// What it waits for, while it runs.
@@ -65,8 +73,20 @@ pub(super) struct Generation {
 }
 
 impl Generation {
-    pub(super) fn new(context: &Arc<ViewContext>, view: &Arc<Definition>) -> Self {
+    pub(super) fn new(
+        context: &Arc<ViewContext>,
+        view: &Arc<Definition>,
+        trunk: Option<Arc<Self>>,
+    ) -> Self {
+        if let (Some(trunk), Some(family)) = (&trunk, &view.family) {
+            trunk
+                .latest_branch_start
+                .fetch_max(family.start.offset, Relaxed);
+        }
+
         Self {
+            trunk,
+            latest_branch_start: Arc::default(),
             context: Arc::clone(context),
             view: Arc::clone(view),
             application_id: context.application_id(view),
@@ -85,6 +105,7 @@ impl Generation {
         obstacle
             .map(|it| it.to_string())
             .or_else(|| self.error.lock().clone())
+            .or_else(|| self.trunk.as_ref()?.failure())
     }
 
     /// Fails if it does not run on this server.
@@ -165,7 +186,14 @@ impl Generation {
         let wait = self.registry_wait(Arc::downgrade(&may_wait));
         let gate = Gate::default();
         let horizon = LatestHorizon::default();
-        let start = launch(&self.context, &wanted.definition, &gate, &horizon, &wait);
+        let start = launch(
+            &self.context,
+            &wanted.definition,
+            &gate,
+            &horizon,
+            &wait,
+            &self.latest_branch_start,
+        );
         let application = Box::pin(start).await?;
         let handle = application.handle();
         let running = &self.context.applications().views;
@@ -241,6 +269,10 @@ impl Generation {
         let is_stopping = targets.wait_for(is_publishing).await.is_err();
         if is_stopping {
             return Ok(());
+        }
+
+        if self.view.plan.is_trunk() {
+            keep_trimming(&self.context, &self.view).await;
         }
 
         // The content must stay until the workers have compared their rows with it.

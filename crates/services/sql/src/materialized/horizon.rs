@@ -13,6 +13,11 @@ const LIST_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Never returns. During an outage the horizon stays where it is, and so do the deleted keys.
 pub(super) async fn keep_current(context: &ViewContext, view: &Definition, latest: &LatestHorizon) {
+    if view.family.is_some() {
+        // Its trunk has the tables.
+        return std::future::pending().await;
+    }
+
     loop {
         tokio::time::sleep(LIST_INTERVAL).await;
         if let Ok(horizon) = list(context, view).await {

@@ -14,12 +14,13 @@ use crate::{
     runtime::outage::RegistryWait,
     sources::decoder::SourceDecoder,
 };
+use client::TopicPartition;
 use incremental::ChunkCache;
 use query::Result;
 use sql_topology::view::{
     self, Gate, JobSource, LatestHorizon, PublicCodec, SourceFormat, ViewJob,
 };
-use std::sync::Arc;
+use std::sync::{Arc, atomic::AtomicI64};
 use streams::{Application, Config, Settings, backend::Backend};
 
 /// These replace what the server's file says for persistent queries, also behind a client's prefix.
@@ -51,17 +52,29 @@ pub(super) async fn launch(
     gate: &Gate,
     horizon: &LatestHorizon,
     wait: &Arc<RegistryWait>,
+    latest_branch_start: &Arc<AtomicI64>,
 ) -> Result<Application> {
     let settings = settings(context, view)?;
-    let job = Arc::new(job(
+    let mut job = job(
         context,
         view,
         settings.config.state.backend(),
         gate,
         horizon,
         wait,
-    )?);
-    let topology = view::topology(&job).map_err(system_error)?;
+    )?;
+    job.latest_branch_start = Arc::clone(latest_branch_start);
+    if let Some(family) = &view.family {
+        job.plan = family.branch.clone();
+        job.sources = vec![JobSource {
+            topic: family.trunk.topic.clone(),
+            log_id: family.trunk.topic_id.clone(),
+            backfill_ends: vec![family.backfill_end],
+            format: SourceFormat::Trunk,
+        }];
+    }
+
+    let topology = view::topology(&Arc::new(job)).map_err(system_error)?;
     let start = Box::pin(Application::start_with(&topology, settings));
     start.await.map_err(system_error)
 }
@@ -91,7 +104,7 @@ fn job(
                 layout: *layout,
             },
             ViewSource::Table(table) => {
-                SourceFormat::Table(Box::new(table_source(context.cluster(), table)))
+                SourceFormat::Table(Box::new(table_source(context.cluster(), table, &view.plan)))
             }
             ViewSource::Topic(source) => {
                 let registry = context.environment.host.registry.as_ref();
@@ -141,6 +154,7 @@ fn job(
         result_log: context.result_log(&view.id).into(),
         gate: Arc::clone(gate),
         horizon: Arc::clone(horizon),
+        latest_branch_start: Arc::default(),
         is_frozen: view.is_frozen,
         skips_errors: view.skips_errors,
         max_state_bytes: view.max_state_bytes,
@@ -196,6 +210,12 @@ fn settings(context: &ViewContext, view: &Definition) -> Result<Settings> {
     }
     for journal in view.journals() {
         settings.read_from_start(&journal.name);
+    }
+    if let Some(family) = &view.family {
+        settings.start_at(
+            TopicPartition::new(family.trunk.topic.as_str(), 0),
+            family.start.offset,
+        );
     }
     settings.share_threads(&context.applications().pool().map_err(system_error)?);
     Ok(settings)

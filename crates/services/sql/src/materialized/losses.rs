@@ -8,7 +8,7 @@ use crate::{
         brokers::{NOT_READY, extent, system_error, topic_id},
         topic_settings::visible_settings,
     },
-    engine::definition::Definition,
+    engine::definition::{Definition, Membership},
     sources::service::expires,
 };
 use client::{
@@ -20,6 +20,13 @@ use query::{Error, Result};
 /// Fails with [`NOT_READY`] for a loss, and with another code if the cluster does not tell.
 pub(super) async fn check(context: &ViewContext, view: &Definition) -> Result<()> {
     check_outputs(context, view).await?;
+    match &view.family {
+        Some(family) => check_member(context, view, family).await,
+        None => check_sources(context, view).await,
+    }
+}
+
+async fn check_sources(context: &ViewContext, view: &Definition) -> Result<()> {
     for journal in view.journals() {
         check_identity(context, &journal.name, &journal.id).await?;
     }
@@ -49,6 +56,22 @@ pub(super) async fn check(context: &ViewContext, view: &Definition) -> Result<()
                 check_tombstones(context, &at, next, &progress).await?;
             }
         }
+    }
+    Ok(())
+}
+
+async fn check_member(context: &ViewContext, view: &Definition, family: &Membership) -> Result<()> {
+    check_outputs(context, &family.trunk).await?;
+    check_sources(context, &family.trunk).await?;
+
+    let log = TopicPartition::new(family.trunk.topic.as_str(), 0);
+    let present = extent(context.cluster(), &log.topic).await?;
+    let progress = Progress::of(context, view).await?;
+    if *progress.offsets.get(&log).unwrap_or(&family.start.offset) < present.starts[0] {
+        let message = format!(
+            "records of {log}, the log of its family, were deleted before it had read them"
+        );
+        return Err(Error::new(NOT_READY, message));
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 /// Each stage of an epoch costs a message from every worker to every other one.
 const MAX_PARTITIONS: i64 = 64;
 const NAMES: &str = "kafka_topic, partitions, replicas, format, key_format, value_format, \
-    on_error, accept_loss and max_state_bytes";
+    on_error, accept_loss, family and max_state_bytes";
 
 #[derive(Clone, Debug)]
 pub(crate) struct ViewOptions {
@@ -19,6 +19,8 @@ pub(crate) struct ViewOptions {
     value_format: Option<Format>,
     pub(super) skips_errors: bool,
     pub(super) accepts_loss: bool,
+    /// Whether it must share a trunk, or must not. `None` leaves that to the server.
+    pub(super) family: Option<bool>,
     pub(super) max_state_bytes: Option<i64>,
 }
 
@@ -33,6 +35,7 @@ impl Default for ViewOptions {
             value_format: None,
             skips_errors: false,
             accepts_loss: false,
+            family: None,
             max_state_bytes: None,
         }
     }
@@ -66,6 +69,7 @@ impl ViewOptions {
             "accept_loss" => {
                 self.accepts_loss = given.one_of(&[("false", false), ("true", true)])?;
             }
+            "family" => self.family = Some(given.one_of(&[("false", false), ("true", true)])?),
             "max_state_bytes" => self.max_state_bytes = Some(given.number(1..=i64::MAX)?),
             name => {
                 let message = format!("unrecognized parameter \"{name}\"");

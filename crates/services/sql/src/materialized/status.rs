@@ -37,6 +37,19 @@ pub(crate) struct ViewStatus {
     pub skipped_records: i64,
     /// The values that its topic has as NULL, because their type there cannot hold them.
     pub unfit_values: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub family: Option<FamilyStatus>,
+}
+
+/// What a view shares with others.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct FamilyStatus {
+    /// That of the trunk.
+    group: String,
+    views: i64,
+    /// That of the trunk. Each view counts an equal part of it as its own.
+    state_bytes: i64,
 }
 
 impl ViewStatus {
@@ -45,6 +58,12 @@ impl ViewStatus {
         lines.extend(self.error.iter().map(|error| format!("Reason: {error}")));
         lines.push(format!("Delay: {} ms, {} offsets", self.delay_ms, self.lag));
         lines.push(format!("State size: {} bytes", self.state_bytes));
+        lines.extend(self.family.iter().map(|it| {
+            format!(
+                "Family: {} bytes, shared by {} in the group {}",
+                it.state_bytes, it.views, it.group
+            )
+        }));
 
         for (name, count) in [
             ("Failing rows", self.failing_rows),
@@ -71,7 +90,12 @@ impl MaterializedViews {
             Ok(generation) => generation,
             Err(error) => return ViewStatus::unknown(error.message()),
         };
-        let mut status = match timeout(LOOKUP_TIMEOUT, Box::pin(self.measure(&generation))).await {
+        let mut status = match timeout(
+            LOOKUP_TIMEOUT,
+            Box::pin(self.measure_with_trunk(&generation)),
+        )
+        .await
+        {
             Ok(measured) => measured.unwrap_or_else(|error| ViewStatus::unknown(error.message())),
             Err(_) => ViewStatus::unknown("the brokers have not responded in time"),
         };
@@ -83,7 +107,15 @@ impl MaterializedViews {
             .check_upstream(&generation.view)
             .err()
             .map(|it| it.to_string());
-        let obstacle = generation.obstacle.lock().clone().or(outage).or(upstream);
+        let reader = generation.trunk.as_ref().unwrap_or(&generation);
+        let of_sources = reader.obstacle.lock().clone();
+        let obstacle = generation
+            .obstacle
+            .lock()
+            .clone()
+            .or(of_sources)
+            .or(outage)
+            .or(upstream);
         let error = generation.failure();
         if error.is_some() {
             (status.state, status.error) = ("ERROR", error);
@@ -91,6 +123,26 @@ impl MaterializedViews {
             (status.state, status.error) = ("WAITING", obstacle);
         }
         status
+    }
+
+    async fn measure_with_trunk(&self, generation: &Generation) -> Result<ViewStatus> {
+        let mut status = self.measure(generation).await?;
+        let Some(trunk) = &generation.trunk else {
+            return Ok(status);
+        };
+
+        let shared = self.measure(trunk).await?;
+        let views = self.family_size(&trunk.view).max(1) as i64;
+        status.lag += shared.lag;
+        status.delay_ms = status.delay_ms.max(shared.delay_ms);
+        status.state_bytes += shared.state_bytes / views;
+        status.skipped_records += shared.skipped_records;
+        status.family = Some(FamilyStatus {
+            group: self.context.application_id(&trunk.view),
+            views,
+            state_bytes: shared.state_bytes,
+        });
+        Ok(status)
     }
 
     async fn measure(&self, generation: &Generation) -> Result<ViewStatus> {
@@ -116,6 +168,7 @@ impl MaterializedViews {
                 "BUILDING"
             },
             error: None,
+            family: None,
             epoch: progress.published().cast_signed(),
             lag: lag(&progress.offsets, &present),
             delay_ms: unread_ms(generation, &progress, present).max(self.unpublished_ms(&progress)),
@@ -138,7 +191,7 @@ impl MaterializedViews {
     /// Returns the status of all generations that are not dropped.
     pub(super) async fn statuses(&self) -> Vec<(WantedView, ViewStatus)> {
         let mut lookups = Vec::new();
-        for (wanted, _) in self.active(|_| true) {
+        for (wanted, _) in self.active(|it| !it.definition.plan.is_trunk()) {
             lookups.push(async move {
                 let status = self.status(&wanted.definition).await;
                 (wanted, status)

@@ -1,6 +1,7 @@
 //! Gives the workers of a view what they need to read a stored table.
 use crate::{cluster::brokers::ends, engine::definition::TableInput};
 use client::{Cluster, admin::IsolationLevel};
+use incremental::ViewPlan;
 use sql_topology::view::TableSource;
 use std::{
     sync::{Arc, mpsc},
@@ -14,14 +15,14 @@ use tokio::runtime::Handle;
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Must be called on the server's runtime.
-pub(super) fn table_source(cluster: &Cluster, table: &TableInput) -> TableSource {
+pub(super) fn table_source(cluster: &Cluster, table: &TableInput, plan: &ViewPlan) -> TableSource {
     let runtime = Handle::current();
     let cluster = cluster.clone();
     let journal = table.topics.journal.name.clone();
 
     TableSource {
         id: table.id.clone(),
-        codec: codec(cluster.clone(), table.clone()),
+        codec: codec(cluster.clone(), table.clone(), plan),
         journal: journal.clone(),
         list_journal_end: Arc::new(move |isolation| {
             list_end(&runtime, cluster.clone(), journal.clone(), isolation)
@@ -29,16 +30,23 @@ pub(super) fn table_source(cluster: &Cluster, table: &TableInput) -> TableSource
     }
 }
 
-fn codec(cluster: Cluster, table: TableInput) -> PinnedCodec {
+fn codec(cluster: Cluster, table: TableInput, plan: &ViewPlan) -> PinnedCodec {
     let known = table.versions.clone();
-    if table.captured.is_none() {
+    let is_captured = table.captured.is_some();
+    if !is_captured && !plan.is_trunk() {
         // Statements can neither rename nor drop the columns that a view reads.
         return PinnedCodec::new(&known, None);
     }
 
     let runtime = Handle::current();
     let look_up = move |_| latest_versions(&runtime, cluster.clone(), &table);
-    PinnedCodec::new(&known, Some(Box::new(look_up)))
+    let codec = PinnedCodec::new(&known, Some(Box::new(look_up)));
+    if is_captured {
+        codec
+    } else {
+        // A trunk can have columns that none of its views reads.
+        codec.ignoring_dropped_columns()
+    }
 }
 
 fn latest_versions(

@@ -2,6 +2,7 @@
 use super::{
     context::ViewContext,
     copy::{IndexList, ViewSnapshot},
+    family::trunks_and_views,
     generation::{Generation, Target},
     ticks::keep_relaying,
 };
@@ -67,7 +68,7 @@ impl MaterializedViews {
 
         // Under the lock, so that no earlier catalog is applied after a later one.
         let engine = self.context.engine.current();
-        let mut all = engine.materialized_views();
+        let mut all = trunks_and_views(&engine);
         if engine.is_terminated() {
             all.clear();
         }
@@ -86,7 +87,9 @@ impl MaterializedViews {
         let mut unwanted = std::mem::take(entries);
         for wanted in &all {
             let key = key_of(&wanted.definition);
-            let entry = unwanted.remove(&key).unwrap_or_else(|| self.start(wanted));
+            let entry = unwanted
+                .remove(&key)
+                .unwrap_or_else(|| self.start(wanted, entries));
             let earlier = entry.target.send_replace(Target::Keep(wanted.clone()));
             if wanted.role != ViewRole::Suspended && !earlier.runs_like(wanted) {
                 // The statement that waits for the new attempt must not get the last one's error.
@@ -108,8 +111,12 @@ impl MaterializedViews {
         }
     }
 
-    fn start(&self, wanted: &WantedView) -> Entry {
-        let generation = Arc::new(Generation::new(&self.context, &wanted.definition));
+    fn start(&self, wanted: &WantedView, started: &Entries) -> Entry {
+        let trunk = wanted
+            .definition
+            .trunk()
+            .map(|it| Arc::clone(&started[&key_of(it)].generation));
+        let generation = Arc::new(Generation::new(&self.context, &wanted.definition, trunk));
         let (target, targets) = watch::channel(Target::Keep(wanted.clone()));
         let task = tokio::spawn(Box::pin(Arc::clone(&generation).keep_running(targets)));
         Entry {
@@ -151,6 +158,12 @@ impl MaterializedViews {
             }
         }
         found
+    }
+
+    /// Returns how many generations that are not dropped share a trunk.
+    pub(super) fn family_size(&self, trunk: &Definition) -> usize {
+        self.active(|it| it.definition.trunk().is_some_and(|own| own.id == trunk.id))
+            .len()
     }
 
     /// Returns this generation, or the one that has replaced it since a statement was planned.

@@ -130,6 +130,7 @@ impl Components {
             engine: Arc::clone(&engine),
             services: Arc::clone(&services),
             queries: Arc::clone(&queries),
+            status: Arc::clone(&status),
             open_decoder: view_source::decoder,
             max_memory_bytes: limits.max_memory_bytes,
             chunk_cache: Default::default(),

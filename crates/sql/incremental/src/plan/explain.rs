@@ -57,6 +57,7 @@ impl ViewPlan {
             StepKind::Exchange(Route::Hash(key)) if key.is_empty() => format!("Gather {inputs}"),
             StepKind::Exchange(_) => format!("Repartition {inputs}"),
             StepKind::PartialAggregate(_) => format!("Partial aggregate {inputs}"),
+            StepKind::Share(_) => format!("Share {inputs}"),
             StepKind::Publish => format!("Publish {inputs}"),
         }
     }

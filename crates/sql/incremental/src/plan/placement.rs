@@ -292,7 +292,7 @@ fn passed_through(operation: &Operation, partitionings: &[Vec<usize>]) -> Vec<Ve
     })
 }
 
-fn connect(steps: &[Step], source_count: usize, stage_count: usize) -> Vec<Stage> {
+pub(super) fn connect(steps: &[Step], source_count: usize, stage_count: usize) -> Vec<Stage> {
     let mut edges = Vec::new();
     for step in steps {
         edges.extend(

@@ -3,7 +3,7 @@
 //! An expression is stored as a flat list in which operands precede their operation, because
 //! readers of JSON limit its depth. A function is stored as its signature, and so is not resolved
 //! again when a later release adds an overload.
-use super::{decode_row, encode_row};
+use super::{decode_row, encode_row, scalar};
 use crate::{
     Type,
     functions::Function,
@@ -20,6 +20,18 @@ use std::fmt;
 pub struct Expression(pub(crate) Expr);
 
 impl Expression {
+    /// Returns the column at a position.
+    pub fn column(position: usize) -> Self {
+        Self(scalar::column(position))
+    }
+
+    /// Returns it for a row that has its columns at other positions.
+    pub fn renumbered(&self, position: &dyn Fn(usize) -> usize) -> Self {
+        let mut expr = self.0.clone();
+        scalar::renumber(&mut expr, position);
+        Self(expr)
+    }
+
     /// Returns the position of the column, if it is nothing but a column.
     pub fn as_column(&self) -> Option<usize> {
         self.0.slot()

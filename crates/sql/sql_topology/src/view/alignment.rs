@@ -244,7 +244,7 @@ fn log_of<'a>(job: &'a ViewJob, topic: &str) -> Option<(&'a str, bool)> {
             }
             _ if source.topic != topic => {}
             SourceFormat::Table(_) => return None,
-            SourceFormat::View { .. } => return Some((&source.log_id, true)),
+            SourceFormat::View { .. } | SourceFormat::Trunk => return Some((&source.log_id, true)),
             SourceFormat::Records(_) => found = Some((source.log_id.as_str(), false)),
         }
     }

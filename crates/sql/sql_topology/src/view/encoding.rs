@@ -12,7 +12,7 @@ pub(super) enum Area {
     Table = 2,
     /// What the operators of each stage keep.
     Stage = 3,
-    /// Results that cannot be published yet.
+    /// Results that cannot be published yet, or the current rows of a trunk.
     Staged = 4,
     /// How many rows fail with each error.
     Failures = 5,

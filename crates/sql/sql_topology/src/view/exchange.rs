@@ -21,7 +21,7 @@ pub(super) const PUBLISHER: u32 = 0;
 const PACK: u8 = 0;
 const BARRIER: u8 = 1;
 /// Only a single row makes a pack larger.
-const MAX_PACK_BYTES: usize = 256 << 10;
+pub(super) const MAX_PACK_BYTES: usize = 256 << 10;
 
 /// Says that a worker has sent all rows from its sources and from its first stages.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -76,17 +76,17 @@ impl Exchange {
         if !pack.is_empty() && pack.len() + row.len() > MAX_PACK_BYTES {
             self.full.push((worker, std::mem::take(pack)));
         }
-        if pack.is_empty() {
-            pack.push(PACK);
-            write_varint(lane as u64, pack);
-        }
-        write_number(weight, pack);
-        write_field(row, pack);
+        append_to_pack(pack, lane, row, weight);
     }
 
     /// Sends the bytes of a `ResultChange` to the publisher.
     pub(super) fn add_result(&mut self, change: &[u8]) {
-        self.add(PUBLISHER, self.queues.len() - 1, change, 1);
+        self.add_weighted_result(change, 1);
+    }
+
+    /// Only the rows of a trunk have another weight than 1.
+    pub(super) fn add_weighted_result(&mut self, change: &[u8], weight: i64) {
+        self.add(PUBLISHER, self.queues.len() - 1, change, weight);
     }
 
     /// Sends the packs that are full.
@@ -158,6 +158,16 @@ impl Exchange {
         self.stored = packs.len();
         Ok(())
     }
+}
+
+/// Adds a row to a pack, which may be empty.
+pub(super) fn append_to_pack(pack: &mut Vec<u8>, lane: usize, row: &[u8], weight: i64) {
+    if pack.is_empty() {
+        pack.push(PACK);
+        write_varint(lane as u64, pack);
+    }
+    write_number(weight, pack);
+    write_field(row, pack);
 }
 
 /// Returns the rows of a pack, each with its weight.

@@ -4,7 +4,7 @@ use client::admin::IsolationLevel;
 use incremental::{ChunkCache, Ticks, ViewPlan};
 use parking_lot::Mutex;
 use query::Value;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, atomic::AtomicI64};
 use streams::{BoxError, InputRecord, State};
 use table::{PinnedCodec, TableId};
 
@@ -13,7 +13,7 @@ use table::{PinnedCodec, TableId};
 pub struct ViewJob {
     /// Its operators.
     pub plan: ViewPlan,
-    /// One for each source of the plan.
+    /// One for each source of the plan. A branch has only the log of its trunk.
     pub sources: Vec<JobSource>,
     /// The number in its markers.
     pub generation: u64,
@@ -29,6 +29,9 @@ pub struct ViewJob {
     pub gate: Gate,
     /// Lets it forget deleted keys.
     pub horizon: LatestHorizon,
+    /// For a trunk: the highest offset of its log at which a branch starts. The log had reached that
+    /// offset when the branch was defined, so the branch meets any snapshot that is written now.
+    pub latest_branch_start: Arc<AtomicI64>,
     /// Whether it reads nothing after its backfill.
     pub is_frozen: bool,
     /// Whether failing rows are a warning for its readers, and not an error.
@@ -43,6 +46,14 @@ pub struct ViewJob {
     pub cache: Arc<ChunkCache>,
     /// Says where epochs should end, so that they meet those of other views.
     pub ticks: Arc<SharedTicks>,
+}
+
+impl ViewJob {
+    pub(super) fn is_branch(&self) -> bool {
+        self.sources
+            .first()
+            .is_some_and(|it| matches!(it.format, SourceFormat::Trunk))
+    }
 }
 
 /// The ticks of a server.
@@ -116,7 +127,9 @@ impl JobSource {
     pub(super) fn topics(&self) -> Vec<&str> {
         match &self.format {
             SourceFormat::Table(table) => vec![&self.topic, &table.journal],
-            SourceFormat::Records(_) | SourceFormat::View { .. } => vec![&self.topic],
+            SourceFormat::Records(_) | SourceFormat::View { .. } | SourceFormat::Trunk => {
+                vec![&self.topic]
+            }
         }
     }
 }
@@ -128,6 +141,8 @@ pub enum SourceFormat {
     Records(MakeDecoder),
     /// It is a table with a journal.
     Table(Box<TableSource>),
+    /// It is the log of a trunk, and the plan is a branch.
+    Trunk,
     /// It is the result log of another view.
     View {
         /// The backfill waits for this generation, or a later one.

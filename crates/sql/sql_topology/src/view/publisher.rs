@@ -10,6 +10,7 @@ use super::{
     marker::CoveringMarker,
     results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, Marker, ROW, ResultChange},
     store::{Context, successor},
+    trunk::TrunkWriter,
 };
 use bytes::Bytes;
 use incremental::{Coverage, State};
@@ -33,12 +34,15 @@ pub(super) struct Publisher {
     has_deleted_earlier: bool,
     /// The key from which a publication goes on.
     cursor: Vec<u8>,
+    /// Set for a trunk, which has no topic and no earlier generations.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trunk: Option<TrunkWriter>,
 }
 
 impl Publisher {
     /// Whether it must wait until earlier generations are fenced.
     pub(super) fn is_blocked(&self, job: &ViewJob) -> bool {
-        self.published == 0 && job.gate.get().is_none()
+        self.published == 0 && job.gate.get().is_none() && self.trunk.is_none()
     }
 
     /// Takes the bytes of a [`ResultChange`]. `is_final` says that its epoch will be published.
@@ -76,6 +80,21 @@ impl Publisher {
         coverage: Option<&Coverage>,
         context: &mut Context<'_, '_>,
     ) -> Result<bool> {
+        if let Some(trunk) = &mut self.trunk {
+            if trunk.continue_snapshot(job, context)? {
+                return Ok(false);
+            }
+            let covers_more = std::mem::take(&mut self.needs_marker);
+            trunk.mark(
+                job,
+                &coverage.cloned().unwrap_or_default(),
+                covers_more,
+                context,
+            )?;
+            self.published = epoch;
+            return Ok(true);
+        }
+
         let is_first = self.published == 0;
         let earlier = job
             .gate

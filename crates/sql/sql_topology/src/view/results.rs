@@ -47,8 +47,9 @@ impl<'a> ResultChange<'a> {
     }
 
     pub(super) fn to_bytes(self) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        for field in [self.key, self.value, self.public_key, self.public_value] {
+        let fields = [self.key, self.value, self.public_key, self.public_value];
+        let mut bytes = Vec::with_capacity(fields.iter().map(|it| it.len() + 2).sum());
+        for field in fields {
             write_field(field, &mut bytes);
         }
         bytes

@@ -4,14 +4,17 @@ use super::{
     decoders::Decoders,
     deletions::Retention,
     error::{Error, Result},
-    exchange::Exchange,
+    exchange::{Exchange, unpack},
     job::{Decoded, Fault, Horizon, SourceFormat, SourceRow, TableSource, ViewJob},
     marker::CoveringMarker,
     moments::JournalInputs,
-    results::{FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, failure_change},
+    results::{
+        FAILURE, Failure, FailureOrigin, LoggedRow, MARKER, ROW, ResultChange, failure_change,
+    },
     stages::Stage,
     store::Context,
     tables::Upsert,
+    trunk_log::{Action, BranchPosition},
 };
 use client::partition_for_key;
 use query::{SqlState, Value};
@@ -31,6 +34,9 @@ const MAX_UNREADABLE_ROWS: usize = 10_000;
 pub(super) struct SourceState {
     /// For a view: the generation of the last record, if that was a marker.
     marked_generation: Option<u64>,
+    /// For the log of a trunk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    branch: Option<BranchPosition>,
     /// For a table: whether a key was not in its usual partition.
     has_strays: bool,
     /// For the first table of a journal: how far all its tables are.
@@ -68,7 +74,7 @@ impl Sources {
         for source in &job.sources {
             decoders.push(match &source.format {
                 SourceFormat::Records(make) => Some(Decoders::new(make)?),
-                SourceFormat::View { .. } | SourceFormat::Table(_) => None,
+                SourceFormat::View { .. } | SourceFormat::Table(_) | SourceFormat::Trunk => None,
             });
         }
 
@@ -173,6 +179,9 @@ impl Sources {
                 SourceFormat::View { generation, .. } => {
                     self.states[number].marked_generation >= Some(generation)
                 }
+                SourceFormat::Trunk => self.states[number]
+                    .branch
+                    .is_some_and(BranchPosition::is_at_marker),
                 SourceFormat::Records(_) | SourceFormat::Table(_) => true,
             };
             is_marked && end.is_none_or(|end| input.position().unwrap_or(0) >= *end)
@@ -215,6 +224,9 @@ impl Sources {
             return Ok(0);
         };
         self.next_input = index + 1;
+        if self.job.is_branch() {
+            return self.read_trunk(index, context, &mut stages[0], exchange);
+        }
 
         let partition = context.task.sources[index].partition().partition;
         let records = self.take_records(index, &mut context.task.sources, is_completing)?;
@@ -225,6 +237,41 @@ impl Sources {
             stages[source].run(context, exchange)?;
         }
         Ok(records.len())
+    }
+
+    /// Reads one record, and returns the number of its rows, but at least 1.
+    fn read_trunk(
+        &mut self,
+        index: usize,
+        context: &mut Context<'_, '_>,
+        stage: &mut Stage,
+        exchange: &mut Exchange,
+    ) -> Result<usize> {
+        let record = context.task.sources[index]
+            .take()
+            .expect("the input may be read");
+        let value = record.value.as_deref().unwrap_or_default();
+
+        let position = self.states[0].branch.get_or_insert_default();
+        let rows = match position.advance(record.key.as_deref().unwrap_or_default())? {
+            Action::ApplyRows => unpack(value)?,
+            Action::Skip => return Ok(1),
+            Action::NoteMarker => {
+                self.alignment
+                    .note_marker(index, record.offset, serde_json::from_slice(value)?);
+                return Ok(1);
+            }
+        };
+
+        for &(change, weight) in &rows {
+            match ResultChange::read(change).ok_or(Error::Damaged)?.key {
+                [ROW, row @ ..] => stage.task.push_shared(row, weight)?,
+                // The readers of each view learn of the records that the trunk could not read.
+                _ => exchange.add_result(change),
+            }
+        }
+        stage.run(context, exchange)?;
+        Ok(rows.len().max(1))
     }
 
     fn take_records(
@@ -254,7 +301,7 @@ impl Sources {
 
         for &source in &self.readers[index] {
             match self.job.sources[source].format {
-                SourceFormat::Table(_) => {}
+                SourceFormat::Table(_) | SourceFormat::Trunk => {}
                 SourceFormat::Records(_) => self.alignment.note_record(index, record.offset),
                 SourceFormat::View { .. } if record.key.as_deref() == Some(MARKER) => {
                     let json = record.value.as_deref().unwrap_or_default();
@@ -295,6 +342,7 @@ impl Sources {
                     self.read_view(place, exchange)?;
                 }
             }
+            SourceFormat::Trunk => unreachable!("a branch reads its records one by one"),
             SourceFormat::Records(make) => {
                 let decoders = self.decoders[source]
                     .as_mut()

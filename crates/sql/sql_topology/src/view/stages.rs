@@ -4,7 +4,7 @@ use super::{
     error::{Error, Result},
     exchange::Exchange,
     job::ViewJob,
-    results::{Failure, FailureOrigin, LoggedRow, ResultChange, failure_change, row_key},
+    results::{Failure, FailureOrigin, LoggedRow, ROW, ResultChange, failure_change, row_key},
     store::{Context, host_error},
 };
 use incremental::{Output, Progress, Sink, State, Task};
@@ -198,6 +198,17 @@ impl Sink for StageSink<'_> {
             } => {
                 self.bytes += row.len();
                 self.exchange.add(partition, stage, &row, weight);
+                return Ok(());
+            }
+            Output::Shared { mut row, weight } => {
+                row.insert(0, ROW);
+                let change = ResultChange {
+                    key: &row,
+                    ..ResultChange::default()
+                };
+                self.bytes += row.len();
+                self.exchange
+                    .add_weighted_result(&change.to_bytes(), weight);
                 return Ok(());
             }
             Output::Row { key, new, .. } => {

@@ -18,6 +18,8 @@ const EPOCH_INTERVAL_MS: i64 = 100;
 const BACKLOG_RECORDS: usize = 5000;
 /// How often a generation that is built looks whether it may publish.
 const GATE_INTERVAL_MS: i64 = 20;
+/// How often an idle trunk looks for a new branch.
+const BRANCH_INTERVAL_MS: i64 = 200;
 /// How often a worker looks for the tick that its records wait for.
 const TICK_INTERVAL_MS: i64 = 10;
 
@@ -35,7 +37,11 @@ pub(super) struct ViewWorker {
 
 impl ViewWorker {
     pub(super) fn open(job: &Arc<ViewJob>, task: &mut WorkerContext<'_>) -> Result<Self> {
-        let control = Control::load(task)?;
+        let mut control = Control::load(task)?;
+        if job.plan.is_trunk() {
+            control.publisher.trunk.get_or_insert_default();
+        }
+
         let mut store = Store::open(job, control.format, task)?;
         let epochs = Epochs::open(
             job,
@@ -205,6 +211,11 @@ impl Epochs {
         self.exchange.deliver(context.task)?;
 
         if let Some(pack) = self.exchange.take(self.stages.len()) {
+            if let Some(trunk) = &mut self.control.publisher.trunk {
+                trunk.accept(&self.job, pack, context)?;
+                return Ok(true);
+            }
+
             let barrier = &self.control.barrier;
             let is_final = barrier.ended_stages > 0 && !barrier.is_partial;
             for (change, _) in unpack(&pack)? {
@@ -332,7 +343,23 @@ impl Epochs {
             _ => Some(now),
         };
         let for_gate = awaits_gate.then_some(now + GATE_INTERVAL_MS);
-        for_changes.into_iter().chain(for_gate).min()
+        let trunk = control
+            .publisher
+            .trunk
+            .as_ref()
+            .filter(|_| !control.is_completing);
+        let for_branch = trunk.map(|it| {
+            if it.owes_snapshot(&self.job) {
+                now
+            } else {
+                now + BRANCH_INTERVAL_MS
+            }
+        });
+        for_changes
+            .into_iter()
+            .chain(for_gate)
+            .chain(for_branch)
+            .min()
     }
 
     fn read(&mut self, context: &mut Context<'_, '_>) -> Result<Turn> {
@@ -434,10 +461,8 @@ impl Epochs {
 
             // For the operators, the epoch goes on. So rows that were never true cancel out in them.
             let control = &mut self.control;
-            if control.barrier.is_partial
-                && control.coverage.is_some()
-                && control.report.completed > 0
-            {
+            let is_past_backfill = control.coverage.is_some() && control.report.completed > 0;
+            if control.barrier.is_partial && (is_past_backfill || self.job.is_branch()) {
                 control.is_completing = true;
                 control.phase = Phase::Idle;
                 return Ok(());

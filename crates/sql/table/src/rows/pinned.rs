@@ -38,6 +38,7 @@ type LookUp = Box<dyn Fn(u32) -> Result<Versions> + Send + Sync>;
 pub struct PinnedCodec {
     codec: RwLock<RowCodec>,
     look_up: Option<LookUp>,
+    ignores_dropped_columns: bool,
 }
 
 impl PinnedCodec {
@@ -46,6 +47,15 @@ impl PinnedCodec {
         Self {
             codec: RwLock::new(RowCodec::new(known)),
             look_up,
+            ignores_dropped_columns: false,
+        }
+    }
+
+    /// Lets it give any value for a column that is gone, for a reader that then has no use for it.
+    pub fn ignoring_dropped_columns(self) -> Self {
+        Self {
+            ignores_dropped_columns: true,
+            ..self
         }
     }
 
@@ -54,8 +64,11 @@ impl PinnedCodec {
         let codec = self.codec.read().unwrap_or_else(PoisonError::into_inner);
         match (codec.decode(record, columns), &self.look_up) {
             (Err(Error::NewerVersion), Some(look_up)) => {
-                let extended = RowCodec::pinned(codec.versions(), &look_up(record.version)?);
+                let mut extended = RowCodec::pinned(codec.versions(), &look_up(record.version)?);
                 drop(codec);
+                if self.ignores_dropped_columns {
+                    extended.changed.clear();
+                }
 
                 let row = extended.decode(record, columns);
                 *self.codec.write().unwrap_or_else(PoisonError::into_inner) = extended;

@@ -5,7 +5,7 @@
 use super::CommandLog;
 use crate::{
     engine::definition::ViewRole,
-    materialized::context::application_id,
+    materialized::{context::application_id, family::trunks_and_views},
     persistent::{
         applications::{Applications, DEFAULT_SESSION_TIMEOUT},
         takeover::REBUILT,
@@ -74,7 +74,7 @@ impl CommandLog {
             let id = &plan.query_id;
             groups.extend([format!("{prefix}{id}"), format!("{prefix}{id}{REBUILT}")]);
         }
-        for view in engine.materialized_views() {
+        for view in trunks_and_views(&engine) {
             if view.role != ViewRole::Suspended {
                 groups.insert(application_id(prefix, &view.definition));
             }

@@ -17,6 +17,7 @@ use crate::{
     },
     materialized::{
         creation::{NewView, PROTECT_HISTORY},
+        joining::Relatives,
         views::Goal,
     },
     rights::read_only::check_topic,
@@ -182,6 +183,7 @@ fn define(scope: &Scope<'_>, committed: &Objects, mut view: View) -> Result<View
         plan: compiled.plan,
         original_plan: compiled.original_plan,
         sources: compiled.sources,
+        relatives: Relatives::of(&view, scope.objects(), &scope.client.access),
         options,
         is_frozen: view.kind == Kind::Table,
         previous: previous.and_then(|it| it.definition.clone()).map(Arc::new),

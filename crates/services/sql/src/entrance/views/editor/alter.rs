@@ -61,7 +61,10 @@ impl Editor<'_> {
                 self.objects.leave_ksql(&mut view);
                 view.schema.clone_from(schema);
             }
-            Alteration::Owner(role) => view.privileges.owner = self.new_owner(role)?,
+            Alteration::Owner(role) => {
+                view.privileges.owner = self.new_owner(role)?;
+                view.leave_foreign_family();
+            }
             Alteration::Comment { column: None, text } => view.notes.comment.clone_from(text),
             Alteration::Comment {
                 column: Some(column),

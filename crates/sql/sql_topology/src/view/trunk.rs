@@ -1,0 +1,167 @@
+//! Writes the [log](super::trunk_log) of a trunk, and keeps its current rows for snapshots.
+use super::{
+    encoding::{Area, split_number, write_number},
+    error::{Error, Result},
+    exchange::{MAX_PACK_BYTES, append_to_pack, unpack},
+    job::ViewJob,
+    results::{FAILURE, ResultChange},
+    store::{Context, successor},
+    trunk_log::Kind,
+};
+use bytes::Bytes;
+use incremental::{Coverage, State};
+use serde::{Deserialize, Serialize};
+use std::sync::atomic::Ordering::Relaxed;
+
+const PAGE_ENTRIES: usize = 256;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct TrunkWriter {
+    next_sequence: u64,
+    /// The latest snapshot begins at this offset or after it.
+    snapshot_offset: Option<i64>,
+    /// The key from which an unfinished snapshot goes on.
+    cursor: Option<Vec<u8>>,
+    has_unmarked_records: bool,
+}
+
+impl TrunkWriter {
+    /// Whether a branch starts too late for the snapshots so far.
+    pub(super) fn owes_snapshot(&self, job: &ViewJob) -> bool {
+        self.snapshot_offset < Some(job.latest_branch_start.load(Relaxed))
+    }
+
+    /// Takes a pack of rows and failures.
+    pub(super) fn accept(
+        &mut self,
+        job: &ViewJob,
+        pack: Bytes,
+        context: &mut Context<'_, '_>,
+    ) -> Result<()> {
+        let mut changes = Vec::new();
+        for (bytes, weight) in unpack(&pack)? {
+            changes.push((ResultChange::read(bytes).ok_or(Error::Damaged)?, weight));
+        }
+
+        // The sort is stable, so the last text of a failure counts.
+        changes.sort_by_key(|(change, _)| change.key);
+        for same in changes.chunk_by(|one, next| one.0.key == next.0.key) {
+            let (last, _) = same[same.len() - 1];
+            let key = stored_key(last.key);
+            if last.key.starts_with(&[FAILURE]) {
+                context.set(&key, Some(last.value).filter(|it| !it.is_empty()))?;
+            } else {
+                add_copies(&key, same.iter().map(|(_, weight)| weight).sum(), context)?;
+            }
+        }
+
+        // No branch would take the changes before the first snapshot.
+        if self.snapshot_offset.is_some() {
+            self.write(job, Kind::Changes, pack, context);
+        }
+        Ok(())
+    }
+
+    /// Writes the next record of a snapshot, if one is due. Returns whether it was.
+    pub(super) fn continue_snapshot(
+        &mut self,
+        job: &ViewJob,
+        context: &mut Context<'_, '_>,
+    ) -> Result<bool> {
+        let Some(mut from) = self.cursor.take() else {
+            let is_due = self.owes_snapshot(job);
+            if is_due {
+                self.snapshot_offset = Some(job.latest_branch_start.load(Relaxed));
+                self.cursor = Some(stored_key(&[]));
+                self.write(job, Kind::SnapshotStart, Bytes::new(), context);
+            }
+            return Ok(is_due);
+        };
+
+        let pack = next_pack(&mut from, context)?;
+        if pack.is_empty() {
+            return Ok(false);
+        }
+        self.cursor = Some(from);
+        self.write(job, Kind::Snapshot, pack.into(), context);
+        Ok(true)
+    }
+
+    /// Ends an epoch. Without changes, it needs a marker only if it covers further records.
+    pub(super) fn mark(
+        &mut self,
+        job: &ViewJob,
+        coverage: &Coverage,
+        covers_more: bool,
+        context: &mut Context<'_, '_>,
+    ) -> Result<()> {
+        if covers_more || self.has_unmarked_records {
+            self.write(
+                job,
+                Kind::Marker,
+                serde_json::to_vec(coverage)?.into(),
+                context,
+            );
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, job: &ViewJob, kind: Kind, value: Bytes, context: &mut Context<'_, '_>) {
+        context.task.write(
+            &job.result_log,
+            kind.key(self.next_sequence).into(),
+            Some(value),
+        );
+        self.next_sequence += 1;
+        self.has_unmarked_records = kind != Kind::Marker;
+    }
+}
+
+/// The value is the number of a row's copies, or the text of a failure.
+fn stored_key(key: &[u8]) -> Vec<u8> {
+    Area::Staged.key(0, key)
+}
+
+fn copies(mut stored: &[u8]) -> Result<i64> {
+    split_number(&mut stored).ok_or(Error::Damaged)
+}
+
+fn add_copies(key: &[u8], weight: i64, context: &mut Context<'_, '_>) -> Result<()> {
+    let count = context.get(key)?.as_deref().map_or(Ok(0), copies)? + weight;
+    let mut value = Vec::new();
+    write_number(count, &mut value);
+    Ok(context.set(key, (count != 0).then_some(&value[..]))?)
+}
+
+/// Packs the entries from a key on, and moves that key past them.
+fn next_pack(from: &mut Vec<u8>, context: &mut Context<'_, '_>) -> Result<Vec<u8>> {
+    let end = stored_key(&[u8::MAX]);
+    let mut pack = Vec::new();
+    loop {
+        let page = context.scan(from, &end, PAGE_ENTRIES)?;
+        let Some((last, _)) = page.last() else {
+            return Ok(pack);
+        };
+        *from = successor(last);
+
+        for (stored, value) in &page {
+            if !pack.is_empty() && pack.len() + stored.len() > MAX_PACK_BYTES {
+                from.clone_from(stored);
+                return Ok(pack);
+            }
+
+            let key = &stored[end.len() - 1..];
+            let (value, weight) = match key {
+                [FAILURE, ..] => (&value[..], 1),
+                _ => (&[][..], copies(value)?),
+            };
+            let change = ResultChange {
+                key,
+                value,
+                ..ResultChange::default()
+            };
+            append_to_pack(&mut pack, 0, &change.to_bytes(), weight);
+        }
+    }
+}
