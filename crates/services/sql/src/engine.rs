@@ -11,6 +11,7 @@
 //! Not here: the cluster, running queries and HTTP. They are in [`server`](crate::server) and [`rest`](crate::rest).
 mod alteration;
 mod apply;
+pub(crate) mod budgets;
 pub(crate) mod captured;
 mod command;
 pub(crate) mod definition;

@@ -5,6 +5,7 @@
 //! leads, and any of them can answer for any view.
 
 mod awaited_moment;
+pub(crate) mod budget;
 pub(crate) mod common_moment;
 pub(crate) mod context;
 pub(crate) mod copy;

@@ -44,6 +44,10 @@ struct Node {
     consolidates: bool,
     /// Whether its queue has got changes since the operator last arranged it.
     has_new_batch: bool,
+    /// Its step in the plan, unless it takes the errors.
+    step: Option<usize>,
+    /// The changes that it has made since the task was opened.
+    output_rows: u64,
 }
 
 /// One input of one node.
@@ -60,6 +64,8 @@ impl Node {
             readers: Vec::new(),
             consolidates: false,
             has_new_batch: false,
+            step: None,
+            output_rows: 0,
         }
     }
 }
@@ -98,7 +104,10 @@ impl Task {
                 }
             }
             node_of_step.insert(number, nodes.len());
-            nodes.push(Node::new(operators::open(plan, number, partition, state)?));
+            nodes.push(Node {
+                step: Some(number),
+                ..Node::new(operators::open(plan, number, partition, state)?)
+            });
         }
         entrances.insert(
             FAILURES,
@@ -204,6 +213,13 @@ impl Task {
             .min()
     }
 
+    /// Returns each of its steps, with the changes that it has made since the task was opened.
+    pub fn output_rows(&self) -> impl Iterator<Item = (usize, u64)> {
+        self.nodes
+            .iter()
+            .filter_map(|node| Some((node.step?, node.output_rows)))
+    }
+
     /// Lets one operator work, queues its output, and returns the amount of that work.
     fn take_turn(&mut self, state: &mut dyn State, sink: &mut dyn Sink) -> Result<usize> {
         let Backlog { queues, ending, .. } = &mut self.backlog;
@@ -250,6 +266,7 @@ impl Task {
             work_bytes,
             ..
         } = context;
+        self.nodes[index].output_rows += output.len() as u64;
         let readers = self.nodes[index].readers.clone();
         if self.nodes[index].consolidates {
             consolidate(&mut output);

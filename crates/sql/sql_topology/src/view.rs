@@ -24,6 +24,7 @@
 //! - A generation publishes nothing before its backfill is complete and its predecessor is fenced.
 //!   It then writes only what differs from the log.
 mod alignment;
+mod budget;
 mod control;
 mod decoders;
 mod deletions;
@@ -45,6 +46,7 @@ mod trunk;
 mod trunk_log;
 mod worker;
 
+pub use budget::{Allowance, Shortage};
 pub use job::{
     Decoded, Fault, Gate, Horizon, JobSource, LatestHorizon, ListEnd, MakeDecoder, RowDecoder,
     SharedTicks, SourceFormat, SourceRow, TableHorizon, TableSource, ViewJob,

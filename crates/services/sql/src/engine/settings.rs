@@ -57,6 +57,7 @@ enum Type {
     Dialect,
     Url,
     Listener,
+    Budgets,
     /// A topic that queries may write.
     Topic,
 }
@@ -185,6 +186,8 @@ settings! {
         "How old the rows may be that a pull query reads from a table's topic. With 0, each query first asks the brokers for new records.";
     Session "mainstem.sql.pull.null.groups": Type::Boolean, "",
         "Whether GROUP BY without a window makes a group of NULL in a pull query of ksqlDB's dialect. If empty, only with the dialect `auto`.";
+    File "mainstem.sql.protect.grants": Type::Boolean, "false",
+        "Whether a grant needs its owner's Alter on the topics behind the view, yields to each denial of these topics, and ends with its user.";
     File "mainstem.sql.protect.names": Type::Boolean, "false",
         "Whether a stream, table or view that has the name of another topic needs Write on that topic. Otherwise it gets a warning.";
     File "mainstem.sql.protect.queries": Type::Boolean, "false",
@@ -202,8 +205,12 @@ settings! {
     Session "mainstem.sql.skip.failed.rows": Type::Boolean, "false", "Whether a persistent query skips the row of a stream whose filter or projection fails, and sends its record to the dead letter queue. Otherwise the value is NULL.";
     File "mainstem.sql.state.memory.bytes": Type::Integer(1 << 20, i64::MAX as u64), "268435456",
         "Memory budget of the state of all queries together.";
+    File "mainstem.sql.state.min.free.bytes": COUNT, "67108864",
+        "Free space that materialized views leave on the disk of `state.dir`. A view that would take it stops.";
     Session "mainstem.sql.state.retention.ms": Type::Limit, "",
         "For how much event time deduplication, OVER, and joins without a time range remember rows. -1 is for ever.";
+    File "mainstem.sql.team.budgets": Type::Budgets, "",
+        "Bytes for the state and the results of all materialized views of one owner, such as `*=1000000000;Group:shop=5000000000`.";
     File "mainstem.sql.user.max.memory.percent": Type::Integer(1, 90), "",
         "How much of `mainstem.sql.select.memory.bytes` one user may take. If it is set, a tenth is reserved for administrators.";
     File "mainstem.sql.user.max.persistent.queries": COUNT, "",
@@ -583,6 +590,10 @@ impl Type {
             Self::OffsetReset => (
                 is_one_of(["earliest", "latest"]),
                 "earliest or latest".to_owned(),
+            ),
+            Self::Budgets => (
+                super::budgets::Budgets::parse(value).is_some(),
+                "owners and bytes, such as `*=1000000000;Group:shop=5000000000`".to_owned(),
             ),
             Self::Listener => (
                 web::Listener::parse(value).is_ok(),

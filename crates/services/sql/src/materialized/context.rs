@@ -60,6 +60,7 @@ pub(crate) struct ViewContext {
     /// Is made for the first view, when the state and its memory budget are known.
     pub chunk_cache: OnceLock<Arc<ChunkCache>>,
     pub relay: TickRelay,
+    pub budgets: super::budget::Ledger,
     /// The result logs that this server has read, by the id of their view.
     pub copies: Mutex<BTreeMap<String, Arc<ResultCopy>>>,
 }

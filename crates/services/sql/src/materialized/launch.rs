@@ -47,7 +47,7 @@ const MIN_BUFFER_BYTES: u64 = 1 << 20;
 const MAX_BUFFER_BYTES: u64 = 32 << 20;
 
 pub(super) async fn launch(
-    context: &ViewContext,
+    context: &Arc<ViewContext>,
     view: &Definition,
     gate: &Gate,
     horizon: &LatestHorizon,
@@ -62,6 +62,7 @@ pub(super) async fn launch(
         gate,
         horizon,
         wait,
+        Box::pin(super::budget::allowance(context, view)).await?,
     )?;
     job.latest_branch_start = Arc::clone(latest_branch_start);
     if let Some(family) = &view.family {
@@ -86,6 +87,7 @@ fn job(
     gate: &Gate,
     horizon: &LatestHorizon,
     wait: &Arc<RegistryWait>,
+    allowance: Arc<dyn view::Allowance>,
 ) -> Result<ViewJob> {
     let registry = context
         .environment
@@ -158,6 +160,7 @@ fn job(
         is_frozen: view.is_frozen,
         skips_errors: view.skips_errors,
         max_state_bytes: view.max_state_bytes,
+        allowance,
         max_buffer_bytes: buffer_bytes.clamp(MIN_BUFFER_BYTES, MAX_BUFFER_BYTES) as usize,
         cache: Arc::clone(context.chunk_cache.get_or_init(new_cache)),
         ticks: Arc::clone(&context.relay.ticks),

@@ -6,12 +6,15 @@ use crate::{
 };
 use query::Result;
 use sql_topology::view::Report;
+use std::collections::BTreeMap;
 use streams::Topology;
 
 pub(super) struct Progress {
     pub offsets: Offsets,
     /// One for each worker that has committed.
     pub reports: Vec<Report>,
+    /// What counts against the owner's budget, by worker.
+    pub charged_bytes: BTreeMap<u32, i64>,
 }
 
 impl Progress {
@@ -32,10 +35,16 @@ impl Progress {
         let mut progress = Self {
             offsets: Offsets::new(),
             reports: Vec::new(),
+            charged_bytes: BTreeMap::new(),
         };
         for (at, committed) in found.committed {
-            if *at.topic == *inbox {
-                progress.reports.extend(Report::parse(&committed.metadata));
+            if *at.topic == *inbox
+                && let Some(report) = Report::parse(&committed.metadata)
+            {
+                progress
+                    .charged_bytes
+                    .insert(at.partition.cast_unsigned(), report.charged_bytes());
+                progress.reports.push(report);
             }
             progress.offsets.insert(at, committed.offset);
         }

@@ -8,6 +8,7 @@ pub(crate) use replaceable::{Lease, Replaceable};
 
 use crate::{cluster::interface::explain, context::blocking::blocking};
 use base::CollectOrdered;
+use host::files::{FileSystem, OsFileSystem};
 use parking_lot::Mutex;
 use std::{
     collections::BTreeSet,
@@ -44,6 +45,8 @@ pub(crate) struct Storage {
     cluster_id: String,
     memory_bytes: u64,
     opened: Mutex<Opened>,
+    /// Set once the state is on a disk.
+    folder: std::sync::OnceLock<PathBuf>,
     next_temporary: AtomicU64,
 }
 
@@ -128,6 +131,11 @@ impl Storage {
         state.size_bytes()
     }
 
+    /// The free space of the folder's disk, if it is open.
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        Some(OsFileSystem.space(self.folder.get()?).ok()?.usable_bytes)
+    }
+
     fn discard(&self, state: &State, names: Vec<String>) {
         let mut discarded = Vec::new();
         for name in names {
@@ -202,6 +210,7 @@ impl Storage {
                 Err(error) => return Err(explain(&error)),
                 Ok(state) => {
                     tracing::info!("the state of queries is in {}", folder.display());
+                    self.folder.get_or_init(|| folder);
                     return Ok(state);
                 }
             }

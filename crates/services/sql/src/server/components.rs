@@ -134,6 +134,7 @@ impl Components {
             open_decoder: view_source::decoder,
             max_memory_bytes: limits.max_memory_bytes,
             chunk_cache: Default::default(),
+            budgets: Default::default(),
             relay: Default::default(),
             copies: Mutex::default(),
         }));

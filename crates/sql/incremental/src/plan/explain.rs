@@ -28,6 +28,18 @@ impl ViewPlan {
         lines
     }
 
+    /// Returns the line of [`Self::explain`] for a step that stores or multiplies rows.
+    pub fn explain_growing(&self, number: usize) -> Option<String> {
+        let step = self.0.layout.steps.get(number)?;
+        let StepKind::Compute(operation) = &step.kind else {
+            return None;
+        };
+
+        let can_grow = matches!(operation, Operation::Expand(_) | Operation::Repeat(_))
+            || stored(operation, step.is_append_only).is_some();
+        can_grow.then(|| format!("#{number} {}", self.describe(step)))
+    }
+
     fn describe(&self, step: &Step) -> String {
         let steps = &self.0.layout.steps;
         let shown = |input: &usize| {

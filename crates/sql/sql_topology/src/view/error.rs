@@ -1,4 +1,5 @@
 //! Why a worker cannot go on.
+use super::budget::Shortage;
 use crate::eval::RowError;
 use streams::BoxError;
 
@@ -28,6 +29,11 @@ pub(super) enum Error {
     BrokenTrunkLog { expected: u64, found: u64 },
     #[error("the state of one partition has {bytes} bytes, and `max_state_bytes` allows {limit}")]
     StateLimit { bytes: i64, limit: i64 },
+    #[error("{shortage}; most rows come from {operator}")]
+    NoRoom {
+        shortage: Shortage,
+        operator: String,
+    },
 }
 
 impl From<serde_json::Error> for Error {

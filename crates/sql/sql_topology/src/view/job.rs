@@ -38,6 +38,8 @@ pub struct ViewJob {
     pub skips_errors: bool,
     /// The maximum size of the keys and values of all workers.
     pub max_state_bytes: Option<i64>,
+    /// What its owner's budget and the disk leave to it.
+    pub allowance: Arc<dyn super::Allowance>,
     /// The maximum size of one group or window partition in memory.
     pub max_memory_bytes: usize,
     /// The memory in which one worker sorts the changes of its state.

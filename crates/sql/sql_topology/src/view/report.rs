@@ -21,6 +21,8 @@ pub struct Report {
     pub due_ms: Option<i64>,
     /// The size of its keys and values.
     pub state_bytes: i64,
+    /// The size of the rows that it has in the result. Release 0.2.0 has not counted them.
+    pub result_bytes: i64,
     /// The rows for which the query fails. Only worker 0 knows them.
     pub failing_rows: i64,
     /// The records that it could not read, or only in part.
@@ -30,6 +32,11 @@ pub struct Report {
 }
 
 impl Report {
+    /// Returns what counts against the budget of the view's owner.
+    pub fn charged_bytes(&self) -> i64 {
+        self.state_bytes + self.result_bytes.max(0)
+    }
+
     /// Reads the metadata of a committed offset. Returns `None` if no worker has written it.
     pub fn parse(metadata: &str) -> Option<Self> {
         serde_json::from_str(metadata).ok()

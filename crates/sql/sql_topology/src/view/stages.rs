@@ -1,5 +1,6 @@
 //! Connects the tasks of `incremental` with a worker's store and its exchange.
 use super::{
+    budget::size_of_row,
     encoding::Area,
     error::{Error, Result},
     exchange::Exchange,
@@ -33,6 +34,8 @@ pub(super) struct Stage {
     has_run: bool,
     /// The values that did not fit the view's topic, since the worker last took this count.
     pub unfit_values: i64,
+    /// By how much the result has grown, since the worker last took this count.
+    pub result_bytes: i64,
 }
 
 impl Stage {
@@ -56,6 +59,7 @@ impl Stage {
             is_paused: true,
             has_run: false,
             unfit_values: 0,
+            result_bytes: 0,
         })
     }
 
@@ -70,6 +74,7 @@ impl Stage {
             worker: context.task.number(),
             exchange,
             unfit_values: &mut self.unfit_values,
+            result_bytes: &mut self.result_bytes,
             bytes: 0,
             began: Instant::now(),
         };
@@ -162,6 +167,7 @@ struct StageSink<'a> {
     worker: u32,
     exchange: &'a mut Exchange,
     unfit_values: &'a mut i64,
+    result_bytes: &'a mut i64,
     bytes: usize,
     began: Instant,
 }
@@ -201,6 +207,8 @@ impl Sink for StageSink<'_> {
                 return Ok(());
             }
             Output::Shared { mut row, weight } => {
+                let added_bytes = weight.saturating_mul(row.len() as i64);
+                *self.result_bytes = self.result_bytes.saturating_add(added_bytes);
                 row.insert(0, ROW);
                 let change = ResultChange {
                     key: &row,
@@ -211,7 +219,8 @@ impl Sink for StageSink<'_> {
                     .add_weighted_result(&change.to_bytes(), weight);
                 return Ok(());
             }
-            Output::Row { key, new, .. } => {
+            Output::Row { key, old, new } => {
+                *self.result_bytes += size_of_row(new.as_deref()) - size_of_row(old.as_deref());
                 self.row_change(&key, new.as_deref()).map_err(host_error)?
             }
             Output::Failure {

@@ -1,5 +1,6 @@
 //! Takes one worker of a view through its epochs.
 use super::{
+    budget::check_growth,
     control::{Control, Phase},
     deletions::Deletions,
     error::{Error, Result},
@@ -143,6 +144,7 @@ impl Epochs {
         control.format = context.store.format;
 
         let report = &mut control.report;
+        let committed_bytes = report.charged_bytes();
         context.store.save(&mut report.state_bytes, context.task)?;
         report.epoch = control.barrier.epoch;
         report.published = control.publisher.published;
@@ -150,7 +152,11 @@ impl Epochs {
         report.skipped_records = self.sources.skipped_records();
         for stage in &mut self.stages {
             report.unfit_values += std::mem::take(&mut stage.unfit_values);
+            report.result_bytes += std::mem::take(&mut stage.result_bytes);
         }
+
+        let growth = committed_bytes..report.charged_bytes();
+        check_growth(&self.job, context.task.number(), growth, &self.stages)?;
 
         control.save(context.task)?;
         Ok(serde_json::to_string(&control.report)?)
