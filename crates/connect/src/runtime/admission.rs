@@ -86,9 +86,7 @@ pub(crate) fn admit_to_java<'a>(
 ) -> Step<'a, Result<Guard>> {
     Box::pin(async move {
         let guard = shared.authorizer.guard(settings)?;
-        if guard.has_owner() {
-            shared.authorizer.refresh().await?;
-        }
+        guard.refresh().await?;
 
         require_own_topics(&guard, settings)?;
         guard.around(|| {

@@ -58,9 +58,7 @@ impl WorkerContext {
         guard: &Guard,
         settings: &Settings,
     ) -> Result<Settings> {
-        if guard.has_owner() {
-            self.authorizer.refresh().await?;
-        }
+        guard.refresh().await?;
         let shared = self.clone();
         let guard = guard.clone();
         let mut settings = settings.clone();

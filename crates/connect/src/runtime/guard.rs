@@ -21,7 +21,8 @@ use std::{
         atomic::{AtomicBool, Ordering::Relaxed},
     },
 };
-use web::{AccessRules, Judgement, Operation, Owner, Owners, Right};
+use table::manifest::TableGrant;
+use web::{AccessRules, Grant, Judgement, Operation, Owner, Owners, Right};
 
 /// Begins each error of a guard.
 pub(crate) const DENIAL: &str = "Not allowed: ";
@@ -82,7 +83,7 @@ impl Authorizer {
     pub(crate) fn principals(&self, owner: &Owner) -> Vec<String> {
         let groups = lock(&self.rules)
             .as_ref()
-            .map(|rules| rules.groups_of(owner))
+            .map(|rules| rules.groups_of(&self.owners.last_known(rules, owner)))
             .unwrap_or_default();
         groups
             .into_iter()
@@ -93,7 +94,9 @@ impl Authorizer {
     pub(crate) fn check(&self, owner: &Owner, rights: &[Right]) -> Judgement {
         let rules = lock(&self.rules).clone();
         let unread = || Judgement::Unavailable("the ACLs were not read yet".to_owned());
-        rules.map_or_else(unread, |rules| rules.check(owner, rights))
+        rules.map_or_else(unread, |rules| {
+            rules.check(&self.owners.last_known(&rules, owner), rights)
+        })
     }
 
     /// Returns a new guard for the connector with this configuration.
@@ -135,6 +138,40 @@ struct Usage {
 impl Guard {
     pub(crate) fn has_owner(&self) -> bool {
         self.0.is_some()
+    }
+
+    /// Reads the ACLs and the owner's groups, unless that was just done.
+    pub(crate) async fn refresh(&self) -> Result<()> {
+        let Some(ownership) = &self.0 else {
+            return Ok(());
+        };
+        ownership.authorizer.refresh().await?;
+        Box::pin(ownership.authorizer.owners.present(&ownership.owner)).await;
+        Ok(())
+    }
+
+    /// Whether a grant lets the owner read the table that has this topic.
+    pub(crate) async fn is_granted(&self, topic: &str, grant: &TableGrant) -> bool {
+        let (Some(ownership), Some(lender)) = (&self.0, Owner::parse(&grant.owner)) else {
+            return false;
+        };
+        let rules = lock(&ownership.authorizer.rules).clone();
+        let Some(rules) = rules else {
+            return false;
+        };
+
+        let owners = &ownership.authorizer.owners;
+        let reader = owners.present_in_grant(&rules, &ownership.owner).await;
+        let lender = owners.present_in_grant(&rules, &lender).await;
+        let topics = BTreeSet::from([topic.to_owned()]);
+        let grant = Grant {
+            owner: &lender,
+            grantees: &grant.grantees,
+            topics: &topics,
+            own_topics: &topics,
+            is_protected: grant.is_protected,
+        };
+        rules.check_grant(&reader, grant).is_ok()
     }
 
     /// Whether the owner has a right that is needed only now.
@@ -239,7 +276,7 @@ impl Guard {
         };
         loop {
             tokio::time::sleep(Owners::INTERVAL).await;
-            if ownership.authorizer.refresh().await.is_ok()
+            if self.refresh().await.is_ok()
                 && let Err(error) = ownership.check_usage()
                 && !error.is_retriable()
             {
@@ -308,6 +345,10 @@ impl Ownership {
             return Ok(());
         }
 
+        // A team can be a group that the directory has not named yet.
+        if let Judgement::Unavailable(reason) = authorizer.check(owner, &[]) {
+            return Err(Error::retriable(reason).unrelated_to_record());
+        }
         Err(denial(&format!(
             "the connectors of {owner} may not use `{name}`; ask the operator to add it to the \
              worker's `mainstem.team.NAME.{list}`"

@@ -8,6 +8,7 @@ use crate::{
 };
 use client::{Cluster, admin::IsolationLevel::ReadCommitted, consumer::ConsumedRecord};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Ends the name of the topic. The result logs of its service begin with the rest.
 pub const TOPIC_SUFFIX: &str = "sinks.manifest";
@@ -20,6 +21,21 @@ pub struct Manifest {
     pub catalog_offset: i64,
     /// Its tables and views.
     pub relations: Vec<Relation>,
+    /// The grants on these, by their topics.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub grants: BTreeMap<String, TableGrant>,
+}
+
+/// Who may read a relation without a right on its topic. The worker judges it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TableGrant {
+    /// The relation's owner, in its stored form.
+    pub owner: String,
+    /// Principals.
+    pub grantees: BTreeSet<String>,
+    /// The service's `mainstem.sql.protect.grants`.
+    pub is_protected: bool,
 }
 
 /// A table or a materialized view.
@@ -67,6 +83,11 @@ pub fn is_result_log_of(log: &str, manifest_topic: &str) -> bool {
     let service = manifest_topic.strip_suffix(TOPIC_SUFFIX);
     let rest = service.and_then(|prefix| log.strip_prefix(prefix)?.strip_prefix("view."));
     log.starts_with("_confluent-ksql-") && rest.is_some_and(|it| it.ends_with(".results"))
+}
+
+/// Whether a topic of manifests is among those that only SQL servers write.
+pub fn is_of_service(manifest_topic: &str) -> bool {
+    manifest_topic.starts_with("_confluent-ksql-") && manifest_topic.ends_with(TOPIC_SUFFIX)
 }
 
 /// Follows the manifest of one sink.

@@ -16,7 +16,10 @@ mod tests;
 
 pub use authorizer::{Authorizer, InvalidPrincipal, Member, Subject, Verdict};
 pub use filter::{AclFilter, PatternFilter};
-pub use groups::{FORWARDED_USER_PREFIX, GROUP_PREFIX, Groups, IDENTITY_FILTER, Identity};
+pub use groups::{
+    DIRECTORY_FILTER, DIRECTORY_OUTAGE, FORWARDED_USER_PREFIX, GROUP_PREFIX, Groups,
+    IDENTITY_FILTER, Identity,
+};
 pub use host::Hosts;
 pub use index::Acls;
 use std::fmt;

@@ -16,7 +16,9 @@ mod caller;
 mod certificate;
 mod cluster;
 mod credentials;
+mod directory;
 mod failures;
+mod grants;
 mod login;
 pub(crate) mod own_login;
 mod owner;
@@ -33,6 +35,7 @@ pub use caller::{Caller, Denial};
 pub use certificate::CertificateUsers;
 pub use cluster::ClusterUsers;
 pub use credentials::Credentials;
+pub use grants::{Grant, GrantRefusal};
 pub use login::Login;
 pub(crate) use login::Origin;
 pub use owner::Owner;
@@ -62,6 +65,11 @@ pub trait Account: Send + Sync {
     /// Returns the principal that ACLs name, which the credentials alone may not tell.
     fn principal(&self) -> Option<&str> {
         None
+    }
+
+    /// Whether an ACL could allow an operation on some topic, which need not exist yet.
+    fn may_use_some_topic(&self, _operation: Operation) -> LoginFuture<'_, bool> {
+        Box::pin(std::future::ready(Ok(true)))
     }
 
     /// Returns the owner for work that outlives this login, or `None` if no ACLs limit the user.

@@ -31,8 +31,8 @@ use transport::http::url;
 
 pub use access::{
     AccessRules, Account, Authenticator, Caller, CertificateUsers, ClusterUsers, Credentials,
-    Denial, Judgement, Login, LoginError, LoginFuture, Operation, Operations, Owner, Owners,
-    Resource, Right, STREAM_ID_HEADER, Session, Sessions, UserFile, UserFileError,
+    Denial, Grant, GrantRefusal, Judgement, Login, LoginError, LoginFuture, Operation, Operations,
+    Owner, Owners, Resource, Right, STREAM_ID_HEADER, Session, Sessions, UserFile, UserFileError,
 };
 pub use audit_writer::{AuditDestination, AuditWrite, AuditWriter};
 pub use axum::http::{HeaderMap, Method, StatusCode, header};

@@ -185,6 +185,18 @@ fn diagnose(state: &ClusterState, broker: i32, problem: &BrokerProblem) -> Diagn
             };
             replica.diagnose(problem)
         }
+        BrokerProblem::Unknown(line)
+            if let Some(reason) = line.strip_prefix(security::acl::DIRECTORY_OUTAGE) =>
+        {
+            Diagnosis::new(
+                Broken,
+                format!(
+                    "cannot ask its directory, so only recent users can log in, and work keeps its \
+                 last groups: {reason}"
+                ),
+                "start the LDAP servers, or check the network and the broker's settings `ldap.*`",
+            )
+        }
         BrokerProblem::Unknown(line) => Diagnosis::new(
             Warning,
             format!("reports a problem that this release does not know: {line}"),

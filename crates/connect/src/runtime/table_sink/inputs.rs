@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use table::{
     Directory, Loss, RowCodec, TableState, TopicIdentity,
     feed::RowFormat,
-    manifest::{ManifestReader, Origin, Relation, is_result_log_of},
+    manifest::{ManifestReader, Origin, Relation, is_of_service, is_result_log_of},
 };
 use web::Operation;
 
@@ -26,6 +26,8 @@ pub(super) struct Inputs {
     owner: String,
     manifest: ManifestReader,
     relations: Vec<Relation>,
+    /// The topics that a grant opens in this pass over the tables.
+    granted: BTreeSet<String>,
     journals: BTreeMap<TopicIdentity, Directory>,
     /// The journals that were read in this pass over the tables.
     fresh: BTreeSet<TopicIdentity>,
@@ -61,6 +63,7 @@ impl Inputs {
             ),
             manifest: ManifestReader::new(cluster, setting(MANIFEST), setting(managed::ID)),
             relations: Vec::new(),
+            granted: BTreeSet::new(),
             journals: BTreeMap::new(),
             fresh: BTreeSet::new(),
         })
@@ -69,12 +72,22 @@ impl Inputs {
     /// Begins a pass over the tables. Returns them if they are not those of the last one.
     pub(super) async fn changed_relations(&mut self) -> Result<Option<Vec<Relation>>> {
         self.fresh.clear();
+        // Anybody can write a manifest with grants into a topic of their own.
+        let trusts_grants = is_of_service(self.manifest.topic());
         let manifest = self.manifest.latest().await.map_err(read_error)?;
         let manifest = manifest.ok_or_else(|| {
             Error::retriable(
                 "no SQL server lists this sink; if SHOW SINKS lacks it, delete the connector",
             )
         })?;
+
+        self.granted.clear();
+        for (topic, grant) in &manifest.grants {
+            if trusts_grants && Box::pin(self.guard.is_granted(topic, grant)).await {
+                self.granted.insert(topic.clone());
+            }
+        }
+
         if manifest.relations == self.relations {
             return Ok(None);
         }
@@ -90,6 +103,8 @@ impl Inputs {
 
     /// Returns a table at the last moment. A view has its moments in its own log.
     pub(super) async fn state(&mut self, relation: &Relation) -> Result<Option<TableState>> {
+        // A grant can end between two rounds.
+        self.require_reader(relation)?;
         let Origin::Table { journal, id } = &relation.origin else {
             return Ok(None);
         };
@@ -106,10 +121,7 @@ impl Inputs {
             .filter(|it| it.topic.name == relation.topic);
         let state = state.ok_or_else(|| read_error(table::Error::Dropped))?;
         match &state.error {
-            Some(reason) => {
-                self.require_reader(relation)?;
-                Err(Error::new(format!("its source has stopped it: {reason}")))
-            }
+            Some(reason) => Err(Error::new(format!("its source has stopped it: {reason}"))),
             None => Ok(Some(state.clone())),
         }
     }
@@ -175,6 +187,9 @@ impl Inputs {
     }
 
     fn require_reader(&self, relation: &Relation) -> Result<()> {
+        if self.granted.contains(&relation.topic) {
+            return Ok(());
+        }
         self.guard
             .require(Operation::Read.on_topic(&relation.topic))
     }

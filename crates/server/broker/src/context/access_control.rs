@@ -35,7 +35,8 @@ impl AccessControl {
             &settings.super_users,
             settings.allow_everyone_if_no_acl_found,
         )
-        .map_err(|error| invalid(format!("super.users: {error}")))?;
+        .map_err(|error| invalid(format!("super.users: {error}")))?
+        .with_reserved_prefixes(&settings.mainstem_acl_reserved_prefixes);
         Ok(Some(Self {
             authorizer,
             audit_topic,

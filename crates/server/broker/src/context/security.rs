@@ -11,6 +11,7 @@ mod kerberos;
 mod key_source;
 mod listener;
 mod login_modules;
+pub(crate) mod lookups;
 pub(crate) mod mechanisms;
 mod outbound;
 pub(crate) mod providers;
@@ -188,14 +189,15 @@ impl Security {
         if self.listeners.is_empty() {
             return;
         }
-        let mut key_sources = JoinSet::new();
+        let mut watches = JoinSet::new();
+        watches.spawn(Box::pin(self.clone().watch_directories()));
         loop {
             for source in self
                 .listeners
                 .iter()
                 .filter_map(|listener| listener.unwatched_key_source())
             {
-                key_sources.spawn(source.run());
+                watches.spawn(source.run());
             }
             tokio::time::sleep(RELOAD_INTERVAL).await;
             let security = self.clone();

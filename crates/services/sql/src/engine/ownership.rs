@@ -91,6 +91,10 @@ impl Engine {
         }
     }
 
+    pub(crate) fn protects_grants(&self) -> bool {
+        self.is_enabled(&super::Session::default(), "mainstem.sql.protect.grants")
+    }
+
     /// Whether new work belongs to the group of its creator.
     pub(crate) fn gives_work_to_teams(&self) -> bool {
         self.is_enabled(&super::Session::default(), "mainstem.teams.own.work")

@@ -7,7 +7,7 @@ use crate::{
     cluster::brokers::system_error,
     commands::{connect::Worker, log::CommandLog},
     context::{catalog::SharedEngine, environment::Environment},
-    engine::{managed::ManagedConnector, objects::View},
+    engine::{Engine, managed::ManagedConnector, objects::View},
     materialized::views::MaterializedViews,
     persistent::applications::{Applications, Queries},
     stored::journals::StoredTables,
@@ -24,7 +24,7 @@ use std::{
 };
 use table::{
     TableColumn, TopicIdentity,
-    manifest::{Manifest, Origin, Relation, TOPIC_SUFFIX},
+    manifest::{Manifest, Origin, Relation, TOPIC_SUFFIX, TableGrant},
 };
 use tokio::{sync::Mutex, time::sleep};
 use web::Caller;
@@ -49,7 +49,8 @@ pub(crate) struct ManagedConnectors {
 #[derive(Default)]
 pub(crate) struct Published {
     topic: TopicIdentity,
-    sinks: BTreeMap<String, Vec<Relation>>,
+    /// Without their offsets.
+    sinks: BTreeMap<String, Manifest>,
 }
 
 /// What a server remembers from one look at Connect to the next.
@@ -92,10 +93,21 @@ impl ManagedConnectors {
         let mut wanted = BTreeMap::new();
         for sink in engine.objects().sinks() {
             let views = engine.objects().delivered_by(&sink.role);
+            let grants = views
+                .values()
+                .filter_map(|view| grant_on(&engine, view))
+                .collect();
             let relations = views
                 .into_iter()
                 .filter_map(|(name, view)| self.relation(name, view));
-            wanted.insert(sink.id_text(), Vec::from_iter(relations));
+            wanted.insert(
+                sink.id_text(),
+                Manifest {
+                    catalog_offset: 0,
+                    relations: relations.collect(),
+                    grants,
+                },
+            );
         }
         if wanted.is_empty() && published.sinks.is_empty() {
             return Ok(());
@@ -105,9 +117,9 @@ impl ManagedConnectors {
         let mut records = BTreeMap::new();
         for id in wanted.keys().chain(published.sinks.keys()) {
             if topic != published.topic || wanted.get(id) != published.sinks.get(id) {
-                let manifest = wanted.get(id).map(|relations| Manifest {
+                let manifest = wanted.get(id).map(|content| Manifest {
                     catalog_offset: engine.next_offset(),
-                    relations: relations.clone(),
+                    ..content.clone()
                 });
                 records.insert(id.clone(), manifest.map(|it| it.to_bytes()));
             }
@@ -234,6 +246,17 @@ impl ManagedConnectors {
             )
         })
     }
+}
+
+/// Returns the topic of a relation and its grants, if it has any.
+fn grant_on(engine: &Engine, view: &View) -> Option<(String, TableGrant)> {
+    let grant = TableGrant {
+        owner: view.privileges.owner.clone()?,
+        grantees: view.privileges.grantees.clone(),
+        is_protected: engine.protects_grants(),
+    };
+    let topic = view.topic()?.to_owned();
+    (!grant.grantees.is_empty()).then_some((topic, grant))
 }
 
 async fn follow_catalog(service: Weak<ManagedConnectors>) {

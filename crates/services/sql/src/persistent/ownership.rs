@@ -73,7 +73,10 @@ impl QueryOwners {
 
         if let Some(owner) = present
             && (is_administrator || rules.may_act_for(user, owner.principal()))
-            && rules.check(&owner, &needed) == Judgement::Allowed
+            && rules.check(
+                &Box::pin(applications.owners().present(&owner)).await,
+                &needed,
+            ) == Judgement::Allowed
         {
             return Ok(Some(owner));
         }

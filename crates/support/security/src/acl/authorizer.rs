@@ -93,6 +93,8 @@ pub struct Authorizer {
     /// The groups among them.
     super_groups: Vec<String>,
     allow_everyone_if_no_acl_found: bool,
+    /// The beginnings of the names of topics that wider ACLs do not open.
+    reserved_prefixes: Vec<String>,
 }
 
 impl Authorizer {
@@ -118,7 +120,37 @@ impl Authorizer {
                 .collect(),
             super_users: names.map(principal).collect::<Result<_, _>>()?,
             allow_everyone_if_no_acl_found,
+            reserved_prefixes: Vec::new(),
         })
+    }
+
+    /// Takes the value of `mainstem.acl.reserved.prefixes`. Such topics have copies of the records
+    /// of others, so an ACL opens them only if its own name begins with the prefix.
+    #[must_use]
+    pub fn with_reserved_prefixes(mut self, list: &str) -> Self {
+        let prefixes = list.split(',').map(|it| it.trim().trim_end_matches('*'));
+        self.reserved_prefixes = prefixes
+            .filter(|it| !it.is_empty())
+            .map(str::to_owned)
+            .collect();
+        self
+    }
+
+    /// Returns what the name in an ACL must begin with to allow this, if the resource is reserved.
+    pub fn reserved_prefix(
+        &self,
+        operation: Operation,
+        resource_type: ResourceType,
+        name: &str,
+    ) -> Option<&str> {
+        // Monitoring sees no records.
+        if resource_type != ResourceType::Topic
+            || matches!(operation, Operation::Describe | Operation::DescribeConfigs)
+        {
+            return None;
+        }
+        let prefixes = self.reserved_prefixes.iter().map(String::as_str);
+        prefixes.filter(|prefix| name.starts_with(prefix)).max()
     }
 
     /// Whether the principal may do everything, whatever the ACLs say.
@@ -166,12 +198,17 @@ impl Authorizer {
             return Verdict::SuperUser;
         }
 
+        let reserved = self.reserved_prefix(operation, resource_type, name);
+        let is_too_wide = |acl: &Acl| {
+            acl.permission == Permission::Allow
+                && reserved.is_some_and(|prefix| !acl.resource_name.starts_with(prefix))
+        };
         let mut allowing = None;
         let mut denying = None;
 
         // `for_each` runs the chained iterators as plain loops.
         acls.applying(member, resource_type, name).for_each(|acl| {
-            if acl.covers(operation) {
+            if acl.covers(operation) && !is_too_wide(acl) {
                 let first = if acl.permission == Permission::Deny {
                     &mut denying
                 } else {
@@ -184,7 +221,9 @@ impl Authorizer {
         match (denying, allowing) {
             (Some(acl), _) => Verdict::DeniedBy(acl),
             (None, Some(acl)) => Verdict::AllowedBy(acl),
-            (None, None) if acls.has_any_for(resource_type, name) => Verdict::NoMatchingAcl,
+            (None, None) if reserved.is_some() || acls.has_any_for(resource_type, name) => {
+                Verdict::NoMatchingAcl
+            }
             (None, None) => Verdict::NoAclFound {
                 is_allowed: self.allow_everyone_if_no_acl_found,
             },

@@ -17,6 +17,17 @@ pub const GROUP_PREFIX: &str = "Group:";
 /// sender's address. Apache Kafka finds none.
 pub const IDENTITY_FILTER: &str = "mainstem/identity";
 
+/// As the host in a filter of DescribeAcls, it asks the broker's directory for the principal of the
+/// filter. That needs Describe on the cluster.
+///
+/// Mainstem responds as to [`IDENTITY_FILTER`], with RESOURCE_NOT_FOUND if the directory lacks the
+/// user, and with another error during an outage. No ACL means that no directory can have the name.
+pub const DIRECTORY_FILTER: &str = "mainstem/directory";
+
+/// Begins the line among a broker's problems which says that its directory does not respond. The
+/// reason follows.
+pub const DIRECTORY_OUTAGE: &str = "directory-unavailable ";
+
 /// What a user name of PLAIN begins with if a trusted proxy speaks for the holder of a certificate.
 /// [`Identity::to_text`] follows.
 pub const FORWARDED_USER_PREFIX: &str = "certificate:";

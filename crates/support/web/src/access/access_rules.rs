@@ -1,7 +1,7 @@
 //! Pure: decides for a user who is not logged in to the cluster, with the authorizer that the
 //! brokers use.
 
-use super::{Operation, Operations, Owner, Resource, Right};
+use super::{Operation, Operations, Owner, Resource, Right, owner::Membership};
 use security::acl::{
     self, Acls, Authorizer, CLUSTER_NAME, GROUP_PREFIX, Identity, ResourceType, Subject, Verdict,
 };
@@ -41,6 +41,8 @@ pub(super) enum Knowledge {
 pub(super) struct Snapshot {
     /// Without those of groups if the brokers have no groups.
     pub(super) acls: Acls,
+    /// Those among them that allow reading topics.
+    pub(super) reading: Vec<acl::Acl>,
     /// The principals to which some ACL denies something.
     pub(super) restricted: HashSet<String>,
     pub(super) settings: BrokerSettings,
@@ -59,6 +61,10 @@ pub(super) struct BrokerSettings {
     /// The claim of a token that has the user's name.
     pub(super) subject_claim: Option<String>,
     pub(super) authorizer_class: Option<String>,
+    /// `mainstem.acl.owners.follow.directory`
+    pub(super) follows_directory: bool,
+    /// Whether tokens or certificates can have groups, which no directory knows.
+    pub(super) has_other_groups: bool,
 }
 
 impl AccessRules {
@@ -92,6 +98,20 @@ impl AccessRules {
                 .is_some_and(|all| !all.contains(owner.principal()))
         {
             return Judgement::Denied(format!("the owner {owner} was deleted"));
+        }
+
+        match owner.membership {
+            Membership::Login | Membership::Directory => {}
+            Membership::Pending => {
+                return Judgement::Unavailable(format!(
+                    "the directory has not named the groups of {owner}"
+                ));
+            }
+            Membership::Ended => {
+                return Judgement::Denied(format!(
+                    "the owner {owner} is no longer in the directory"
+                ));
+            }
         }
 
         let has = |right: &Right| {
@@ -221,7 +241,7 @@ fn changes_audit_topic(right: &Right) -> bool {
 }
 
 impl Snapshot {
-    fn subject<'a>(&self, owner: &'a Owner) -> Subject<'a> {
+    pub(super) fn subject<'a>(&self, owner: &'a Owner) -> Subject<'a> {
         Subject {
             principal: owner.principal(),
             address: self.address,
@@ -303,6 +323,7 @@ mod tests {
     fn an_inferred_super_user_counts_only_while_the_setting_is_hidden() {
         let snapshot = |settings| Snapshot {
             acls: Acls::default(),
+            reading: Vec::new(),
             restricted: HashSet::new(),
             settings,
             scram_users: None,

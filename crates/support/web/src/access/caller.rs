@@ -214,6 +214,19 @@ impl Caller {
         request.note(owner.map_err(Denial::from))
     }
 
+    /// Refuses a caller who may do this with no topic at all. It is for work that comes before the
+    /// topic's name is known, and replaces no check of that name.
+    pub async fn require_on_some_topic(&self, operation: Operation) -> Result<(), Denial> {
+        self.has(&[]).await?;
+        let account = self.0.as_ref().and_then(|it| it.proof.account.get());
+        match account {
+            Some(account) if !account.may_use_some_topic(operation).await? => {
+                self.require(&[operation.on_any_topic()]).await
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Shares the credentials with this user's other requests of the same stream, if the login has
     /// been checked.
     pub(crate) fn join_stream(&self, id: &str) {

@@ -9,10 +9,12 @@
 //! The holder of a certificate cannot be logged in to the cluster, and is judged as [`Owners`] are.
 
 use super::{
-    Account, Authenticator, Credentials, LoginError, LoginFuture, Operations, Owner, Owners,
-    Resource,
+    Account, Authenticator, Credentials, Judgement, LoginError, LoginFuture, Operation, Operations,
+    Owner, Owners, Resource,
     access_rules::PROBE_TOPIC,
     brokers::{Brokers, identify},
+    directory::Entry,
+    owner::Membership,
 };
 use protocol::{
     DescribeClusterRequest, DescribeGroupsRequest, ErrorCode, FindCoordinatorRequest,
@@ -45,6 +47,7 @@ pub struct ClusterUsers {
 struct ClusterAccount {
     brokers: Brokers,
     identity: Identity,
+    mechanism: Mechanism,
     owners: Owners,
     owner: OnceCell<Owner>,
 }
@@ -116,6 +119,7 @@ impl ClusterUsers {
         Ok(ClusterAccount {
             brokers,
             identity,
+            mechanism,
             owners: self.owners.clone(),
             owner: OnceCell::new(),
         })
@@ -158,6 +162,10 @@ impl Authenticator for ClusterUsers {
 }
 
 impl Account for CertificateAccount {
+    fn may_use_some_topic(&self, operation: Operation) -> LoginFuture<'_, bool> {
+        Box::pin(may_use_some_topic(self, &self.owners, operation))
+    }
+
     fn operations<'a>(&'a self, resources: &'a [Resource]) -> LoginFuture<'a, Vec<Operations>> {
         Box::pin(async move {
             let rules = self.owners.rules().await?;
@@ -177,6 +185,19 @@ impl Account for CertificateAccount {
     }
 }
 
+/// A console need not have a login of its own, and then cannot rule anything out.
+async fn may_use_some_topic(
+    account: &dyn Account,
+    owners: &Owners,
+    operation: Operation,
+) -> Result<bool, LoginError> {
+    let Ok(Some(owner)) = account.owner().await else {
+        return Ok(true);
+    };
+    let judgement = owners.check(&owner, &[operation.on_any_topic()]).await;
+    Ok(!matches!(judgement, Judgement::Denied(_)))
+}
+
 fn login_error(error: &Error) -> LoginError {
     use sasl::Error::{Exchange, Refused, UnsupportedMechanism};
     match error {
@@ -188,6 +209,10 @@ fn login_error(error: &Error) -> LoginError {
 }
 
 impl Account for ClusterAccount {
+    fn may_use_some_topic(&self, operation: Operation) -> LoginFuture<'_, bool> {
+        Box::pin(may_use_some_topic(self, &self.owners, operation))
+    }
+
     fn operations<'a>(&'a self, resources: &'a [Resource]) -> LoginFuture<'a, Vec<Operations>> {
         Box::pin(async move {
             let mut attempt = 1;
@@ -231,6 +256,9 @@ impl ClusterAccount {
     async fn describe_owner(&self) -> Result<Owner, LoginError> {
         let rules = self.owners.fresh_rules().await?;
         let mut owner = rules.owner(self.identity.clone());
+        if rules.follows_directory() && self.is_from_directory().await {
+            owner.membership = Membership::Directory;
+        }
         if rules.has_hidden_settings() {
             let granted = self
                 .operations(&[Resource::Cluster, Resource::Topic(PROBE_TOPIC.to_owned())])
@@ -238,6 +266,15 @@ impl ClusterAccount {
             rules.infer_settings(&mut owner, granted[0], granted[1]);
         }
         Ok(owner)
+    }
+
+    /// Only a directory gives groups to a password, which also shows during an outage.
+    async fn is_from_directory(&self) -> bool {
+        if self.mechanism != Mechanism::Plain {
+            return false;
+        }
+        let entry = self.owners.ask_directory(&self.identity.principal).await;
+        !self.identity.groups.is_empty() || matches!(entry, Some(Entry::Found(_)))
     }
 
     /// Returns the authorized operations of each resource that the user may describe.

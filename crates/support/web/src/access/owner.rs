@@ -15,7 +15,24 @@ pub struct Owner {
     /// Whether the user could use a topic without ACLs. It counts while the brokers hide
     /// `allow.everyone.if.no.acl.found`.
     pub(super) needs_no_acl: bool,
+    pub(super) membership: Membership,
 }
+
+/// Where the groups of an owner's identity come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Membership {
+    /// They are those of a login, and are stored.
+    Login,
+    /// The directory has named them. They are never stored.
+    Directory,
+    /// The directory has yet to name them.
+    Pending,
+    /// The directory no longer has the user.
+    Ended,
+}
+
+/// In the stored form, it marks a user whose groups the directory must name.
+const DIRECTORY_FLAG: u8 = 8;
 
 impl Owner {
     pub(super) fn new(identity: Identity) -> Self {
@@ -24,6 +41,7 @@ impl Owner {
             is_scram_user: false,
             is_super_user: false,
             needs_no_acl: false,
+            membership: Membership::Login,
         }
     }
 
@@ -32,25 +50,40 @@ impl Owner {
         &self.identity.principal
     }
 
+    /// Whether the cluster or its directory has an account of this name, whose deletion shows.
+    pub fn has_account(&self) -> bool {
+        self.is_scram_user || self.membership != Membership::Login
+    }
+
     /// Returns one line of ASCII to store. Whoever can choose this text can have any rights, so it
     /// must never come from a user.
     pub fn to_text(&self) -> String {
         let flags = u8::from(self.is_scram_user)
             | u8::from(self.is_super_user) << 1
             | u8::from(self.needs_no_acl) << 2;
-        format!("{flags}.{}", self.identity.to_text())
+        if self.membership == Membership::Login {
+            return format!("{flags}.{}", self.identity.to_text());
+        }
+
+        let name = Identity::new(self.identity.principal.clone(), &[]);
+        format!("{}.{}", flags | DIRECTORY_FLAG, name.to_text())
     }
 
     /// Reads what [`Self::to_text`] has written. `None` if it is damaged.
     pub fn parse(text: &str) -> Option<Self> {
         let (flags, identity) = text.split_once('.')?;
-        let flags = flags.parse::<u8>().ok().filter(|flags| *flags < 8)?;
+        let flags = flags.parse::<u8>().ok().filter(|flags| *flags < 16)?;
         let [is_scram_user, is_super_user, needs_no_acl] = [1, 2, 4].map(|bit| flags & bit != 0);
         Some(Self {
             identity: Identity::parse(identity)?,
             is_scram_user,
             is_super_user,
             needs_no_acl,
+            membership: if flags & DIRECTORY_FLAG == 0 {
+                Membership::Login
+            } else {
+                Membership::Pending
+            },
         })
     }
 }
@@ -73,7 +106,7 @@ mod tests {
         };
         assert_eq!(owner.to_text(), "1.VXNlcjph.R3JvdXA6Yg");
         assert_eq!(Owner::parse(&owner.to_text()), Some(owner));
-        for damaged in ["", "1.", "8.VXNlcjph", "User:a", "0.VXNlcjph.VXNlcjph"] {
+        for damaged in ["", "1.", "16.VXNlcjph", "User:a", "0.VXNlcjph.VXNlcjph"] {
             assert_eq!(Owner::parse(damaged), None, "{damaged}");
         }
     }

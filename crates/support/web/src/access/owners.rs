@@ -8,7 +8,9 @@ use super::{
     AccessRules, Judgement, LoginError, Owner, Right,
     access_rules::{BrokerSettings, Knowledge, Snapshot},
     brokers::{Bootstrap, Brokers, all_acls, identify},
+    directory::{Answers, Entry},
     excerpt,
+    owner::Membership,
 };
 use protocol::{
     DescribeAclsResponse, DescribeClusterRequest, DescribeClusterResponse, DescribeConfigsRequest,
@@ -48,6 +50,7 @@ struct Shared {
     brokers: OnceCell<Brokers>,
     /// It is locked during a fetch.
     latest: Mutex<Option<Fetch>>,
+    directory: Answers,
 }
 
 struct Fetch {
@@ -74,12 +77,14 @@ impl Owners {
             sasl,
             brokers: OnceCell::new(),
             latest: Mutex::default(),
+            directory: Answers::default(),
         }))
     }
 
     /// Checks that the owner has all these rights. Only the present rules deny, so a right that was
     /// just given counts.
     pub async fn check(&self, owner: &Owner, rights: &[Right]) -> Judgement {
+        let owner = &Box::pin(self.present(owner)).await;
         let judge = |rules: Result<Arc<AccessRules>, LoginError>| {
             rules.map_or_else(
                 |error| Judgement::Unavailable(error.to_string()),
@@ -112,10 +117,69 @@ impl Owners {
                 "`{shown}` cannot be an owner; expected `User:NAME` or `Group:NAME`"
             )));
         }
-        Ok(self
-            .fresh_rules()
-            .await?
-            .owner(Identity::new(format!("{kind}:{name}"), &[])))
+
+        let rules = self.fresh_rules().await?;
+        let principal = format!("{kind}:{name}");
+        if rules.follows_directory() {
+            self.listed(&rules, &principal).await
+        } else {
+            Ok(rules.owner(Identity::new(principal, &[])))
+        }
+    }
+
+    /// Returns a principal as its login would be, with the directory's spelling and groups.
+    pub async fn listed(&self, rules: &AccessRules, principal: &str) -> Result<Owner, LoginError> {
+        let owner = rules.owner(Identity::new(principal.to_owned(), &[]));
+        if owner.is_scram_user
+            || !principal.starts_with("User:")
+            || principal == "User:*"
+            || rules.snapshot().is_none()
+        {
+            return Ok(owner);
+        }
+
+        match self.ask_directory(principal).await {
+            Some(Entry::Found(identity)) => Ok(Owner {
+                membership: Membership::Directory,
+                ..Owner::new(identity)
+            }),
+            Some(Entry::Missing | Entry::NotApplicable) => Ok(owner),
+            None => Err(LoginError::Unavailable(format!(
+                "the directory cannot be asked for {owner}"
+            ))),
+        }
+    }
+
+    /// Returns the owner of work with the groups that count now. An outage keeps the last ones.
+    pub async fn present(&self, owner: &Owner) -> Owner {
+        let Ok(rules) = self.rules().await else {
+            return owner.clone();
+        };
+        if rules.follows_directory_for(owner) {
+            self.ask_directory(owner.principal()).await;
+        }
+        self.last_known(&rules, owner)
+    }
+
+    /// Like [`Self::present`], without a request.
+    pub fn last_known(&self, rules: &AccessRules, owner: &Owner) -> Owner {
+        if !rules.follows_directory_for(owner) {
+            return owner.clone();
+        }
+        owner.with_entry(self.0.directory.last(owner.principal()))
+    }
+
+    /// Like [`Self::present`], for both sides of a grant. These always follow the directory.
+    pub async fn present_in_grant(&self, rules: &AccessRules, owner: &Owner) -> Owner {
+        if !rules.has_directory_groups(owner) {
+            return owner.clone();
+        }
+        owner.with_entry(self.ask_directory(owner.principal()).await)
+    }
+
+    /// Returns `None` if the directory has never answered for this principal.
+    pub(super) async fn ask_directory(&self, principal: &str) -> Option<Entry> {
+        Box::pin(self.0.directory.current(self.0.brokers.get()?, principal)).await
     }
 
     pub(super) fn bootstrap(&self) -> &Arc<Bootstrap> {
@@ -232,16 +296,27 @@ impl Shared {
             .filter(|acl| acl.permission == Permission::Deny)
             .map(|acl| acl.principal)
             .collect();
+        let reading = acls(&response)
+            .filter(counts)
+            .filter(allows_reading)
+            .collect();
         let acls = acls(&response).filter(counts).collect();
         let scram_users = scram_users(&broker).await?;
         Ok(Knowledge::Acls(Box::new(Snapshot {
             acls,
+            reading,
             restricted,
             settings,
             scram_users,
             address,
         })))
     }
+}
+
+fn allows_reading(acl: &Acl) -> bool {
+    acl.resource_type == ResourceType::Topic
+        && acl.permission == Permission::Allow
+        && acl.covers(Operation::Read)
 }
 
 /// Leaves out what only a newer broker knows.
@@ -341,8 +416,20 @@ async fn settings_of(broker: &Connection, id: String) -> Result<BrokerSettings, 
     let claim = claims
         .next()
         .filter(|first| claims.all(|other| other.value == first.value));
+
+    let has_other_groups = configs.iter().any(|entry| {
+        let text = entry.value.as_deref().unwrap_or_default();
+        (entry.name.ends_with("sasl.enabled.mechanisms") && text.contains("OAUTHBEARER"))
+            || (entry.name.ends_with(".groups.attribute") && !text.is_empty())
+    });
+    let reserved = value("mainstem.acl.reserved.prefixes").unwrap_or_default();
     Ok(BrokerSettings {
-        authorizer: value("super.users").and_then(|users| Authorizer::new(users, false).ok()),
+        has_other_groups,
+        follows_directory: value("mainstem.acl.owners.follow.directory")
+            .is_some_and(|value| value.eq_ignore_ascii_case("true")),
+        authorizer: value("super.users")
+            .and_then(|users| Authorizer::new(users, false).ok())
+            .map(|it| it.with_reserved_prefixes(reserved)),
         allows_everyone: value("allow.everyone.if.no.acl.found")
             .map(|value| value.eq_ignore_ascii_case("true")),
         subject_claim: claim

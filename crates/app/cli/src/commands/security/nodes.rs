@@ -262,6 +262,11 @@ impl<'a> Plan<'a> {
                 "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             ),
             ("mainstem.oauthbearer.groups.claim.name", "groups"),
+            ("mainstem.acl.owners.follow.directory", "true"),
+            (
+                "mainstem.acl.reserved.prefixes",
+                &servers::RESERVED_PREFIXES.join(","),
+            ),
             (
                 "super.users",
                 &format!("User:{};User:CN={NODE_NAME}", self.admin),

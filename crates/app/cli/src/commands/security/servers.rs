@@ -15,6 +15,15 @@ use std::{net::IpAddr, path::Path};
 /// That of the console.
 pub(super) const DEFAULT_PORT: u16 = 8080;
 
+/// The servers' own topics, which have rows, positions or schemas of all teams.
+pub(super) const RESERVED_PREFIXES: [&str; 5] = [
+    "_confluent-ksql-",
+    "_connect-",
+    "_schemas",
+    "__consumer_offsets",
+    "default_ksql_processing_log",
+];
+
 /// Its number is its port, counted from that of the console.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Server {
@@ -101,6 +110,18 @@ impl Server {
                 operation: operation.to_wire(),
                 permission_type: Permission::Allow.to_wire(),
                 ..Default::default()
+            }));
+        }
+
+        // `*` does not cover the reserved topics.
+        let mut on_all_topics = acls.clone();
+        on_all_topics
+            .retain(|it| it.resource_type == Topic.to_wire() && *it.resource_name == *WILDCARD);
+        for acl in on_all_topics {
+            acls.extend(RESERVED_PREFIXES.map(|prefix| AccessControlEntryRecord {
+                resource_name: prefix.to_owned().into(),
+                pattern_type: PatternType::Prefixed.to_wire(),
+                ..acl.clone()
             }));
         }
         acls
@@ -208,6 +229,9 @@ impl Server {
                     &path(PASSWORD_FILE),
                 );
                 set("mainstem.sql.connect.checks.rights", "true");
+                set("mainstem.sql.team.budgets", "*=10737418240");
+                set("mainstem.sql.protect.grants", "true");
+                set("mainstem.sql.protect.names", "true");
                 set("mainstem.sql.protect.queries", "true");
                 set("mainstem.sql.protect.schemas", "true");
                 set("mainstem.sql.user.max.push.queries", "20");

@@ -4,13 +4,14 @@
 //! Errors: SECURITY_DISABLED without an authorizer, INVALID_REQUEST for an unknown number in the
 //! filter.
 //!
-//! The host [`IDENTITY_FILTER`] asks for the sender's own principal and groups instead.
+//! The host [`IDENTITY_FILTER`] asks for the sender's own principal and groups instead, and
+//! [`DIRECTORY_FILTER`] for those of a user in the directory.
 use super::*;
-use crate::context::zookeeper;
+use crate::context::{security::lookups::Lookup, zookeeper};
 use ::metadata::WireAclFilter;
 use protocol::describe_acls::response::{AclDescription, DescribeAclsResource};
 use protocol::{DescribeAclsRequest, DescribeAclsResponse};
-use security::acl::{self, IDENTITY_FILTER};
+use security::acl::{self, DIRECTORY_FILTER, IDENTITY_FILTER};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const SPEC: ApiSpec = ApiSpec {
@@ -27,13 +28,13 @@ pub(crate) async fn handle(
     request: DescribeAclsRequest,
 ) -> DescribeAclsResponse {
     if request.host_filter.as_deref() == Some(IDENTITY_FILTER) {
-        return identity(context);
+        return identity(context, &context.requester().principal.identity);
     }
-    let failed = |code: ErrorCode, message: &str| DescribeAclsResponse {
-        error_code: code.0,
-        error_message: Some(Text::copy_from(message)),
-        ..Default::default()
-    };
+    if request.host_filter.as_deref() == Some(DIRECTORY_FILTER) {
+        let principal = request.principal_filter.as_deref().unwrap_or_default();
+        return Box::pin(directory_user(context, principal)).await;
+    }
+
     if context.node().access_control.is_none() && !zookeeper::stores_acls(&context.node().config) {
         return failed(ErrorCode::SECURITY_DISABLED, NO_AUTHORIZER);
     }
@@ -91,19 +92,47 @@ pub(crate) async fn handle(
     }
 }
 
-fn identity(context: &RequestContext) -> DescribeAclsResponse {
-    let requester = context.requester();
-    let sender = AclDescription {
-        principal: requester.principal.identity.to_text().into(),
-        host: requester.address.to_string().into(),
+async fn directory_user(context: &RequestContext, principal: &str) -> DescribeAclsResponse {
+    let node = context.node();
+    let image = node.image();
+    match node
+        .security
+        .look_up(context.listener_name(), principal, &image)
+        .await
+    {
+        Lookup::Found(user) => identity(context, &user),
+        Lookup::NotApplicable => DescribeAclsResponse::default(),
+        Lookup::Missing => failed(
+            ErrorCode::RESOURCE_NOT_FOUND,
+            "the directory has no such user",
+        ),
+        Lookup::Unavailable => failed(
+            ErrorCode::UNKNOWN_SERVER_ERROR,
+            "the directory does not respond",
+        ),
+    }
+}
+
+fn failed(code: ErrorCode, message: &str) -> DescribeAclsResponse {
+    DescribeAclsResponse {
+        error_code: code.0,
+        error_message: Some(Text::copy_from(message)),
+        ..Default::default()
+    }
+}
+
+fn identity(context: &RequestContext, user: &acl::Identity) -> DescribeAclsResponse {
+    let entry = AclDescription {
+        principal: user.to_text().into(),
+        host: context.requester().address.to_string().into(),
         operation: acl::Operation::Describe.to_wire(),
         permission_type: acl::Permission::Allow.to_wire(),
     };
     let resource = DescribeAclsResource {
         resource_type: acl::ResourceType::User.to_wire(),
-        resource_name: Text::copy_from(requester.principal.as_str()),
+        resource_name: Text::copy_from(&user.principal),
         pattern_type: acl::PatternType::Literal.to_wire(),
-        acls: vec![sender],
+        acls: vec![entry],
     };
     DescribeAclsResponse {
         error_message: None,

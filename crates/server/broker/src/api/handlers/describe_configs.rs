@@ -276,6 +276,10 @@ fn broker_problems(services: &Services) -> Entry {
         problems.extend(log_damage(&log));
     }
     problems.extend(unclean_elections(services));
+    for reason in services.node.security.directory_outages() {
+        let line = format!("{}{reason}", security::acl::DIRECTORY_OUTAGE);
+        problems.push(BrokerProblem::Unknown(line.replace('\n', " ")));
+    }
     if let Some(tiering) = &services.tiering {
         problems.extend(tiering.problems(&services.topics.load()));
     }

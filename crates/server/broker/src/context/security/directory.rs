@@ -29,6 +29,8 @@ const MAX_LOOKUPS: usize = 16;
 const MAX_TEXT_BYTES: usize = 1024;
 /// How long no server is asked after all have failed.
 const BACKOFF: Duration = Duration::from_secs(2);
+/// It need not have an entry.
+const PROBE_NAME: &str = "mainstem-probe";
 /// The result codes `busy`, `unavailable` and `other` (RFC 4511).
 const OUTAGE_CODES: [u32; 3] = [51, 52, 80];
 /// Confluent's settings that would change who may log in, or with which groups.
@@ -57,6 +59,8 @@ impl From<LdapError> for Error {
 /// The directory of one listener.
 pub(super) struct Directory {
     config: LdapConfig,
+    /// Whether a ticket always gets the spelling of its entry.
+    pub(super) spells_tickets: bool,
     servers: Servers,
     searches: Searches,
     lookups: Semaphore,
@@ -103,6 +107,7 @@ impl Directory {
             servers: Servers::new(&config)?,
             searches: Searches::new(&config)?,
             config,
+            spells_tickets: settings.authorizer().mainstem_acl_owners_follow_directory,
             lookups: Semaphore::new(MAX_LOOKUPS),
             key: hmac::Key::new(hmac::HMAC_SHA256, &rand::random::<[u8; 32]>()),
             recent: Mutex::default(),
@@ -119,6 +124,18 @@ impl Directory {
 
     pub(super) fn is_available(&self) -> bool {
         self.outage.lock().is_none()
+    }
+
+    pub(super) fn outage_reason(&self) -> Option<String> {
+        self.outage
+            .lock()
+            .as_ref()
+            .map(|(_, reason)| reason.clone())
+    }
+
+    /// Notices the start and the end of an outage while nobody logs in.
+    pub(super) async fn probe(self: Arc<Self>) {
+        let _ = Box::pin(self.ask_any_server(PROBE_NAME, None)).await;
     }
 
     /// Whether the directory is known to have this name. It does not wait during an outage.

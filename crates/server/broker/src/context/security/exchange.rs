@@ -124,7 +124,8 @@ impl Exchange {
                     Some(Pending::Gssapi(acceptor)) => Some(acceptor),
                     _ => None,
                 };
-                external::verify_ticket(enabled.clone(), verifier.clone(), earlier, message).await
+                external::verify_ticket(enabled.clone(), verifier.clone(), earlier, message, image)
+                    .await
             }
             (Verifier::Proxy, _) => forwarded_user(message),
             (Verifier::OauthBearer(verifier), _) => verify_token(verifier, message, now_ms).await,

@@ -21,7 +21,7 @@ pub(crate) struct SaslMechanisms {
     /// `sasl.server.max.receive.size`
     pub max_request_size: usize,
     pub(super) key_source: Option<Arc<KeySource>>,
-    directory: Option<Arc<Directory>>,
+    pub(super) directory: Option<Arc<Directory>>,
 }
 
 pub(crate) struct EnabledMechanism {

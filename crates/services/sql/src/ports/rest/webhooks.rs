@@ -146,6 +146,7 @@ async fn check_owner(server: &Server, source: &View, rights: &[web::Right]) -> R
     };
 
     let rules = applications.owners().rules().await.map_err(unchecked)?;
+    let owner = Box::pin(applications.owners().present(&owner)).await;
     match rules.check(&owner, rights) {
         Judgement::Allowed => Ok(()),
         Judgement::Denied(_) => Err(Error::OwnerDenied),

@@ -54,7 +54,13 @@ impl RecentLogins {
 
     pub(super) fn note(&mut self, attempt: Attempt, found: &Result<Identity, Error>, now: Instant) {
         match found {
-            Ok(user) => self.insert(attempt, Some(user.clone()), now),
+            Ok(user) => {
+                // The work that this login creates must not get older groups.
+                if let Some(lookup) = self.0.get_mut(&(attempt.name.clone(), false)) {
+                    lookup.user = Some(user.clone());
+                }
+                self.insert(attempt, Some(user.clone()), now);
+            }
             Err(Error::UnknownUser) => {
                 self.0.remove(&(attempt.name.clone(), true));
                 // A service can have a Kerberos principal and no entry.

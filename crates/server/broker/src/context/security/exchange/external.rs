@@ -6,11 +6,16 @@ use crate::context::{
     security::{
         directory::{self, Directory},
         kerberos::{Accepted, Acceptor, KerberosVerifier},
+        lookups::is_reserved,
         mechanisms::EnabledMechanism,
     },
 };
-use ::metadata::{MetadataImage, ScramMechanism};
-use security::{Mechanism, acl::Identity, plain};
+use ::metadata::MetadataImage;
+use security::{
+    Mechanism,
+    acl::{Identity, Permission},
+    plain,
+};
 use std::{collections::BTreeMap, sync::Arc};
 
 pub(super) async fn verify_ticket(
@@ -18,6 +23,7 @@ pub(super) async fn verify_ticket(
     verifier: Arc<KerberosVerifier>,
     earlier: Option<Acceptor>,
     message: &[u8],
+    image: &MetadataImage,
 ) -> Result<ExchangeOutcome, Failure> {
     let (keys, message) = (verifier.clone(), message.to_vec());
     let accepted = on_read_thread(move || keys.respond(earlier, &message)).await;
@@ -47,7 +53,26 @@ pub(super) async fn verify_ticket(
         && !verifier.is_node(&name)
     {
         match directory.look_up(&name, None).await {
-            Ok(user) => identity.groups = user.groups,
+            // ACLs for the ticket's spelling keep working, unless it would escape a denial.
+            Ok(user)
+                if user.principal == identity.principal
+                    || !(directory.spells_tickets || has_denial(&user, image)) =>
+            {
+                identity.groups = user.groups
+            }
+            Ok(user) => {
+                // Active Directory gives a ticket for any spelling, and a denial has only one.
+                let spelled = user.principal.strip_prefix("User:").unwrap_or_default();
+                if is_reserved(spelled, image) || verifier.is_node(spelled) {
+                    let reason = format!("the cluster has a user `{spelled}` of its own");
+                    return Err(failure(
+                        enabled.mechanism,
+                        name,
+                        &directory::Error::Refused(reason),
+                    ));
+                }
+                identity = user;
+            }
             Err(directory::Error::UnknownUser) => {}
             Err(error) => return Err(failure(enabled.mechanism, name, &error)),
         }
@@ -89,14 +114,10 @@ pub(super) async fn verify_password(
     ))
 }
 
-/// Whoever may add an entry `admin` to the directory must not become the cluster's `admin`, or the
-/// holder of a certificate.
-fn is_reserved(name: &str, image: &MetadataImage) -> bool {
-    let has_password = |mechanism| image.scram_credential(name, mechanism).is_some();
-    name.contains('=')
-        || name == "ANONYMOUS"
-        || has_password(ScramMechanism::Sha256)
-        || has_password(ScramMechanism::Sha512)
+fn has_denial(user: &Identity, image: &MetadataImage) -> bool {
+    image.acls().any(|it| {
+        it.permission_type == Permission::Deny.to_wire() && *it.principal == *user.principal
+    })
 }
 
 fn done(principal: Principal) -> ExchangeOutcome {

@@ -222,8 +222,10 @@ impl Editor<'_> {
 
     fn add_connector(&mut self, connector: ManagedConnector) -> Result<String> {
         let inputs = self.objects.delivered_by(&connector.role);
-        let topics = inputs.values().filter_map(|it| it.topic());
-        let mut rights = Vec::from_iter(topics.map(|it| Operation::Read.on_topic(it)));
+        let mut rights = Vec::new();
+        for input in inputs.values().filter(|it| it.topic().is_some()) {
+            rights.extend(self.scope.execution.rights_to_read_view(input)?);
+        }
         rights.push(connector.right(Operation::AlterConfigs));
         if !are_checked_by_connect(self.scope.engine()) {
             rights.push(Operation::Alter.on_cluster());
