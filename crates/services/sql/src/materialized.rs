@@ -5,6 +5,7 @@
 //! leads, and any of them can answer for any view.
 
 mod awaited_moment;
+mod balancing;
 pub(crate) mod budget;
 pub(crate) mod common_moment;
 pub(crate) mod context;
@@ -22,6 +23,7 @@ mod losses;
 mod meaning;
 mod metrics;
 pub(crate) mod options;
+mod placement;
 mod progress;
 pub(crate) mod status;
 mod table_source;

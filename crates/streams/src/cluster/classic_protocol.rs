@@ -111,6 +111,7 @@ impl Protocol for ClassicProtocol {
             caught_up: self.caught_up.clone(),
             reads_backlog: self.reads_backlog.clone(),
             worker_version: workers.map_or(0, |it| it.version.into()),
+            claimed_ms: self.shared.claimed_ms(),
         };
         let info = MemberInfo {
             process: self.shared.process,

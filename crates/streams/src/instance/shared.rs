@@ -53,6 +53,8 @@ pub(crate) struct Shared {
     pub(crate) admin: Admin,
     /// Tells the members of this program from others.
     pub(crate) process: Uuid,
+    /// When it has last asked for the workers, in milliseconds since 1970, or 0.
+    pub(crate) claimed_ms: std::sync::atomic::AtomicI64,
     /// Topics that only this application reads, so that it deletes what it has processed.
     pub(crate) repartitions: BTreeSet<Arc<str>>,
     pub(crate) metrics: Metrics,
@@ -119,6 +121,7 @@ impl Shared {
         let threads = config.threads.max(1);
         Ok(Self {
             process: Uuid::new_v4(),
+            claimed_ms: 0.into(),
             repartitions: repartitions
                 .map(|repartition| Arc::clone(&repartition.topic))
                 .collect_set(),
@@ -221,6 +224,10 @@ impl Shared {
                 .tuning
                 .writers
                 .is_of_others(topic, &self.config.application_id)
+    }
+
+    pub(crate) fn claimed_ms(&self) -> i64 {
+        self.claimed_ms.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     pub(crate) fn wake_threads(&self) {

@@ -158,6 +158,16 @@ impl Handle {
         self.shared.hosts()
     }
 
+    /// Lets this instance come first when [versioned workers](crate::Topology::of_versioned_workers)
+    /// are placed, until another one asks for that. A worker moves once its state is copied here.
+    pub fn claim_workers(&self) {
+        let now = crate::instance::shared::now_ms();
+        self.shared
+            .claimed_ms
+            .store(now, std::sync::atomic::Ordering::Relaxed);
+        self.shared.wake_threads();
+    }
+
     /// Returns the metrics in Prometheus' text format, under the names of Kafka Streams where it
     /// has them.
     pub fn metrics(&self) -> String {

@@ -54,6 +54,8 @@ pub(crate) struct ViewContext {
     pub services: Arc<Services>,
     pub queries: Arc<dyn Queries>,
     pub status: Arc<ServiceStatus>,
+    /// Is chosen at random at each start.
+    pub server_id: u64,
     pub open_decoder: OpenDecoder,
     /// The maximum size of one group or window partition in memory.
     pub max_memory_bytes: usize,

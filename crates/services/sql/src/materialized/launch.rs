@@ -147,6 +147,7 @@ fn job(
     let new_cache = || Arc::new(ChunkCache::new(backend.memory_for_reads() as usize));
     let codec = PublicCodec::new(&view.plan, &view.topic, &view.formats, registry.as_ref());
     Ok(ViewJob {
+        server: context.server_id,
         plan: view.plan.clone(),
         sources,
         generation: view.generation,

@@ -1,5 +1,6 @@
 //! The materialized views of a server: starts and stops their generations as the catalog says.
 use super::{
+    balancing::keep_balancing,
     context::ViewContext,
     copy::{IndexList, ViewSnapshot},
     family::trunks_and_views,
@@ -76,7 +77,7 @@ impl MaterializedViews {
         if all.len() > 1 {
             self.context
                 .relay
-                .start(keep_relaying(Arc::clone(&self.context)));
+                .start(coordinate(Arc::clone(&self.context)));
         } else {
             self.context.relay.stop();
         }
@@ -278,6 +279,12 @@ impl MaterializedViews {
             .extend(generation.deletion_warning.lock().clone());
         Ok(snapshot)
     }
+}
+
+/// Does what a server has to do only for several views.
+async fn coordinate(context: Arc<ViewContext>) {
+    let relaying = Box::pin(keep_relaying(Arc::clone(&context)));
+    tokio::join!(relaying, Box::pin(keep_balancing(context)));
 }
 
 fn key_of(view: &Definition) -> (String, u64) {

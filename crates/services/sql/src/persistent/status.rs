@@ -119,6 +119,10 @@ impl ServiceStatus {
             .collect()
     }
 
+    pub(crate) fn has_other_servers(&self) -> bool {
+        !self.other_servers().is_empty()
+    }
+
     pub(crate) fn own_name(&self) -> String {
         self.services
             .address

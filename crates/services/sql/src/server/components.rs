@@ -131,6 +131,7 @@ impl Components {
             services: Arc::clone(&services),
             queries: Arc::clone(&queries),
             status: Arc::clone(&status),
+            server_id: crate::topology::random_seed(),
             open_decoder: view_source::decoder,
             max_memory_bytes: limits.max_memory_bytes,
             chunk_cache: Default::default(),

@@ -11,6 +11,8 @@ use table::{PinnedCodec, TableId};
 /// One generation of a materialized view.
 #[expect(missing_debug_implementations, reason = "functions cannot be printed")]
 pub struct ViewJob {
+    /// Names this server in reports.
+    pub server: u64,
     /// Its operators.
     pub plan: ViewPlan,
     /// One for each source of the plan. A branch has only the log of its trunk.

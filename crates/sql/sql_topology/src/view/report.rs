@@ -19,6 +19,10 @@ pub struct Report {
     pub incomplete_since_ms: Option<i64>,
     /// When `now()` next changes a row, in milliseconds since 1970.
     pub due_ms: Option<i64>,
+    /// For how long it has worked in all.
+    pub busy_micros: u64,
+    /// The server on which it has last worked.
+    pub server: u64,
     /// The size of its keys and values.
     pub state_bytes: i64,
     /// The size of the rows that it has in the result. Release 0.2.0 has not counted them.

@@ -11,7 +11,7 @@ use super::{
     store::{CHUNKS_VERSION, Context, Format, Store},
     tables::StoredTable,
 };
-use std::sync::Arc;
+use std::{sync::Arc, time::Instant};
 use streams::{BoxError, Worker, WorkerContext, WorkerStep};
 
 /// The time between the starts of two epochs, unless there is a backlog. Each costs a transaction.
@@ -113,6 +113,7 @@ impl Epochs {
             context.store.format = Format::Copying;
         }
 
+        let began = Instant::now();
         let mut step = WorkerStep::default();
         step.next_step = loop {
             match self.turn(context)? {
@@ -123,6 +124,11 @@ impl Epochs {
                 break Some(context.task.wall_time());
             }
         };
+
+        if step.has_worked {
+            self.control.report.busy_micros += began.elapsed().as_micros() as u64;
+            self.control.report.server = self.job.server;
+        }
 
         // A single worker gets through a backlog faster with fewer commits.
         let is_catching_up =

@@ -68,6 +68,8 @@ pub(crate) struct Report {
     pub(crate) reads_backlog: BTreeSet<i32>,
     /// The version of its workers, or 0.
     pub(crate) worker_version: i32,
+    /// When its instance has last asked for the workers, or 0.
+    pub(crate) claimed_ms: i64,
 }
 
 impl Report {
@@ -75,6 +77,7 @@ impl Report {
     const CAUGHT_UP: &str = "mainstem.caught.up";
     const READS_BACKLOG: &str = "mainstem.reads.history";
     const WORKER_VERSION: &str = "mainstem.worker.version";
+    const CLAIMED: &str = "mainstem.claimed.ms";
 
     fn tags(&self) -> Vec<(&'static str, String)> {
         let list = |items: Vec<String>| items.join(",");
@@ -97,6 +100,7 @@ impl Report {
                 list(self.reads_backlog.iter().map(ToString::to_string).collect()),
             ),
             (Self::WORKER_VERSION, self.worker_version.to_string()),
+            (Self::CLAIMED, self.claimed_ms.to_string()),
         ]
     }
 
@@ -123,6 +127,9 @@ impl Report {
             reads_backlog: list(Self::READS_BACKLOG)?
                 .map(|id| id.parse().ok())
                 .collect::<Option<_>>()?,
+            claimed_ms: list(Self::CLAIMED)
+                .and_then(|mut items| items.next()?.parse().ok())
+                .unwrap_or(0),
             worker_version: list(Self::WORKER_VERSION)
                 .and_then(|mut items| items.next()?.parse().ok())
                 .unwrap_or(0),
@@ -439,6 +446,7 @@ mod tests {
                 caught_up: [].into(),
                 reads_backlog: [0, 3].into(),
                 worker_version: 2,
+                claimed_ms: 5,
             }),
         };
         assert_eq!(MemberInfo::decode(info.encode()).unwrap(), info);

@@ -15,7 +15,10 @@ use super::{
     messages::RUNNING,
 };
 use crate::model::ids::TaskId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 use uuid::Uuid;
 
 /// What the leader knows of the topology, and its settings.
@@ -109,7 +112,7 @@ fn goals(tasks: &BTreeSet<TaskId>, members: &[Candidate]) -> Vec<(usize, BTreeSe
 
     // Tasks stay where they are, so the first instance would keep the only worker of every
     // application. The id of a process is random for each application, so the lowest ones are a
-    // fair choice, and a new instance takes over only its share.
+    // fair choice, and a new instance takes over only its share. The latest claim overrides that.
     if common_worker_version(members) > 0 {
         let precedence = |member: usize| (members[member].running.is_empty(), member);
         chosen.sort_by_cached_key(|&member| {
@@ -117,7 +120,8 @@ fn goals(tasks: &BTreeSet<TaskId>, members: &[Candidate]) -> Vec<(usize, BTreeSe
             let earlier_threads = (0..members.len())
                 .filter(|other| members[*other].process == process)
                 .filter(|other| precedence(*other) < precedence(member));
-            (earlier_threads.count(), process)
+            let claimed_ms = members[member].report.as_ref().map(|it| it.claimed_ms);
+            (earlier_threads.count(), Reverse(claimed_ms), process)
         });
         chosen.truncate(tasks.len());
     }

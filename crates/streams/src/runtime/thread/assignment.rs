@@ -157,6 +157,13 @@ impl StreamThread {
         {
             self.group.request_rebalance("tasks can move now");
         }
+
+        let claimed_ms = self.shared.claimed_ms();
+        if claimed_ms != self.group.claimed_ms && self.group.phase == GroupPhase::Stable {
+            self.group.claimed_ms = claimed_ms;
+            self.group
+                .request_rebalance("this instance claims the workers");
+        }
     }
 
     /// Begins with a task whose state is up to date.

@@ -13,6 +13,8 @@ pub(super) struct GroupState {
     pub(super) next_rebalance: NextRebalance,
     /// The version of workers that all members can run.
     pub(super) worker_version: u16,
+    /// The last claim of the instance for which it has requested a rebalance.
+    pub(super) claimed_ms: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +50,7 @@ impl GroupState {
             assigned: Tasks::new(),
             next_rebalance: NextRebalance::Never,
             worker_version: 0,
+            claimed_ms: 0,
         }
     }
 
