@@ -40,6 +40,7 @@ mod report;
 pub mod results;
 mod sources;
 mod stages;
+mod standstill;
 mod store;
 mod tables;
 mod trunk;

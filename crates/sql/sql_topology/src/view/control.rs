@@ -7,6 +7,7 @@ use super::{
     publisher::Publisher,
     report::Report,
     sources::SourceState,
+    standstill::Standstill,
     store::Format,
 };
 use incremental::Coverage;
@@ -21,8 +22,6 @@ const MAX_EPOCH_RECORDS: usize = 50_000;
 /// Nor does it after this time, unless nobody waits for the epoch. A worker that only just keeps up
 /// always finds new records, and could take minutes to get that many.
 const MAX_READING_MS: i64 = 5000;
-/// For so long, the inputs that are ahead wait for one that does not move.
-const MAX_STANDSTILL_MS: i64 = 30_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Phase {
@@ -61,6 +60,8 @@ pub(super) struct Control {
     pub reading: Reading,
     /// What all workers had read at the last first barrier.
     pub coverage: Option<Coverage>,
+    #[serde(skip)]
+    pub standstill: Standstill,
     pub publisher: Publisher,
     pub report: Report,
 }
@@ -97,16 +98,15 @@ impl Control {
         Ok(())
     }
 
-    /// Lets all inputs be read again. A view among them may cover records that their topic has lost,
-    /// and only its replacement's marker takes that back. The results still wait for one moment.
-    pub(super) fn give_up_unreachable_moment(&mut self, now_ms: i64) {
+    /// Lets all inputs be read again when that is due, and returns when it is due next.
+    pub(super) fn give_up_unreachable_moment(&mut self, now_ms: i64) -> Option<i64> {
         let has_conflict = |coverage: &Coverage| coverage.conflicts().next().is_some();
-        if self.is_completing
-            && now_ms - self.report.began_ms >= MAX_STANDSTILL_MS
-            && self.coverage.as_ref().is_some_and(has_conflict)
-        {
+        if !self.coverage.as_ref().is_some_and(has_conflict) {
+            self.standstill.end();
+        } else if self.standstill.is_overdue(now_ms) {
             self.is_completing = false;
         }
+        self.standstill.due_ms()
     }
 
     pub(super) fn has_read_enough(&self, now_ms: i64) -> bool {
