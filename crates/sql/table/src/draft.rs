@@ -7,7 +7,7 @@ use query::{Condition, Scan, ScanRequest, Value, write::TargetRows};
 use std::{collections::BTreeMap, mem::replace, sync::Arc};
 
 /// About what a change takes besides its JSON: entries in three maps, and their allocations.
-const CHANGE_OVERHEAD_BYTES: usize = 256;
+pub(crate) const CHANGE_OVERHEAD_BYTES: usize = 256;
 
 const PAGE_ROWS: usize = 64;
 

@@ -33,6 +33,7 @@ pub mod feed;
 mod follower;
 mod indexes;
 pub mod journal;
+mod later;
 mod log;
 pub mod log_id;
 pub mod manifest;

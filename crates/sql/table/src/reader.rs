@@ -217,6 +217,7 @@ impl Reader {
             .expect("each wanted table has a copy");
         let snapshot = Snapshot {
             versions: self.tail.versions(id, state.version).map(Arc::new),
+            moment_offset: self.tail.moment_offset,
             source_warning: self.tail.moment.warning.clone(),
             ..copy.entries.snapshot(state)?
         };

@@ -24,6 +24,7 @@ pub struct Snapshot {
     pub(crate) entry_codec: EntryCodec,
     pub(crate) indexes: Indexes,
     pub(crate) state: TableState,
+    pub(crate) moment_offset: i64,
     pub(crate) versions: Option<Arc<Versions>>,
     pub(crate) source_warning: Option<String>,
 }

@@ -1,6 +1,7 @@
 //! One execution of an ad-hoc query: the tables that its caller may see, and its limits.
 
 mod indexes;
+mod one_moment;
 mod origins;
 pub(crate) mod planning;
 mod scan;
@@ -611,12 +612,13 @@ impl Database for Execution {
 
     fn open(&self, tables: &[&Table]) -> Result<()> {
         self.admit_tables(tables)?;
+        self.find_meeting_tables(tables);
         self.open_stored(tables)
     }
 
     fn scan(self: Arc<Self>, request: &ScanRequest) -> Result<Box<dyn Scan>> {
         if let Some((_, table)) = self.stored_table(&request.table) {
-            return Ok(self.scan_stored(table, request));
+            return self.scan_stored(table, request);
         }
         if let Some(view) = self.view_of(&request.table)
             && let Some(source) = &view.source

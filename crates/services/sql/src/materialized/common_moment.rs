@@ -28,10 +28,10 @@ pub(crate) struct ViewRead<'a> {
 type Snapshots = Vec<Result<ViewSnapshot>>;
 
 impl MaterializedViews {
-    /// Returns epochs that are at least as recent as those of [`Self::snapshot`].
-    pub(crate) async fn snapshots(&self, views: &[ViewRead<'_>]) -> Snapshots {
+    /// Returns epochs that are at least as recent as those of [`Self::snapshot`], and as `earliest`.
+    pub(crate) async fn snapshots(&self, views: &[ViewRead<'_>], earliest: &Coverage) -> Snapshots {
         let latest = self.latest_epochs(views).await;
-        if lagging(&latest).is_empty() {
+        if lagging(&latest, earliest).is_empty() {
             return latest;
         }
 
@@ -41,15 +41,19 @@ impl MaterializedViews {
                 .map(|view| self.context.copy(view.definition).watch()),
         );
         let mut snapshots = self.latest_epochs(views).await;
-        if self.meet(views, &watches, &mut snapshots).await {
+        if self.meet(views, &watches, earliest, &mut snapshots).await {
             return snapshots;
         }
 
         let mut latest = self.latest_epochs(views).await;
-        let names = Vec::from_iter(lagging(&latest).into_iter().map(|index| views[index].name));
+        let names = Vec::from_iter(
+            lagging(&latest, earliest)
+                .into_iter()
+                .map(|index| views[index].name),
+        );
         for snapshot in latest.iter_mut().flatten().filter(|_| !names.is_empty()) {
             snapshot.warnings.push(format!(
-                "the materialized views are at different moments, because these lag: {}",
+                "the relations are at different moments, because these lag: {}",
                 names.join(", ")
             ));
         }
@@ -69,10 +73,11 @@ impl MaterializedViews {
         &self,
         views: &[ViewRead<'_>],
         watches: &[Arc<LaterEpochs>],
+        earliest: &Coverage,
         snapshots: &mut Snapshots,
     ) -> bool {
         let began = Instant::now();
-        while let Some(&index) = lagging(snapshots).first() {
+        while let Some(&index) = lagging(snapshots, earliest).first() {
             let view = &views[index];
             let Ok(current) = &snapshots[index] else {
                 return false;
@@ -82,7 +87,8 @@ impl MaterializedViews {
                 continue;
             }
 
-            let wanted = coverage_of(snapshots);
+            let of_views = coverage_of(snapshots);
+            let wanted = Coverage::from_iter([&of_views, earliest]);
             if began.elapsed() > TIMEOUT || !self.may_arrive(view.definition, current, &wanted) {
                 return false;
             }
@@ -91,7 +97,7 @@ impl MaterializedViews {
                 self.context
                     .relay
                     .ticks
-                    .with(|ticks| ticks.request(&wanted, now));
+                    .with(|ticks| ticks.request(&of_views, now));
             }
 
             pause(began).await;
@@ -116,9 +122,9 @@ fn coverage_of(snapshots: &Snapshots) -> Coverage {
     snapshots.iter().flatten().map(|it| &it.coverage).collect()
 }
 
-/// Returns the indexes of the snapshots that lack a record of another one.
-fn lagging(snapshots: &Snapshots) -> Vec<usize> {
-    let all = coverage_of(snapshots);
+/// Returns the indexes of the snapshots that lack a record of another one, or of `earliest`.
+fn lagging(snapshots: &Snapshots, earliest: &Coverage) -> Vec<usize> {
+    let all = Coverage::from_iter([&coverage_of(snapshots), earliest]);
     (0..snapshots.len())
         .filter(|index| {
             snapshots[*index]

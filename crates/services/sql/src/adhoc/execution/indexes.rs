@@ -62,7 +62,7 @@ impl ViewIndex {
             execution.access.caller.audit_read(&topics.rows.name);
         }
 
-        let rows = execution.stored_rows(table);
+        let rows = execution.rows_to_scan(table)?;
         let codec = table.codec_for(rows.snapshot());
         if !self.index.is_secondary() {
             return Ok(rows.by_key(codec));

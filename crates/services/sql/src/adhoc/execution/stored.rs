@@ -67,7 +67,7 @@ impl Execution {
         Ok(())
     }
 
-    fn views_behind(&self, tables: &[&Table]) -> Vec<&View> {
+    pub(super) fn views_behind(&self, tables: &[&Table]) -> Vec<&View> {
         let mut views = Vec::from_iter(tables.iter().filter_map(|it| self.view_of(it)));
         let mut seen = BTreeSet::new();
         let mut found = Vec::new();
@@ -94,12 +94,16 @@ impl Execution {
         self.stored_rows.lock()[&table.id].clone()
     }
 
-    pub(super) fn scan_stored(&self, table: &StoredTable, request: &ScanRequest) -> Box<dyn Scan> {
+    pub(super) fn scan_stored(
+        &self,
+        table: &StoredTable,
+        request: &ScanRequest,
+    ) -> Result<Box<dyn Scan>> {
         if let Some(topics) = &table.topics {
             self.access.caller.audit_read(&topics.rows.name);
         }
-        let rows = self.stored_rows(table);
-        rows.scan(table.codec_for(rows.snapshot()), request)
+        let rows = self.rows_to_scan(table)?;
+        Ok(rows.scan(table.codec_for(rows.snapshot()), request))
     }
 
     /// Takes memory for changed rows, which stays taken until the transaction ends.

@@ -1,5 +1,5 @@
 //! The views in PostgreSQL's dialect, as one query sees and reads them.
-use super::{Execution, key_of, scan::RecordScan};
+use super::{Execution, key_of, one_moment::MeetingTables, scan::RecordScan};
 use crate::{
     adhoc::tables::SourceTable,
     engine::{
@@ -34,6 +34,8 @@ pub(super) struct ViewReads {
     sources: Mutex<BTreeMap<Target, Arc<SourceTable>>>,
     /// The relations that the statement reads, also through plain views.
     pub named: Mutex<BTreeSet<ViewId>>,
+    /// Is emptied when the snapshots are taken.
+    pub meeting_tables: Mutex<MeetingTables>,
     /// All scans of a materialized view see the same epoch.
     snapshots: Mutex<BTreeMap<ViewId, Result<ViewSnapshot>>>,
     /// The views whose warnings the caller has got.
@@ -208,7 +210,7 @@ impl Execution {
     }
 
     /// Takes all materialized views of the statement together, so that they are at one moment.
-    fn take_snapshots(&self) -> Result<()> {
+    pub(super) fn take_snapshots(&self) -> Result<()> {
         let named = std::mem::take(&mut *self.views.named.lock());
         let mut ids = Vec::new();
         let mut reads = Vec::new();
@@ -234,8 +236,12 @@ impl Execution {
             });
         }
 
-        let take = self.adhoc.materialized.snapshots(&reads);
+        let meeting = std::mem::take(&mut *self.views.meeting_tables.lock());
+        let earliest = self.moments_of(&meeting);
+        let take = self.adhoc.materialized.snapshots(&reads, &earliest);
         let taken = self.control.wait_checking(take, &|| self.check())?;
+        self.advance_tables(&meeting, &taken)?;
+
         let mut snapshots = self.views.snapshots.lock();
         for (id, snapshot) in ids.into_iter().zip(taken) {
             snapshots.entry(id).or_insert(snapshot);

@@ -1,0 +1,124 @@
+//! Lets a query see stored tables and the materialized views of them at one moment.
+//!
+//! The tables are taken first, so they have every acknowledged commit. The views then reach at least
+//! that moment. If they have passed it, the changes in between are laid over the tables.
+use super::Execution;
+use crate::{
+    engine::{objects::View, stored_table::StoredTable},
+    materialized::copy::ViewSnapshot,
+};
+use incremental::{Coverage, Cut};
+use query::{Result, Table};
+use std::collections::BTreeMap;
+use table::{Draft, Moment, TopicIdentity};
+
+/// The tables of a query that must meet its views, by their journal.
+pub(super) type MeetingTables = BTreeMap<TopicIdentity, Vec<StoredTable>>;
+
+impl Execution {
+    /// Finds the journals of which a query reads a table both directly and through a view.
+    pub(super) fn find_meeting_tables(&self, tables: &[&Table]) {
+        let named = self.views_behind(tables);
+        let views: Vec<&View> = named
+            .iter()
+            .copied()
+            .filter(|it| it.definition.is_some())
+            .collect();
+        if views.is_empty() || views.len() == named.len() {
+            return;
+        }
+
+        let below_views = self.engine.objects().with_inputs(views);
+        let mut meeting = MeetingTables::new();
+        let mut shared = Vec::new();
+        for relation in named {
+            if let Some(table) = &relation.stored
+                && let Some(topics) = &table.topics
+            {
+                meeting
+                    .entry(topics.journal.clone())
+                    .or_default()
+                    .push(table.clone());
+                shared.extend(
+                    below_views
+                        .contains_key(&relation.id)
+                        .then_some(&topics.journal),
+                );
+            }
+        }
+
+        // No view has the rows that the transaction has yet to commit.
+        let is_committed =
+            |table: &StoredTable| self.control.tables.lock().draft(&table.id).is_none();
+        meeting
+            .retain(|journal, tables| shared.contains(&journal) && tables.iter().all(is_committed));
+        *self.views.meeting_tables.lock() = meeting;
+    }
+
+    /// Returns the rows of a table for a scan.
+    pub(super) fn rows_to_scan(&self, table: &StoredTable) -> Result<Draft> {
+        if !self.views.meeting_tables.lock().is_empty() {
+            self.take_snapshots()?;
+        }
+        Ok(self.stored_rows(table))
+    }
+
+    /// Returns the moments at which the tables were taken.
+    pub(super) fn moments_of(&self, meeting: &MeetingTables) -> Coverage {
+        let mut moments = Coverage::default();
+        for (journal, tables) in meeting {
+            let offset = self.stored_rows(&tables[0]).snapshot().moment_offset();
+            moments.set(&journal.id, 0, Cut::at(offset + 1));
+        }
+        moments
+    }
+
+    /// Moves the tables on to the moment of the views.
+    pub(super) fn advance_tables(
+        &self,
+        meeting: &MeetingTables,
+        views: &[Result<ViewSnapshot>],
+    ) -> Result<()> {
+        let taken = self.moments_of(meeting);
+        let wanted: Coverage = views.iter().flatten().map(|it| &it.coverage).collect();
+        for (journal, tables) in meeting {
+            let end = wanted.cut(&journal.id, 0).min;
+            if end <= taken.cut(&journal.id, 0).min {
+                continue;
+            }
+
+            let read = Box::pin(self.tables_at(journal, end - 1, tables));
+            if let Some(drafts) = self.control.wait_checking(read, &|| self.check())?? {
+                let ids = tables.iter().map(|it| it.id.clone());
+                self.stored_rows.lock().extend(ids.zip(drafts));
+            } else {
+                self.control.warnings.push("the tables and their materialized views are at different moments, because the \
+                     tables have just changed too much".to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    async fn tables_at(
+        &self,
+        journal: &TopicIdentity,
+        offset: i64,
+        tables: &[StoredTable],
+    ) -> Result<Option<Vec<Draft>>> {
+        let cluster = self.adhoc.sources.cluster()?;
+        let Some(moment) = Moment::at(cluster, journal, offset).await? else {
+            return Ok(None);
+        };
+
+        let mut drafts = Vec::new();
+        for table in tables {
+            let Some(state) = moment.tables.get(&table.id) else {
+                return Ok(None);
+            };
+            let rows = self.stored_rows(table);
+            let codec = table.codec_for(rows.snapshot());
+            drafts.push(rows.snapshot().advanced_to(cluster, state, &codec).await?);
+        }
+        Ok(drafts.into_iter().collect())
+    }
+}
