@@ -7,6 +7,7 @@ pub(crate) mod dry_run;
 pub(crate) mod executor;
 pub(crate) mod external;
 pub(crate) mod follower;
+pub(crate) mod grant_expiry;
 pub(crate) mod headless;
 pub(crate) mod inserts;
 pub(crate) mod log;

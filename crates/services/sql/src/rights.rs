@@ -4,6 +4,7 @@ pub(crate) mod access;
 pub(crate) mod credentials;
 pub(crate) mod owner;
 pub(crate) mod read_only;
+pub(crate) mod reads;
 pub(crate) mod required;
 pub(crate) mod roles;
 pub(crate) mod schemas;

@@ -103,6 +103,16 @@ pub trait Database: Send + Sync {
         Vec::new()
     }
 
+    /// Returns the roles that can read a relation, as far as the user may know them.
+    fn readers(&self, _table: &Table) -> Result<Option<Vec<TableReader>>> {
+        Ok(None)
+    }
+
+    /// Whether another role can read a relation, if the user may know that.
+    fn may_select(&self, _role: &str, _table: &Table) -> Result<Option<bool>> {
+        Ok(None)
+    }
+
     /// Whether the user may create objects in a schema.
     fn may_create_in(&self, _schema: &str) -> Result<bool> {
         Ok(false)
@@ -267,6 +277,15 @@ pub struct ViewDetails {
     pub comments: BTreeMap<String, String>,
     /// The default and the constraint of each column, if it is a table that statements write.
     pub rules: Vec<ColumnRules>,
+}
+
+/// A role that can read a relation.
+#[derive(Clone, Debug)]
+pub struct TableReader {
+    /// Its name, or `PUBLIC`.
+    pub role: String,
+    /// Who has granted that. `None` if ACLs allow it.
+    pub grantor: Option<String>,
 }
 
 /// An index that `CREATE INDEX` has recorded.

@@ -6,6 +6,7 @@ mod objects;
 mod pg_catalog;
 mod progress;
 mod relations;
+mod roles;
 mod rows;
 mod sessions;
 mod topics;
@@ -29,7 +30,7 @@ use std::{
     fmt,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
     },
 };
 
@@ -46,7 +47,7 @@ const NAMESPACES: [(u32, &str); 4] = [
     (13_000, "information_schema"),
     (16_385, TOPICS),
 ];
-/// The only role is the session's user.
+/// The role of the session's user.
 const ROLE_OID: u32 = 10;
 /// The OIDs of a table's index and primary key are so far behind its own.
 const INDEX: u32 = 1;
@@ -91,6 +92,10 @@ pub struct Context {
     session: Arc<SessionState>,
     now_micros: i64,
     relations: OnceLock<Result<Vec<Relation>>>,
+    /// Whether the query reads `pg_class.relacl`.
+    reads_access_lists: AtomicBool,
+    /// The names of the roles, by OID.
+    roles: OnceLock<BTreeMap<u32, String>>,
     /// The position of each public relation, by OID.
     positions: OnceLock<BTreeMap<u32, usize>>,
     /// The rows of the system relations that were read, by OID.
@@ -125,6 +130,8 @@ impl Context {
             session,
             now_micros,
             relations: OnceLock::new(),
+            reads_access_lists: AtomicBool::new(false),
+            roles: OnceLock::new(),
             positions: OnceLock::new(),
             rows: Mutex::default(),
             query_bytes: AtomicUsize::new(0),
@@ -325,6 +332,7 @@ impl Environment for Context {
         }
 
         self.choose_topics(request)?;
+        self.choose_access_lists(request);
         Ok(Box::new(CatalogScan::new(
             self.system_rows(&request.table)?,
             request,

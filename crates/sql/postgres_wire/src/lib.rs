@@ -27,7 +27,7 @@ mod settings;
 
 pub use backend::{
     Backend, CancelKey, Database, Description, Event, Index, Login, ParameterSets, Relation, Rows,
-    Signal, Subscription, ViewDetails, WriteDescription, WriteRequest,
+    Signal, Subscription, TableReader, ViewDetails, WriteDescription, WriteRequest,
 };
 pub use catalog::{
     Context, DATABASE, PUBLIC, QueryProgress, SessionState, TOPICS, is_built_in_schema,

@@ -4,6 +4,7 @@ mod indexes;
 mod one_moment;
 mod origins;
 pub(crate) mod planning;
+mod privileges;
 mod scan;
 mod sources;
 mod stored;
@@ -35,7 +36,8 @@ use crate::{
 use indexes::ViewIndex;
 use parking_lot::Mutex;
 use postgres_wire::{
-    Database, PUBLIC, QueryProgress, Relation, SessionState, Signal, TOPICS, ViewDetails, codes,
+    Database, PUBLIC, QueryProgress, Relation, SessionState, Signal, TOPICS, TableReader,
+    ViewDetails, codes,
 };
 use query::{
     Error, Index, IndexReader, Options, Result, Scan, ScanRequest, SpillSpace, SqlState, Table,
@@ -431,6 +433,14 @@ impl Database for Execution {
 
     fn may_create_in(&self, schema: &str) -> Result<bool> {
         Ok(self.roles()?.may_create_in(self.engine.objects(), schema))
+    }
+
+    fn readers(&self, table: &Table) -> Result<Option<Vec<TableReader>>> {
+        self.readers_of(table)
+    }
+
+    fn may_select(&self, role: &str, table: &Table) -> Result<Option<bool>> {
+        self.is_reader(role, table)
     }
 
     fn table_in(&self, schema: &str, name: &str) -> Result<Option<Arc<Table>>> {

@@ -8,6 +8,7 @@ use crate::{
     tables::inference::topic_named,
     text::Statement,
 };
+use postgres_wire::PUBLIC;
 use web::Operation;
 
 const PROTECTS_NAMES: &str = "mainstem.sql.protect.names";
@@ -26,12 +27,16 @@ pub(super) async fn claim_name(
     let engine = queries.engine.current();
     let name = engine.new_name(&write.command);
 
-    let schema = name
-        .as_ref()
-        .and_then(|name| engine.objects().schema_of(name));
+    let is_public_restricted = engine.objects().built_in_schemas.contains_key(PUBLIC);
+    let schema = name.as_ref().and_then(|name| {
+        engine
+            .objects()
+            .schema_of(name)
+            .or(is_public_restricted.then_some(PUBLIC))
+    });
     if let Some(schema) = schema.or_else(|| schema_of_function(&engine, statement)) {
         let owners = queries.queries.applications().map(|it| it.owners());
-        if !Roles::of(&access.caller, owners)
+        if !Roles::of(&access.caller, owners, &engine)
             .await?
             .may_create_in(engine.objects(), schema)
         {

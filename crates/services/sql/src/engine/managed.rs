@@ -79,6 +79,8 @@ impl ManagedConnector {
     pub(crate) fn connector_name(&self) -> String {
         if self.is_source() || self.schema == PUBLIC {
             format!("{}-{}", self.name, self.noun())
+        } else if let Some(prefix) = &self.privileges.prefix {
+            format!("{prefix}{}-sink", self.name)
         } else {
             format!("{}-{}-sink", self.schema, self.name)
         }

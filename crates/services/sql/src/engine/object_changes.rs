@@ -33,6 +33,8 @@ const CHANGES_WITH_TABLES: &str = "mainstem.objects.v2";
 #[serde(rename_all = "camelCase")]
 struct Changes {
     schemas: BTreeMap<String, Option<Privileges>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    built_in_schemas: BTreeMap<String, Option<Privileges>>,
     views: BTreeMap<ViewId, Option<View>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     functions: BTreeMap<String, Option<StoredFunction>>,
@@ -45,6 +47,7 @@ struct Changes {
 impl Changes {
     fn is_empty(&self) -> bool {
         self.schemas.is_empty()
+            && self.built_in_schemas.is_empty()
             && self.views.is_empty()
             && self.functions.is_empty()
             && self.connectors.is_empty()
@@ -55,11 +58,13 @@ impl Changes {
         views.any(|it| it.stored.is_some() || it.source.is_some() || it.families().next().is_some())
             || !self.functions.is_empty()
             || !self.connectors.is_empty()
+            || !self.built_in_schemas.is_empty()
     }
 
     fn between(old: &Objects, new: &Objects) -> Self {
         Self {
             schemas: difference(&old.schemas, &new.schemas),
+            built_in_schemas: difference(&old.built_in_schemas, &new.built_in_schemas),
             views: difference(&old.views, &new.views),
             functions: difference(&old.functions, &new.functions),
             connectors: difference(&old.connectors, &new.connectors),
@@ -153,6 +158,11 @@ impl Engine {
         let mut engine = Self::clone(&self);
         for Edit { before, after, .. } in edits {
             if conflicts(&engine.objects.schemas, &before.schemas, &after.schemas)
+                || conflicts(
+                    &engine.objects.built_in_schemas,
+                    &before.built_in_schemas,
+                    &after.built_in_schemas,
+                )
                 || conflicts(&engine.objects.views, &before.views, &after.views)
                 || conflicts(
                     &engine.objects.connectors,
@@ -256,6 +266,10 @@ impl Engine {
         }
 
         update(&mut self.objects.schemas, &changes.schemas);
+        update(
+            &mut self.objects.built_in_schemas,
+            &changes.built_in_schemas,
+        );
         update(&mut self.objects.views, &changes.views);
         update(&mut self.objects.functions, &changes.functions);
         update(&mut self.objects.connectors, &changes.connectors);

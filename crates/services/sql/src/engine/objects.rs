@@ -17,12 +17,17 @@ use std::{
     sync::Arc,
 };
 
+/// The principal of the role `PUBLIC`.
+pub(crate) const EVERYBODY: &str = "User:*";
+
 /// A random number, which a view keeps when it is renamed or replaced.
 pub(crate) type ViewId = u64;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Objects {
     pub schemas: BTreeMap<String, Arc<Privileges>>,
+    /// Has `public` once its grants were changed.
+    pub built_in_schemas: BTreeMap<String, Arc<Privileges>>,
     pub views: BTreeMap<ViewId, Arc<View>>,
     /// The sinks and the database sources, by their ids.
     pub connectors: BTreeMap<u64, Arc<ManagedConnector>>,
@@ -39,9 +44,22 @@ pub(crate) struct Privileges {
     pub owner: Option<String>,
     /// Principals.
     pub grantees: BTreeSet<String>,
+    /// The grantees whose grants end with their accounts, each as the text of a [`web::Owner`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub accounts: BTreeMap<String, String>,
+    /// What the names of a schema's topics, or of a sink's connector, begin with, unless that is
+    /// the schema's name and a hyphen.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prefix: Option<String>,
 }
 
 impl Privileges {
+    /// Returns whether the principal had a grant.
+    pub(crate) fn revoke(&mut self, principal: &str) -> bool {
+        self.accounts.remove(principal);
+        self.grantees.remove(principal)
+    }
+
     pub(crate) fn owner(&self) -> Option<web::Owner> {
         web::Owner::parse(self.owner.as_deref()?)
     }
@@ -252,6 +270,38 @@ pub(crate) fn ksql_name(schema: &str, name: &str) -> String {
 }
 
 impl Objects {
+    /// Returns all that can be granted, each as a statement names it after ON.
+    pub(crate) fn privileges(&self) -> impl Iterator<Item = (String, &Privileges)> {
+        let schemas = self.schemas.iter().chain(&self.built_in_schemas);
+        let views = self
+            .views
+            .values()
+            .map(|it| (it.full_name().to_string(), &it.privileges));
+        schemas
+            .map(|(name, it)| (format!("SCHEMA {}", query::quote_identifier(name)), &**it))
+            .chain(views)
+    }
+
+    /// At first, everybody may create objects in `public`.
+    pub(crate) fn public_schema(&self) -> Privileges {
+        match self.built_in_schemas.get(PUBLIC) {
+            Some(changed) => Privileges::clone(changed),
+            None => Privileges {
+                grantees: [EVERYBODY.to_owned()].into(),
+                ..Privileges::default()
+            },
+        }
+    }
+
+    /// Returns what the default names of a schema's topics begin with.
+    pub(crate) fn prefix_of(&self, schema: &str) -> String {
+        match self.schemas.get(schema).and_then(|it| it.prefix.clone()) {
+            Some(prefix) => prefix,
+            None if schema == PUBLIC => String::new(),
+            None => format!("{schema}-"),
+        }
+    }
+
     pub(crate) fn has_schema(&self, name: &str) -> bool {
         name == PUBLIC || name == TEMPORARY || self.schemas.contains_key(name)
     }

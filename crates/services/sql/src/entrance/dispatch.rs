@@ -8,7 +8,7 @@ use super::{
     views::{
         routing::{KsqlText, PostgresStatement, Route, Router, SubscriptionRoute, ViewRequest},
         script,
-        subscription::ViewSubscription,
+        subscription::{ViewSubscription, granted_pull_query},
     },
 };
 use crate::{
@@ -160,9 +160,15 @@ impl Entrance {
         self.log_stream.provide_log_stream(ksql.text).await?;
 
         let statement = ksql.classified(&self.engine.current(), session)?;
+        let granted = granted_pull_query(&self.adhoc, access, &statement.parsed.statement).await?;
         let rows = self
             .transient
-            .start(access, &statement, session, options)
+            .start(
+                granted.as_ref().unwrap_or(access),
+                &statement,
+                session,
+                options,
+            )
             .await?;
         self.warn_of_dialect(&statement, &options.warnings);
         Ok(guarded(
@@ -185,6 +191,8 @@ impl Entrance {
         self.accept(session).await?;
         self.log_stream.provide_log_stream(statement.text).await?;
 
+        let granted = granted_pull_query(&self.adhoc, access, &statement.parsed.statement).await?;
+        let access = granted.as_ref().unwrap_or(access);
         let rows = self
             .transient
             .start_without_gaps(access, statement, session, None, warnings.clone())

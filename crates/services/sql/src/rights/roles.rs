@@ -1,16 +1,12 @@
-//! Who owns schemas and views, and with whose rights a view is read.
-//!
-//! A role is a user or a group of the cluster. Whoever may read the topics behind a view may read
-//! the view. For a role that it is granted to, the rights of its owner count instead.
+//! Who owns schemas and views. A role is a user or a group of the cluster.
+use super::reads::{Decision, Lenders, Reads};
 use crate::engine::{
     Engine,
-    objects::{Objects, Privileges, View},
+    objects::{EVERYBODY, Objects, Privileges, View},
 };
-use std::{collections::BTreeSet, sync::Arc};
-use web::{AccessRules, Caller, Denial, Judgement, Operation, Owner, Owners, Right};
-
-/// The principal of the role `PUBLIC`.
-const EVERYBODY: &str = "User:*";
+use postgres_wire::PUBLIC;
+use std::sync::Arc;
+use web::{AccessRules, Caller, Denial, Judgement, Operation, Owner, Owners};
 
 /// The caller, and the groups of all users.
 #[derive(Default)]
@@ -18,41 +14,53 @@ pub(crate) struct Roles {
     /// `None` if no ACLs limit the caller.
     pub caller: Option<Owner>,
     is_administrator: bool,
-    rules: Option<Arc<AccessRules>>,
-}
-
-/// The topics that reading a view reads.
-#[derive(Default)]
-pub(crate) struct Reads {
-    /// Those on which the caller needs a right.
-    own: BTreeSet<String>,
-    /// Those behind granted views, each with the owner who needs the right.
-    granted: Vec<(Owner, String)>,
-    pub uses_grant: bool,
-}
-
-impl Reads {
-    pub(crate) fn rights(&self, operation: Operation) -> Vec<Right> {
-        self.own
-            .iter()
-            .map(|topic| operation.on_topic(topic))
-            .collect()
-    }
+    pub rules: Option<Arc<AccessRules>>,
+    lenders: Lenders,
 }
 
 impl Roles {
-    pub(crate) async fn of(login: &Caller, owners: Option<&Owners>) -> Result<Self, Denial> {
+    pub(crate) async fn of(
+        login: &Caller,
+        owners: Option<&Owners>,
+        engine: &Engine,
+    ) -> Result<Self, Denial> {
         let Some(caller) = login.owner().await? else {
             return Ok(Self::default());
         };
-        let rules = match owners {
-            Some(owners) => Some(owners.rules().await?),
-            None => None,
+        let is_administrator = login.has(&[Operation::Alter.on_cluster()]).await? == [true];
+        let Some(owners) = owners else {
+            return Ok(Self {
+                caller: Some(caller),
+                is_administrator,
+                ..Self::default()
+            });
         };
+
+        // The user can be newer than the rules.
+        let mut rules = owners.rules().await?;
+        if matches!(rules.check(&caller, &[]), Judgement::Denied(_)) {
+            rules = owners.fresh_rules().await?;
+        }
+
+        let mut lenders = Lenders::new();
+        for view in engine.objects().views.values() {
+            if let Some(stored) = &view.privileges.owner
+                && !view.privileges.grantees.is_empty()
+                && !lenders.contains_key(stored)
+                && let Some(owner) = Owner::parse(stored)
+            {
+                lenders.insert(
+                    stored.clone(),
+                    owners.present_in_grant(&rules, &owner).await,
+                );
+            }
+        }
+
         Ok(Self {
-            caller: Some(caller),
-            is_administrator: login.has(&[Operation::Alter.on_cluster()]).await? == [true],
-            rules,
+            caller: Some(owners.present_in_grant(&rules, &caller).await),
+            is_administrator,
+            rules: Some(rules),
+            lenders,
         })
     }
 
@@ -64,7 +72,7 @@ impl Roles {
     pub(crate) fn new_privileges(&self) -> Privileges {
         Privileges {
             owner: self.caller.as_ref().map(Owner::to_text),
-            grantees: BTreeSet::new(),
+            ..Privileges::default()
         }
     }
 
@@ -125,80 +133,68 @@ impl Roles {
             Some(schema) => {
                 self.owns(schema) || schema.grantees.iter().any(|it| self.may_act_as(it))
             }
+            None if schema == PUBLIC => {
+                self.is_administrator()
+                    || objects
+                        .public_schema()
+                        .grantees
+                        .iter()
+                        .any(|it| self.may_act_as(it))
+            }
             None => objects.has_schema(schema),
         }
     }
 
+    /// Returns the prefix for a new schema whose owner has the topics `NAME.` or `NAME_`, and not
+    /// `NAME-`.
+    pub(crate) fn unusual_prefix(&self, schema: &str, owner: Option<Owner>) -> Option<String> {
+        let rules = self.rules.as_ref()?;
+        let owner = owner?;
+        let caller = self
+            .caller
+            .as_ref()
+            .filter(|it| it.principal() == owner.principal());
+        let may_create = |prefix: &String| {
+            rules.check(
+                caller.unwrap_or(&owner),
+                &[Operation::Create.on_topic(prefix)],
+            ) == Judgement::Allowed
+        };
+
+        let prefixes = ['-', '.', '_'].map(|separator| format!("{schema}{separator}"));
+        prefixes
+            .into_iter()
+            .find(may_create)
+            .filter(|it| !it.ends_with('-'))
+    }
+
+    /// Returns what the caller needs to read a view.
     pub(crate) fn reads(&self, engine: &Engine, view: &View) -> Reads {
-        let mut reads = Reads::default();
-        let mut seen = BTreeSet::new();
-        // Each view comes with the owner of the granted view that has led to it.
-        let mut views: Vec<(&View, Option<Owner>)> = vec![(view, None)];
-
-        while let Some((view, mut grantor)) = views.pop() {
-            if self.is_granted(view, grantor.as_ref().or(self.caller.as_ref())) {
-                reads.uses_grant = true;
-                grantor = view.privileges.owner();
+        match (&self.rules, &self.caller) {
+            (Some(rules), Some(caller)) => {
+                Decision::new(engine, rules, &self.lenders).reads(view, caller)
             }
-            if !seen.insert((view.id, grantor.as_ref().map(Owner::to_text))) {
-                continue;
-            }
-
-            let mut topics = Vec::from_iter(view.read_topic().map(str::to_owned));
-            for input in view
-                .query
-                .inputs
-                .iter()
-                .filter(|_| view.definition.is_none())
-            {
-                match engine.objects().by_target(&input.target) {
-                    Some(inner) => views.push((&**inner, grantor.clone())),
-                    None => topics.extend(engine.topics_of(&input.target)),
-                }
-            }
-            match grantor {
-                Some(owner) => reads
-                    .granted
-                    .extend(topics.into_iter().map(|topic| (owner.clone(), topic))),
-                None => reads.own.extend(topics),
-            }
+            _ => Reads::without_grants(engine, view),
         }
-        reads
     }
 
-    /// Checks that the owners of granted views may still read what is behind them.
-    pub(crate) fn check_grantors(&self, reads: &Reads) -> Result<(), String> {
-        for (owner, topic) in &reads.granted {
-            let rules = self
-                .rules
-                .as_ref()
-                .ok_or("this server cannot read the ACLs")?;
-            match rules.check(owner, &[Operation::Read.on_topic(topic)]) {
-                Judgement::Allowed => {}
-                Judgement::Denied(reason)
-                | Judgement::Unavailable(reason)
-                | Judgement::Unknown(reason) => return Err(reason),
-            }
-        }
-        Ok(())
-    }
-
-    fn is_granted(&self, view: &View, reader: Option<&Owner>) -> bool {
-        reader.is_some_and(|reader| {
-            view.privileges
-                .grantees
-                .iter()
-                .any(|it| self.is_member(reader, it))
-        })
+    /// Returns how somebody who has not logged in can read a view, if they can.
+    pub(crate) fn allowed_reads(
+        &self,
+        engine: &Engine,
+        view: &View,
+        reader: &Owner,
+    ) -> Option<Reads> {
+        let rules = self.rules.as_ref()?;
+        let reads = Decision::new(engine, rules, &self.lenders).reads(view, reader);
+        (rules.check(reader, &reads.rights(Operation::Read)) == Judgement::Allowed).then_some(reads)
     }
 
     fn is_member(&self, user: &Owner, principal: &str) -> bool {
-        principal == EVERYBODY
-            || principal == user.principal()
-            || self
-                .rules
-                .as_ref()
-                .is_some_and(|rules| rules.groups_of(user).iter().any(|group| group == principal))
+        match &self.rules {
+            Some(rules) => rules.is_member(user, principal),
+            None => [EVERYBODY, user.principal()].contains(&principal),
+        }
     }
 }
 

@@ -34,6 +34,9 @@ pub(super) async fn start_interactive(
             Arc::downgrade(&components.entrance.executor),
         )));
         let follower = Arc::downgrade(&components.follower);
+        tokio::spawn(Box::pin(crate::commands::grant_expiry::watch_grantees(
+            follower.clone(),
+        )));
         tokio::spawn(super::restores::stop_after_restore(
             client.clone(),
             follower,

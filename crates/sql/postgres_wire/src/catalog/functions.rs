@@ -139,7 +139,10 @@ pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result
         }
         ("pg_my_temp_schema", _) => Value::Int(0),
         ("pg_get_userbyid", [role]) if oid(role)? == ROLE_OID => session.user.as_str().into(),
-        ("pg_get_userbyid", [role]) => format!("unknown (OID={})", oid(role)?).into(),
+        ("pg_get_userbyid", [role]) => match context.roles().get(&oid(role)?) {
+            Some(name) => name.as_str().into(),
+            None => format!("unknown (OID={})", oid(role)?).into(),
+        },
         ("pg_get_keywords", _) => {
             Value::array(query::reserved_words().map(keyword_row).collect::<Vec<_>>())
         }
@@ -242,6 +245,13 @@ fn has_privilege(
     let object = match subjects {
         [user, object] if is_own_role(context, user) => object,
         [object] => object,
+        [user, object]
+            if function == "has_table_privilege"
+                && privileges.trim().eq_ignore_ascii_case("select")
+                && let Some(answer) = may_select(context, user, object)? =>
+        {
+            return Ok(answer.into());
+        }
         _ => {
             return Err(unsupported(
                 "a question about the privileges of another user",
@@ -295,6 +305,20 @@ fn has_privilege(
                 .into()
         }
     })
+}
+
+fn may_select(context: &Context, user: &Value, object: &Value) -> Result<Option<bool>> {
+    let role = match user {
+        Value::Text(name) => Some(name.as_str()),
+        oid => context
+            .roles()
+            .get(&context.oid(Type::RegRole, oid)?)
+            .map(String::as_str),
+    };
+    match role.zip(context.class(context.oid(Type::RegClass, object)?)?) {
+        Some((role, relation)) => context.database.may_select(role, &relation.table),
+        None => Ok(None),
+    }
 }
 
 fn check_privileges(function: &str, privileges: &str) -> Result<()> {

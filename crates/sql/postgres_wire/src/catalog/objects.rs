@@ -1,5 +1,5 @@
 //! Translates between the names and the OIDs of objects, for `regclass` and similar types.
-use super::{Context, INDEX, ROLE_OID, namespace_oid, system_relations};
+use super::{Context, INDEX, namespace_oid, system_relations};
 use crate::{
     Relation,
     command::Tokens,
@@ -116,7 +116,7 @@ impl Context {
                 .into_iter()
                 .map(|name| (namespace_oid(name), name.to_owned()))
                 .collect(),
-            Type::RegRole => vec![(ROLE_OID, self.session.user.clone())],
+            Type::RegRole => self.roles().clone().into_iter().collect(),
             _ => routines(),
         }
     }

@@ -53,8 +53,10 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
                 .for_each(|(oid, name)| rows.add(&[oid, name, &Value::array(Vec::new())]));
         }
         "pg_roles" => {
-            rows.columns("oid=10 rolname rolinherit=t rolcanlogin=t rolconnlimit=-1")
-                .add(&[&session.user]);
+            rows.columns("oid rolname rolinherit=t rolcanlogin rolconnlimit=-1");
+            for (oid, name) in context.roles() {
+                rows.add(&[oid, name, &!name.starts_with("Group:")]);
+            }
         }
         "pg_settings" => {
             rows.columns("name setting context=user vartype=string");
@@ -90,7 +92,7 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
             for relation in context.all_relations()? {
                 let listed = context.as_listed(relation)?;
                 let details = context.database.view_details(&relation.table);
-                add_relation(name, &listed, details.as_ref(), &session.user, rows);
+                add_relation(name, &listed, details.as_ref(), context, rows)?;
                 if let Some(details) = &details {
                     views::add_details(name, relation, details, rows);
                 }
@@ -144,10 +146,12 @@ fn add_relation(
     name: &str,
     relation: &Relation,
     details: Option<&ViewDetails>,
-    user: &str,
+    context: &Context,
     rows: &mut RowBuilder<'_>,
-) {
-    let owner = details.and_then(|it| it.owner.as_deref()).unwrap_or(user);
+) -> Result<()> {
+    let owner = details
+        .and_then(|it| it.owner.as_deref())
+        .unwrap_or(&context.session.user);
     let is_materialized = details.is_some_and(|it| it.kind == Kind::MaterializedView);
     let rules = details.map_or(&[][..], |it| &it.rules);
     let has_index = relation.has_key() || details.is_some_and(|it| !it.indexes.is_empty());
@@ -180,13 +184,15 @@ fn add_relation(
             } else {
                 "relkind=r relam=2 relreplident=d"
             });
-            rows.columns("oid relname relnamespace relnatts relhasindex");
+            rows.columns("oid relname relnamespace relnatts relhasindex relowner relacl");
             rows.add(&[
                 &table.oid,
                 &table.name,
                 &relation.namespace(),
                 &relation.listed_columns,
                 &has_index,
+                &context.role_oid(owner),
+                &context.access_list(table)?,
             ]);
         }
         "pg_description" if !relation.comment.is_empty() => {
@@ -227,6 +233,7 @@ fn add_relation(
         }
         _ => {}
     }
+    Ok(())
 }
 
 fn add_key(name: &str, relation: &Relation, rows: &mut RowBuilder<'_>) {

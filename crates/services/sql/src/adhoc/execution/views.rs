@@ -24,7 +24,7 @@ use std::{
     pin::pin,
     sync::{Arc, OnceLock, atomic::Ordering::Relaxed},
 };
-use web::{Operation, Owners, Right};
+use web::{GrantRefusal, Operation, Owners, Right};
 
 /// What an execution has looked up for views.
 #[derive(Default)]
@@ -68,7 +68,7 @@ impl Execution {
         if let Some(roles) = self.views.roles.get() {
             return Ok(roles);
         }
-        let look_up = Roles::of(&self.access.caller, self.owners());
+        let look_up = Roles::of(&self.access.caller, self.owners(), &self.engine);
         let roles = self.wait(pin!(async { Ok(look_up.await?) }))?;
         Ok(self.views.roles.get_or_init(|| roles))
     }
@@ -78,8 +78,23 @@ impl Execution {
     }
 
     pub(crate) fn may_see(&self, view: &View) -> Result<bool> {
-        Ok(self.roles()?.manages(self.engine.objects(), view)
-            || self.may(Operation::Describe, view)?)
+        let roles = self.roles()?;
+        if roles.manages(self.engine.objects(), view) {
+            return Ok(true);
+        }
+
+        // A grantee is told when the owner has lost a right.
+        let reads = roles.reads(&self.engine, view);
+        let is_grantee = matches!(reads.refusal, Some(GrantRefusal::Unbacked(_)))
+            && view
+                .privileges
+                .grantees
+                .iter()
+                .any(|it| roles.may_act_as(it));
+        Ok(is_grantee
+            || !self
+                .has(&reads.rights(Operation::Describe))?
+                .contains(&false))
     }
 
     fn may(&self, operation: Operation, view: &View) -> Result<bool> {
@@ -106,8 +121,8 @@ impl Execution {
         Ok(Some(Arc::new(view.table())))
     }
 
-    /// Returns what the caller needs to read a table that a statement names. It fails if a view is
-    /// granted by an owner who has lost a right.
+    /// Returns what the caller needs to read a table that a statement names. It fails if the caller
+    /// relies on a grant that gives nothing.
     pub(super) fn rights_to_read(&self, table: &Table) -> Result<Vec<Right>> {
         let Some(view) = self.view_of(table) else {
             return Ok(self.source_of(table).rights(Operation::Read));
@@ -119,16 +134,18 @@ impl Execution {
     pub(crate) fn rights_to_read_view(&self, view: &View) -> Result<Vec<Right>> {
         let roles = self.roles()?;
         let reads = roles.reads(&self.engine, view);
-        roles.check_grantors(&reads).map_err(|reason| {
-            Error::new(
-                codes::INSUFFICIENT_PRIVILEGE,
-                format!("permission denied for view {}: {reason}", view.name),
-            )
-        })?;
+        let rights = reads.rights(Operation::Read);
+        if let Some(reason) = &reads.refusal
+            && self.has(&rights)?.contains(&false)
+        {
+            let message = format!("permission denied for view {}: {reason}", view.name);
+            return Err(Error::new(codes::INSUFFICIENT_PRIVILEGE, message));
+        }
+
         self.control
             .hides_records
-            .fetch_or(reads.uses_grant, Relaxed);
-        Ok(reads.rights(Operation::Read))
+            .fetch_or(reads.uses_grant(), Relaxed);
+        Ok(rights)
     }
 
     /// Returns the query of a view with the tables that it reads. Rights are checked when it runs.

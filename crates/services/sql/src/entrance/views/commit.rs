@@ -22,7 +22,7 @@ use crate::{
     },
     rights::read_only::check_topic,
 };
-use postgres_wire::{PUBLIC, codes, table_oid};
+use postgres_wire::{codes, table_oid};
 use query::{Error, Result, SqlState, definition::Kind};
 use std::sync::Arc;
 use web::Operation;
@@ -244,13 +244,13 @@ fn running_query(old: &View, committed: &Objects, edited: &Objects) -> ViewQuery
 
 /// Returns `NAME` or `SCHEMA-NAME`, with a number if a view that was renamed still has that topic.
 fn default_topic(objects: &Objects, view: &View) -> String {
-    topic_names(view)
+    topic_names(objects, view)
         .find(|topic| objects.by_topic(topic).is_none())
         .expect("some name is free")
 }
 
 /// Returns the usual name for the topic of a relation, and then that name with each number.
-pub(super) fn topic_names(view: &View) -> impl Iterator<Item = String> {
+pub(super) fn topic_names(objects: &Objects, view: &View) -> impl Iterator<Item = String> + use<> {
     let mut name = view
         .name
         .replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', "_");
@@ -258,11 +258,7 @@ pub(super) fn topic_names(view: &View) -> impl Iterator<Item = String> {
         // A hash keeps names apart that differ only in characters which no topic can have.
         name += &format!("-{:x}", table_oid(&view.name, 0));
     }
-    let first = if view.schema == PUBLIC {
-        name
-    } else {
-        format!("{}-{name}", view.schema)
-    };
+    let first = objects.prefix_of(&view.schema) + &name;
 
     std::iter::once(first.clone()).chain((2..).map(move |number: u32| format!("{first}-{number}")))
 }

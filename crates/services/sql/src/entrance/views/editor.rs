@@ -4,6 +4,7 @@ mod connector;
 mod create;
 mod file;
 mod function;
+mod grant;
 mod remove;
 mod source;
 mod table;

@@ -64,7 +64,11 @@ pub(super) fn rows(scope: &Scope<'_>, inspection: &Inspection) -> Result<Rows> {
 }
 
 fn schemas(scope: &Scope<'_>) -> Rows {
-    let mut rows = vec![vec![PUBLIC.to_owned(), String::new(), "PUBLIC".to_owned()]];
+    let mut rows = vec![vec![
+        PUBLIC.to_owned(),
+        String::new(),
+        grantees(&scope.objects().public_schema()),
+    ]];
     for (name, schema) in &scope.objects().schemas {
         rows.push(vec![name.clone(), owner(schema), grantees(schema)]);
     }

@@ -110,7 +110,7 @@ impl ViewSession<'_> {
             .view(&file.schema, &file.table)
             .expect("the table was found or created");
         if view.topic().is_none() {
-            let usual = super::commit::topic_names(view).take(1);
+            let usual = super::commit::topic_names(scope.objects(), view).take(1);
             scope
                 .execution
                 .require(usual.map(|it| Operation::Create.on_topic(it)).collect())?;

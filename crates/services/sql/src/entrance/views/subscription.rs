@@ -12,7 +12,7 @@ use crate::{
         reply::{Item, Rows},
     },
     rights::{access::Access, roles::Roles},
-    text::quoted,
+    text::{Statement, quoted},
 };
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::mpsc, time::sleep};
@@ -108,8 +108,8 @@ impl ViewSubscription {
 
     async fn is_granted(&self, adhoc: &AdHocQueries, access: &Access) -> Result<bool, Failure> {
         let owners = adhoc.tables.queries.applications().map(|it| it.owners());
-        let roles = Roles::of(&access.caller, owners).await?;
         let engine = adhoc.engine.current();
+        let roles = Roles::of(&access.caller, owners, &engine).await?;
         Ok(engine
             .objects()
             .views
@@ -117,7 +117,7 @@ impl ViewSubscription {
             .is_some_and(|view| {
                 let reads = roles.reads(&engine, view);
                 let needs_no_right = reads.rights(web::Operation::Read).is_empty();
-                reads.uses_grant && needs_no_right && roles.check_grantors(&reads).is_ok()
+                reads.uses_grant() && needs_no_right
             }))
     }
 
@@ -130,6 +130,38 @@ impl ViewSubscription {
                 Err(failure) => return failure.message,
             }
         }
+    }
+}
+
+/// Returns the access for a pull query of ksqlDB's dialect on one materialized view, if only a
+/// grant allows that. A push query could ask for rows that the view no longer has.
+pub(crate) async fn granted_pull_query(
+    adhoc: &AdHocQueries,
+    access: &Access,
+    statement: &Statement,
+) -> Result<Option<Access>, Failure> {
+    let query = match statement {
+        Statement::Query(query)
+            if !access.caller.is_unrestricted()
+                && query.emit.is_none()
+                && query.joins.is_empty() =>
+        {
+            query
+        }
+        _ => return Ok(None),
+    };
+
+    let engine = adhoc.engine.current();
+    let names = engine.sources_behind(query);
+    let view = match &names[..] {
+        [name] if query.sources() == names => engine.postgres_view(name),
+        _ => None,
+    };
+    match view.filter(|it| it.definition.is_some() && !it.privileges.grantees.is_empty()) {
+        Some(view) => {
+            Box::pin(ViewSubscription::new(view, true).granted_access(adhoc, access)).await
+        }
+        None => Ok(None),
     }
 }
 

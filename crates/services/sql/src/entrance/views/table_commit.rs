@@ -117,7 +117,7 @@ fn topics_for(scope: &Scope<'_>, view: &View) -> Result<TableTopics> {
                 .any(|it| it.topic == topic)
     };
 
-    for (attempt, topic) in topic_names(view)
+    for (attempt, topic) in topic_names(scope.objects(), view)
         .enumerate()
         .filter(|(_, it)| !is_reserved(it))
     {

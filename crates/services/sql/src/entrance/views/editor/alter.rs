@@ -1,12 +1,9 @@
-//! Changes the names, owners, comments and grants of schemas and views.
-use super::{Editor, denied, not_owner, require_column, require_kind, unsupported};
-use crate::{
-    engine::objects::{Privileges, View},
-    rights::roles::principal_of,
-};
+//! Changes the names, owners and comments of schemas and views.
+use super::{Editor, require_column, require_kind, unsupported};
+use crate::engine::objects::View;
 use query::{
     Result,
-    definition::{Alteration, Grant, Kind, Name, TEMPORARY},
+    definition::{Alteration, Kind, Name, TEMPORARY},
 };
 use std::sync::Arc;
 
@@ -81,54 +78,5 @@ impl Editor<'_> {
         }
         self.objects.put(view);
         Ok(())
-    }
-
-    pub(super) fn grant(&mut self, grant: &Grant) -> Result<String> {
-        if self.roles.caller.is_none() {
-            self.scope
-                .client
-                .warn("grants have no effect here, because no ACLs limit the users of this server");
-        }
-
-        for name in &grant.names {
-            if grant.kind == Kind::Schema {
-                let mut schema = self.own_schema(&name.name)?;
-                change_grantees(&mut schema, grant);
-                self.objects
-                    .schemas
-                    .insert(name.name.clone(), Arc::new(schema));
-                continue;
-            }
-
-            // A grant lends the rights of the view's owner, so owning the schema is not enough.
-            let mut view = self.scope.visible(name)?;
-            if !self.roles.owns(&view.privileges) {
-                return Err(not_owner(view.kind, &view.name));
-            }
-            if view.privileges.owner.is_none() && self.roles.caller.is_some() && !grant.is_revoked {
-                return Err(
-                    denied(format!("{name} has no owner whose rights it could lend"))
-                        .with_hint("Give it one with ALTER VIEW ... OWNER TO."),
-                );
-            }
-            change_grantees(&mut view.privileges, grant);
-            self.objects.put(view);
-        }
-        Ok(if grant.is_revoked {
-            "Revoked."
-        } else {
-            "Granted."
-        }
-        .to_owned())
-    }
-}
-
-fn change_grantees(privileges: &mut Privileges, grant: &Grant) {
-    for principal in grant.roles.iter().map(|role| principal_of(role)) {
-        if grant.is_revoked {
-            privileges.grantees.remove(&principal);
-        } else {
-            privileges.grantees.insert(principal);
-        }
     }
 }

@@ -36,6 +36,12 @@ impl Editor<'_> {
             return exists_already(source, create.existing);
         }
         self.create_schema(name, None, Existing::Refuse)?;
+        if self.objects.schemas[name].prefix.is_some() {
+            // The connector names the topics, always with a hyphen.
+            self.scope
+                .execution
+                .require(vec![Operation::Create.on_topic(format!("{name}-"))])?;
+        }
 
         self.warnings.extend(plain_secrets(&create.options));
         let id = random_seed();
@@ -113,6 +119,11 @@ impl Editor<'_> {
             settings,
             role,
         };
+        sink.privileges.prefix = self
+            .objects
+            .schemas
+            .get(&sink.schema)
+            .and_then(|it| it.prefix.clone());
         let prefix = sink.connector_name();
         self.roles.give_to_team(
             self.scope.engine(),

@@ -54,17 +54,20 @@ impl Editor<'_> {
                  only in case.",
             ));
         }
-        if !self.roles.is_administrator() {
-            self.scope
-                .execution
-                .require(vec![Operation::Create.on_topic(format!("{name}-"))])?;
-        }
 
         let mut schema = self.roles.new_privileges();
         if let Some(role) = owner {
             schema.owner = self.new_owner(role)?;
-        } else {
-            let prefix = format!("{name}-");
+        }
+        schema.prefix = self.roles.unusual_prefix(name, schema.owner());
+
+        let prefix = schema.prefix.clone().unwrap_or_else(|| format!("{name}-"));
+        if !self.roles.is_administrator() {
+            self.scope
+                .execution
+                .require(vec![Operation::Create.on_topic(&prefix)])?;
+        }
+        if owner.is_none() {
             self.roles
                 .give_to_team(self.scope.engine(), &mut schema, &prefix, &<_>::default());
         }
@@ -146,8 +149,7 @@ impl Editor<'_> {
         let mut options = view.query.options.iter();
         let topic = match options.find(|(name, _)| name.eq_ignore_ascii_case("kafka_topic")) {
             Some((_, topic)) => topic.clone(),
-            None if view.schema == PUBLIC => view.name.clone(),
-            None => format!("{}-{}", view.schema, view.name),
+            None => self.objects.prefix_of(&view.schema) + &view.name,
         };
 
         let engine = self.scope.engine();

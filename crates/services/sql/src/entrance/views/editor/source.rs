@@ -64,7 +64,7 @@ impl Editor<'_> {
             notes: Notes::default(),
         };
 
-        let usual_topic = topic_names(&view).next().unwrap_or_default();
+        let usual_topic = topic_names(&self.objects, &view).next().unwrap_or_default();
         let source = declare(create, description, &usual_topic)?;
         self.check_source(&source)?;
 

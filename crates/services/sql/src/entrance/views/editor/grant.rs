@@ -1,0 +1,215 @@
+//! GRANT and REVOKE. A statement that changes less than it seems to gets a warning.
+use super::{Editor, denied, not_owner};
+use crate::{
+    engine::objects::{EVERYBODY, Privileges, View},
+    rights::{
+        reads::topics_behind,
+        roles::{principal_of, role_of},
+    },
+};
+use postgres_wire::PUBLIC;
+use query::{
+    Result,
+    definition::{Grant, Kind, Name},
+    quote_identifier,
+};
+use std::sync::Arc;
+use web::Owner;
+
+/// A role in a statement.
+struct Grantee {
+    /// The principal as it is written.
+    written: String,
+    /// Whom the cluster or its directory knows by that name. `None` if they cannot be asked.
+    known: Option<Owner>,
+}
+
+impl Editor<'_> {
+    pub(super) fn grant(&mut self, grant: &Grant) -> Result<String> {
+        if self.roles.caller.is_none() {
+            self.scope
+                .client
+                .warn("grants have no effect here, because no ACLs limit the users of this server");
+        }
+
+        let mut grantees = Vec::new();
+        for role in &grant.roles {
+            grantees.push(Grantee {
+                written: principal_of(role),
+                known: self.scope.execution.user_named(role)?,
+            });
+        }
+
+        for name in &grant.names {
+            match grant.kind {
+                Kind::Schema => self.grant_schema(name, grant, &grantees)?,
+                _ => self.grant_view(name, grant, &grantees)?,
+            }
+        }
+        Ok(if grant.is_revoked {
+            "Revoked."
+        } else {
+            "Granted."
+        }
+        .to_owned())
+    }
+
+    fn grant_schema(&mut self, name: &Name, grant: &Grant, grantees: &[Grantee]) -> Result<()> {
+        let is_public = name.name == PUBLIC && self.roles.is_administrator();
+        let mut schema = if is_public {
+            self.objects.public_schema()
+        } else {
+            self.own_schema(&name.name)?
+        };
+
+        for grantee in grantees {
+            if grant.is_revoked {
+                self.remove_grantee(name, &mut schema, grantee);
+            } else {
+                self.add_grantee(&mut schema, grantee);
+            }
+        }
+
+        let schemas = if is_public {
+            &mut self.objects.built_in_schemas
+        } else {
+            &mut self.objects.schemas
+        };
+        schemas.insert(name.name.clone(), Arc::new(schema));
+        Ok(())
+    }
+
+    fn grant_view(&mut self, name: &Name, grant: &Grant, grantees: &[Grantee]) -> Result<()> {
+        // A grant lends the rights of the view's owner, so owning the schema is not enough.
+        let mut view = self.scope.visible(name)?;
+        if !self.roles.owns(&view.privileges) {
+            return Err(not_owner(view.kind, &view.name));
+        }
+
+        if grant.is_revoked {
+            for grantee in grantees {
+                self.remove_grantee(name, &mut view.privileges, grantee);
+            }
+            for reader in grantees.iter().filter_map(|it| it.known.as_ref()) {
+                self.warn_if_still_reading(&view, reader);
+            }
+        } else {
+            self.require_lender(name, &view)?;
+            for grantee in grantees {
+                self.add_grantee(&mut view.privileges, grantee);
+            }
+        }
+        self.objects.put(view);
+        Ok(())
+    }
+
+    fn require_lender(&self, name: &Name, view: &View) -> Result<()> {
+        if self.roles.caller.is_none() {
+            return Ok(());
+        }
+        let Some(owner) = view.privileges.owner() else {
+            return Err(
+                denied(format!("{name} has no owner whose rights it could lend"))
+                    .with_hint("Give it one with ALTER VIEW ... OWNER TO."),
+            );
+        };
+
+        let engine = self.scope.engine();
+        let (true, Some(rules), Some(owners)) = (
+            engine.protects_grants(),
+            &self.roles.rules,
+            self.scope.execution.owners(),
+        ) else {
+            return Ok(());
+        };
+        let owner = self
+            .scope
+            .client
+            .control
+            .wait(owners.present_in_grant(rules, &owner))?;
+        let topics = topics_behind(engine, view);
+        let grant = web::Grant {
+            owner: &owner,
+            grantees: &view.privileges.grantees,
+            topics: &topics,
+            own_topics: &topics,
+            is_protected: true,
+        };
+        rules.check_lender(grant).map_err(|refusal| {
+            denied(format!("{name} cannot be granted: {refusal}"))
+                .with_hint("Ask the team of that topic for a view of its own.")
+        })
+    }
+
+    fn add_grantee(&mut self, privileges: &mut Privileges, grantee: &Grantee) {
+        let Grantee { written, known } = grantee;
+        let account = known.as_ref().filter(|it| it.has_account());
+        if let Some(account) = account.filter(|_| self.scope.engine().protects_grants()) {
+            let principal = account.principal().to_owned();
+            privileges
+                .accounts
+                .insert(principal.clone(), account.to_text());
+            privileges.grantees.insert(principal);
+            return;
+        }
+
+        // The holder of a token or a certificate has no account.
+        let is_user = written.starts_with("User:") && written != EVERYBODY;
+        if is_user
+            && self.roles.caller.is_some()
+            && account.is_none_or(|it| it.principal() != written)
+        {
+            self.warnings.push(format!(
+                "no user {} is known, so the grant is for whoever logs in with exactly that name; \
+                 a group is written as \"Group:NAME\"",
+                shown(written)
+            ));
+        }
+        privileges.grantees.insert(written.clone());
+    }
+
+    fn remove_grantee(&mut self, name: &Name, privileges: &mut Privileges, grantee: &Grantee) {
+        let mut had_grant = privileges.revoke(&grantee.written);
+        if let Some(known) = &grantee.known {
+            had_grant |= privileges.revoke(known.principal());
+        }
+        if had_grant {
+            return;
+        }
+
+        let mut warning = format!(
+            "nothing was revoked, because {} has no grant on {name}",
+            shown(&grantee.written)
+        );
+        if !privileges.grantees.is_empty() {
+            let others = Vec::from_iter(privileges.grantees.iter().map(|it| shown(it)));
+            warning += &format!("; it is granted to {}", others.join(", "));
+        }
+        self.warnings.push(warning);
+    }
+
+    fn warn_if_still_reading(&mut self, view: &View, reader: &Owner) {
+        let Some(reads) = self.roles.allowed_reads(self.scope.engine(), view, reader) else {
+            return;
+        };
+        let way = match reads.grants.first() {
+            Some(used) => format!("the grant of {} to {}", used.view, shown(&used.grantee)),
+            None => "ACLs".to_owned(),
+        };
+        self.warnings.push(format!(
+            "{} still reads {}, through {way}",
+            shown(reader.principal()),
+            view.full_name()
+        ));
+    }
+}
+
+/// Returns a principal as a statement must spell it.
+fn shown(principal: &str) -> String {
+    let role = role_of(principal);
+    if principal == EVERYBODY {
+        role
+    } else {
+        quote_identifier(&role)
+    }
+}
