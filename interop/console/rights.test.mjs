@@ -136,6 +136,9 @@ test("an administrator creates a user, ACLs and a quota", async () => {
   await page.getByLabel("Resource name").fill("salaries");
   await press("Check");
   await seen("Denied.");
+  await page.getByLabel("Readers of").fill("shop-orders");
+  await press("List readers");
+  await page.getByRole("cell", { name: /ALLOW User:alice .* allows it/ }).waitFor();
   await ui.assertUsable();
   await follow("Quotas");
   await press("Set quota");

@@ -11,13 +11,17 @@ use client::{
     },
 };
 use security::acl::{
-    ANY_PRINCIPAL, Acl, Acls, Authorizer, GROUP_PREFIX, IDENTITY_FILTER, Identity, Operation,
-    PatternType, Permission, ResourceType, Subject, Verdict, WILDCARD,
+    ANY_PRINCIPAL, Acl, Acls, Authorizer, DIRECTORY_FILTER, GROUP_PREFIX, IDENTITY_FILTER,
+    Identity, Operation, PatternType, Permission, ResourceType, Subject, Verdict, WILDCARD,
 };
-use std::net::{IpAddr, Ipv4Addr};
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, Ipv4Addr},
+};
 
 const SUPER_USERS: &str = "super.users";
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+const RESERVED_PREFIXES: &str = "mainstem.acl.reserved.prefixes";
 const AUTHORIZER: &str = "authorizer.class.name";
 
 /// Whether a request failed because an ACL is missing or denies it.
@@ -56,6 +60,39 @@ pub async fn has_groups(admin: &Admin) -> Result<bool, Error> {
         .any(|acl| Identity::parse(&acl.principal).is_some()))
 }
 
+/// Returns a user as the brokers' directory spells it, with its groups there. `None` if there is no
+/// such entry, or no directory.
+pub async fn directory_user(admin: &Admin, principal: &str) -> Result<Option<Identity>, Error> {
+    if !principal.starts_with("User:") || principal == ANY_PRINCIPAL {
+        return Ok(None);
+    }
+
+    let filter = AclFilter {
+        host: Some(DIRECTORY_FILTER.to_owned()),
+        principal: Some(principal.to_owned()),
+        ..AclFilter::any()
+    };
+    match admin.describe_acls(&filter).await {
+        Err(error)
+            if matches!(
+                error.code(),
+                Some(ErrorCode::RESOURCE_NOT_FOUND | ErrorCode::SECURITY_DISABLED)
+            ) =>
+        {
+            Ok(None)
+        }
+        found => Ok(found?.first().and_then(|it| Identity::parse(&it.principal))),
+    }
+}
+
+/// Returns the groups of a login without their type.
+pub fn group_names(user: &Identity) -> Vec<&str> {
+    user.groups
+        .iter()
+        .filter_map(|it| it.strip_prefix(GROUP_PREFIX))
+        .collect()
+}
+
 /// Says why [`has_login_groups`] is false, and what to do.
 pub const NO_LOGIN_GROUPS: &str = "the brokers take no groups from tokens or certificates; that needs \
     `mainstem.oauthbearer.groups.claim.name` or `mainstem.certificate.groups.attribute`";
@@ -86,9 +123,13 @@ pub async fn has_login_groups(admin: &Admin) -> Result<bool, Error> {
                 .is_some_and(|value| !value.is_empty())
     });
     Ok(set.any(|entry| {
-        [".groups.claim.name", ".groups.attribute"]
-            .iter()
-            .any(|end| entry.name.ends_with(end))
+        [
+            ".groups.claim.name",
+            ".groups.attribute",
+            ".ldap.mechanisms",
+        ]
+        .iter()
+        .any(|end| entry.name.ends_with(end))
     }))
 }
 
@@ -132,6 +173,7 @@ pub struct Rules {
     index: Acls,
     authorizer: Authorizer,
     ignores_groups: bool,
+    super_users: String,
     caveats: Vec<String>,
 }
 
@@ -153,7 +195,7 @@ impl Rules {
             .map(|broker| broker.id.to_string())
             .unwrap_or_default();
         let names = Some(
-            [SUPER_USERS, ALLOW_EVERYONE, AUTHORIZER]
+            [SUPER_USERS, ALLOW_EVERYONE, AUTHORIZER, RESERVED_PREFIXES]
                 .map(str::to_owned)
                 .to_vec(),
         );
@@ -205,12 +247,15 @@ impl Rules {
 
         // No broker starts with a list that cannot be read.
         let authorizer = Authorizer::new(value(SUPER_USERS).unwrap_or_default(), allows_everyone)
-            .unwrap_or_default();
+            .unwrap_or_default()
+            .with_reserved_prefixes(value(RESERVED_PREFIXES).unwrap_or_default());
+        let super_users = value(SUPER_USERS).unwrap_or_default().to_owned();
         let ignores_groups = !has_groups(admin).await?;
         bindings.retain(|binding| !(ignores_groups && is_membership(binding)));
         Ok(Self {
             caveats,
             ignores_groups,
+            super_users,
             ..Self::new(&bindings, authorizer)
         })
     }
@@ -223,6 +268,33 @@ impl Rules {
             authorizer,
             ..Self::default()
         }
+    }
+
+    /// Returns every principal that an ACL or `super.users` names, and that of all others.
+    pub(crate) fn principals(&self) -> BTreeSet<String> {
+        let named = self.acls.iter().flatten().map(|it| it.principal.as_str());
+        let super_users = self.super_users.split(';').map(str::trim);
+        named
+            .chain(super_users)
+            .chain([ANY_PRINCIPAL])
+            .filter(|it| !it.is_empty())
+            .map(str::to_owned)
+            .collect()
+    }
+
+    /// Returns what could make a broker decide otherwise on reading a topic, for anybody.
+    pub(crate) fn caveats_on(&self, topic: &str) -> Vec<String> {
+        let depends_on_host = |acl: &&Acl| {
+            acl.host != WILDCARD
+                && acl.resource_type == ResourceType::Topic
+                && acl.matches_name(topic)
+                && acl.covers(Operation::Read)
+        };
+        let left_out = self.acls.iter().flatten().filter(depends_on_host);
+        left_out
+            .map(|acl| format!("the ACL `{acl}` depends on the client's address"))
+            .chain(self.caveats.clone())
+            .collect()
     }
 
     /// Decides as a broker does. Returns `None` for an operation or a type of resource that only
@@ -317,6 +389,16 @@ impl Rules {
             (_, Some(group)) => (format!("{group} is in {SUPER_USERS}"), group),
             (Verdict::AllowedBy(acl) | Verdict::DeniedBy(acl), None) => {
                 (verdict.to_string(), acl.principal.as_str())
+            }
+            (Verdict::NoMatchingAcl, None)
+                if let Some(prefix) =
+                    self.authorizer
+                        .reserved_prefix(operation, resource_type, action.name) =>
+            {
+                (
+                    format!("{RESERVED_PREFIXES} has `{prefix}`, and no ACL within it allows this"),
+                    "",
+                )
             }
             _ => (verdict.to_string(), ""),
         };

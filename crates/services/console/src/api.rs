@@ -98,6 +98,7 @@ pub(crate) fn routes() -> Routes<Shared> {
         .post("/api/acls", Need::Login, security::create_acls)
         .delete("/api/acls", Need::Login, security::delete_acl)
         .get("/api/acls/check", Need::Login, security::check)
+        .get("/api/acls/readers", Need::Login, security::readers)
         .get("/api/audit", Need::Login, audit::search)
         .get("/api/quotas", Need::Login, security::quotas)
         .post("/api/quotas", Need::Login, security::set_quotas)

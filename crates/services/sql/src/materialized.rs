@@ -9,6 +9,7 @@ mod balancing;
 pub(crate) mod budget;
 pub(crate) mod common_moment;
 pub(crate) mod context;
+pub(crate) mod copies;
 pub(crate) mod copy;
 pub(crate) mod creation;
 pub(crate) mod detours;

@@ -1,6 +1,7 @@
 //! `mainstem acl`: grants, lists, removes and explains rights.
 mod groups;
 mod roles;
+mod who;
 
 use crate::{
     cluster::ClusterArguments,
@@ -94,6 +95,15 @@ pub(crate) enum Command {
   mainstem acl check billing read --topic orders --group billing
   mainstem acl check shop write --topic orders --host 10.0.0.7")]
     Check(Check),
+    /// List everybody who can read the data of a topic, and why.
+    ///
+    /// It covers ACLs, groups, the grants of SQL, and the topics to which views, queries and
+    /// connectors copy the data. A group's line also stands for the members that only a directory,
+    /// a token or a certificate names.
+    #[command(before_help = "Examples:
+  mainstem acl who pay-wages --sql https://localhost:8088
+  mainstem acl who pay-wages --include alice -o json")]
+    Who(Box<who::Arguments>),
 }
 
 #[derive(Debug, Args)]
@@ -181,8 +191,8 @@ pub(crate) struct Check {
     /// IP address of the client. Default: only ACLs for all hosts count.
     #[arg(long, value_name = "ADDRESS")]
     host: Option<IpAddr>,
-    /// A group that the user's token or certificate names. Repeatable. Those that the cluster keeps
-    /// count anyway.
+    /// A group that the user's token or certificate names. Repeatable. Those that the cluster or its
+    /// directory keeps count anyway.
     #[arg(long, value_name = "GROUP", value_parser = groups::principal)]
     member_of: Vec<String>,
     #[command(flatten)]
@@ -406,6 +416,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         Command::List(arguments) => list(arguments).await,
         Command::Delete(arguments) => delete(arguments).await,
         Command::Check(arguments) => check(arguments).await,
+        Command::Who(arguments) => Box::pin(who::run(*arguments)).await,
     }
 }
 
@@ -608,6 +619,16 @@ async fn check(arguments: Check) -> Result<(), Failure> {
             inspect::acls::NO_LOGIN_GROUPS
         );
     }
+
+    let listed = groups::directory_user(&admin, &rights.principal).await;
+    let member_of = [
+        member_of,
+        listed
+            .as_ref()
+            .map(inspect::acls::group_names)
+            .unwrap_or_default(),
+    ]
+    .concat();
 
     let decide = |(pattern, operation): &(ResourcePattern, AclOperation)| {
         let ResourcePattern {

@@ -11,7 +11,7 @@ use client::{
     Admin, ErrorCode,
     admin::{AclFilter, SaltedPassword, ScramChange, ScramCredential, ScramMechanism},
 };
-use inspect::health::Part;
+use inspect::health::{Part, Platform};
 use serde::Serialize;
 use std::{
     fs,
@@ -280,15 +280,32 @@ async fn list(arguments: ListArguments) -> Result<(), Failure> {
     )
 }
 
-/// Returns a line for each piece of work that the user owns, with the way to hand it over.
-async fn owned_work(arguments: &Delete) -> Result<Vec<String>, Failure> {
+async fn find_servers(arguments: &Delete) -> Result<Platform, Failure> {
     let cluster = arguments.cluster.connect().await?;
     let parts = [Part::Connectors, Part::Queries];
-    let platform = arguments
+    arguments
         .platform
         .find(&cluster, &arguments.cluster, &parts)
-        .await?;
-    let work = platform.work_of(&format!("User:{}", arguments.name)).await;
+        .await
+}
+
+/// Ends the grants of a deleted user at once, and warns of those that stay.
+async fn end_grants(platform: &Platform, name: &str) {
+    match platform.expire_grants(&format!("User:{name}")).await {
+        Ok(left) => {
+            for object in left {
+                note!(
+                    "warning: the name still has a grant; run `REVOKE ALL ON {object} FROM \"{name}\";`"
+                );
+            }
+        }
+        Err(error) => note!("warning: the name may still have grants: a SQL server {error}"),
+    }
+}
+
+/// Returns a line for each piece of work that the user owns, with the way to hand it over.
+async fn owned_work(platform: &Platform, name: &str) -> Vec<String> {
+    let work = Box::pin(platform.work_of(&format!("User:{name}"))).await;
     if !work.unchecked.is_empty() {
         let reasons = work.unchecked.join("; ");
         note!(
@@ -307,7 +324,14 @@ async fn owned_work(arguments: &Delete) -> Result<Vec<String>, Failure> {
     let views = work.views.iter().map(|name| {
         format!("view `{name}`; run `ALTER MATERIALIZED VIEW {name} OWNER TO \"Group:NAME\";`")
     });
-    Ok(connectors.chain(queries).chain(views).collect())
+    let grants = work.granted.iter().map(|name| {
+        format!("grants on `{name}`; run `ALTER TABLE {name} OWNER TO \"Group:NAME\";`")
+    });
+    connectors
+        .chain(queries)
+        .chain(views)
+        .chain(grants)
+        .collect()
 }
 
 async fn delete(arguments: Delete) -> Result<(), Failure> {
@@ -319,9 +343,14 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
     }
 
     // Users who delete themselves could not ask afterwards.
-    let work = Box::pin(owned_work(&arguments)).await;
+    let platform = Box::pin(find_servers(&arguments)).await;
+    let work = match &platform {
+        Ok(platform) => owned_work(platform, name).await,
+        Err(_) => Vec::new(),
+    };
     if arguments.dry_run {
-        for line in work? {
+        platform?;
+        for line in work {
             output::say(&format!("would stop: {line}"))?;
         }
         return output::say(&format!("would delete user `{name}`"));
@@ -332,11 +361,12 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
     }
 
     output::say(&format!("deleted user `{name}`"))?;
-    match work {
-        Ok(lines) => {
-            for line in lines {
+    match platform {
+        Ok(platform) => {
+            for line in work {
                 note!("warning: this stops the {line}");
             }
+            Box::pin(end_grants(&platform, name)).await;
         }
         Err(failure) => {
             let reason = failure.line();

@@ -1,6 +1,6 @@
 //! Finds the connectors, queries and views that run with the rights of one principal.
 use super::{CheckError, Part, Platform, Server, server::json_of};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// What stops when a principal loses its rights.
@@ -13,6 +13,8 @@ pub struct OwnedWork {
     pub queries: BTreeSet<String>,
     /// The names of materialized views.
     pub views: BTreeSet<String>,
+    /// The relations that it has granted to others.
+    pub granted: BTreeSet<String>,
     /// Why there may be more.
     pub unchecked: Vec<String>,
 }
@@ -36,6 +38,18 @@ impl Platform {
             }
         }
         work
+    }
+
+    /// Lets SQL revoke the grants of deleted users. Returns what is still granted to a principal.
+    pub async fn expire_grants(&self, principal: &str) -> Result<BTreeSet<String>, CheckError> {
+        let mut left = BTreeSet::new();
+        for server in &self.servers {
+            if server.part == Part::Queries {
+                let listing = server.post("/grants/expire", json!({})).await?;
+                left.extend(granted_objects(&listing, "grantee", principal));
+            }
+        }
+        Ok(left)
     }
 }
 
@@ -61,7 +75,20 @@ impl OwnedWork {
             for view in listing["views"].as_array().into_iter().flatten() {
                 self.views.extend(name_if_owned(view, "name"));
             }
+
+            let listing = json_of(&server.get("/grants").await?)?;
+            self.granted
+                .extend(granted_objects(&listing, "owner", principal));
+            self.granted.retain(|it| !it.starts_with("SCHEMA "));
         }
         Ok(())
     }
+}
+
+fn granted_objects(listing: &Value, field: &str, principal: &str) -> Vec<String> {
+    let grants = listing["grants"].as_array().into_iter().flatten();
+    grants
+        .filter(|it| it[field] == principal)
+        .filter_map(|it| it["object"].as_str().map(str::to_owned))
+        .collect()
 }

@@ -138,6 +138,10 @@ impl Server {
         Box::pin(self.send(path, None)).await
     }
 
+    pub(super) async fn post(&self, path: &str, body: Value) -> Result<Value, CheckError> {
+        json_of(&Box::pin(self.send(path, Some(body))).await?)
+    }
+
     /// Returns the queries of a SQL server.
     pub(super) async fn queries(&self) -> Result<Vec<Value>, CheckError> {
         let statement = json!({ "ksql": "SHOW QUERIES;" });

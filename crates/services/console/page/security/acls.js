@@ -71,7 +71,7 @@ const COLUMNS = [
 export function aclsTab({ query, signal }) {
   const table = new Table({ label: "ACLs", columns: COLUMNS, key: (acl) => JSON.stringify(acl) });
   const bar = h("div", { class: "bar" }, table.filterField("Filter ACLs", query), table.exportButton("acls"));
-  const list = h("div", { class: "stack" }, h("div", { class: "card" }, bar, table.element), checkView());
+  const list = h("div", { class: "stack" }, h("div", { class: "card" }, bar, table.element), checkView(), readersView());
   const advice = withCode("Everybody may do everything. Set `authorizer.class.name` on the brokers to use ACLs.");
   const open = h("div", { class: "card" }, emptyState("security", "The cluster has no authorizer", advice));
   const create = action("Create ACLs", createAcls, { class: "main", icon: "plus", hidden: true });
@@ -83,6 +83,36 @@ export function aclsTab({ query, signal }) {
     );
   };
   return { actions: [create], content: live(signal, "api/acls", draw, [open, list], 10_000) };
+}
+
+/** @type {Column<{ principal: string, way: string, object: string, reason: string }>[]} */
+const READER_COLUMNS = [
+  { title: "Principal", value: ({ principal }) => principal },
+  { title: "Way", value: ({ way }) => way },
+  { title: "Object", value: ({ object }) => object },
+  { title: "Reason", value: ({ reason }) => reason, cell: ({ reason }) => h("span", {}, withCode(reason)) },
+];
+
+function readersView() {
+  const topic = input({ required: true });
+  const table = new Table({ label: "Readers", columns: READER_COLUMNS, key: (reader) => JSON.stringify(reader) });
+  const result = h("div", { class: "stack", "aria-live": "polite" });
+
+  const onsubmit = async (/** @type {Event} */ event) => {
+    event.preventDefault();
+    try {
+      const { readers, notes } = await get(`api/acls/readers?${new URLSearchParams({ topic: topic.value.trim() })}`);
+      const remarks = notes.map((/** @type {string} */ note) => callout("plain", withCode(explain(note))));
+      fill(result, table.element, ...remarks);
+      table.update(readers);
+    } catch (error) {
+      fill(result, callout("bad", explain(error)));
+    }
+  };
+
+  const actions = h("div", { class: "actions" }, h("button", {}, "List readers"));
+  const form = h("form", { class: "card-body", onsubmit }, fieldRow(field("Readers of", topic)), actions, result);
+  return card("Who can read a topic", [], form);
 }
 
 function checkView() {

@@ -121,7 +121,7 @@ async fn report(access: &Access, max_wait: Duration) -> Report {
 }
 
 /// Returns the cluster and its servers, with the rights of the caller.
-fn platform(access: &Access) -> Platform {
+pub(super) fn platform(access: &Access) -> Platform {
     let settings = &access.console.settings;
     let origin = if settings.offers_demo {
         Origin::Dev

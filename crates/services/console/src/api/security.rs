@@ -13,7 +13,7 @@ use client::{
         QuotaEntity, QuotaFilter, ResourcePattern, SaltedPassword, ScramChange, ScramMechanism,
     },
 };
-use inspect::acls::{Action, Rules};
+use inspect::acls::{Action, Rules, directory_user, group_names};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -91,6 +91,9 @@ pub(super) async fn delete_user(access: Access, Query(User { name }): Query<User
             .await
             .only()?;
     }
+
+    // If this fails, SQL finds the deletion by itself.
+    let _ = Box::pin(super::health::platform(&access).expire_grants(&format!("User:{name}"))).await;
     done(&access)
 }
 
@@ -196,12 +199,37 @@ pub(super) async fn check(access: Access, Query(question): Query<Question>) -> R
         resource_type: question.resource_type.parse()?,
         name: &question.name,
     };
-    let found = Box::pin(Rules::fetch(&access.admin)).await?.explain(action);
-    let found =
+    let rules = Box::pin(Rules::fetch(&access.admin)).await?;
+    let listed = directory_user(&access.admin, &question.principal).await;
+    let groups = match &listed {
+        Ok(Some(user)) if user.principal == question.principal => group_names(user),
+        _ => Vec::new(),
+    };
+
+    let found = rules.explain_in_groups(action, &groups);
+    let mut found =
         found.ok_or_else(|| Error::bad_request("name one operation and one type of resource"))?;
+    found.caveats.extend(
+        listed
+            .err()
+            .map(|error| format!("the user's groups in the directory are not known: {error}")),
+    );
     Ok(Json(
         json!({ "isAllowed": found.is_allowed, "reason": found.reason, "caveats": found.caveats }),
     ))
+}
+
+#[derive(Deserialize)]
+pub(super) struct Topic {
+    topic: String,
+}
+
+/// Lists everybody who can read the data of a topic, as `mainstem acl who` does.
+pub(super) async fn readers(access: Access, Query(Topic { topic }): Query<Topic>) -> Reply {
+    let platform = super::health::platform(&access);
+    let mut found = Box::pin(platform.readers_of(&topic, &[])).await?;
+    found.shorten();
+    Ok(Json(json!(found)))
 }
 
 pub(super) async fn quotas(access: Access) -> Reply {

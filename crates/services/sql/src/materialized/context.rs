@@ -35,6 +35,8 @@ pub(super) const MAX_RECORD_BYTES: i64 = 8 << 20;
 /// Ad-hoc queries provide this, so that a view reads each record as they do.
 pub(crate) type OpenDecoder = fn(&DecoderRequest) -> Result<Box<dyn RowDecoder>, BoxError>;
 
+pub(crate) type BytesByWorker = BTreeMap<u32, i64>;
+
 pub(crate) struct DecoderRequest {
     pub source: RecordSource,
     pub plan: ViewPlan,
@@ -62,7 +64,8 @@ pub(crate) struct ViewContext {
     /// Is made for the first view, when the state and its memory budget are known.
     pub chunk_cache: OnceLock<Arc<ChunkCache>>,
     pub relay: TickRelay,
-    pub budgets: super::budget::Ledger,
+    /// The sizes of generations that were just read, by their application ids.
+    pub view_sizes: tokio::sync::Mutex<BTreeMap<String, (std::time::Instant, BytesByWorker)>>,
     /// The result logs that this server has read, by the id of their view.
     pub copies: Mutex<BTreeMap<String, Arc<ResultCopy>>>,
 }
@@ -168,6 +171,6 @@ pub(crate) fn application_id(service_prefix: &str, view: &Definition) -> String 
     )
 }
 
-fn view_prefix(service_prefix: &str, id: &str) -> String {
+pub(super) fn view_prefix(service_prefix: &str, id: &str) -> String {
     format!("{service_prefix}view.{id}.")
 }

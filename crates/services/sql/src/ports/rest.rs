@@ -6,6 +6,7 @@
 //!
 //! The crate `web` serves the port. It checks logins, limits connections and bodies, and refuses
 //! requests from pages of other sites.
+mod access;
 mod load;
 mod messages;
 mod modules;
@@ -165,6 +166,7 @@ fn routes() -> Routes<Server> {
         .get(STATUS_PATH, MONITORING, own_status)
         .get(QUERIES_PATH, Need::Login, own_queries)
         .post(PAGES_ROUTE, Need::Login, store_page);
+    let routes = access::add_routes(routes);
     let routes = load::add_routes(routes);
     page::add_routes(modules::add_routes(routes))
 }

@@ -11,7 +11,7 @@ use client::{
     admin::{AclBinding, AclFilter, AclOperation, AclResourceType, PatternType, ResourcePattern},
 };
 use inspect::acls::{NO_LOGIN_GROUPS, has_groups, has_login_groups, is_membership};
-use security::acl::GROUP_PREFIX;
+use security::acl::{GROUP_PREFIX, Identity};
 use serde::Serialize;
 
 #[derive(Debug, Args)]
@@ -73,6 +73,11 @@ pub(super) async fn warn_if_unmatched(admin: &Admin, acl: &AclBinding) {
     } else {
         &acl.principal
     };
+    if let Ok(Some(user)) = inspect::acls::directory_user(admin, &acl.principal).await
+        && user.principal != acl.principal
+    {
+        warn_of_spelling(&acl.principal, &user);
+    }
     if principal.starts_with("User:") {
         return;
     }
@@ -102,6 +107,21 @@ pub(super) async fn warn_if_unmatched(admin: &Admin, acl: &AclBinding) {
         }
         _ => {}
     }
+}
+
+/// Returns the user whom the directory has under exactly this name.
+pub(super) async fn directory_user(admin: &Admin, principal: &str) -> Option<Identity> {
+    match inspect::acls::directory_user(admin, principal).await {
+        Ok(Some(user)) if user.principal != principal => warn_of_spelling(principal, &user),
+        Ok(found) => return found,
+        Err(error) => note!("warning: the user's groups in the directory are not known: {error}"),
+    }
+    None
+}
+
+fn warn_of_spelling(typed: &str, user: &Identity) {
+    let spelled = &user.principal;
+    note!("warning: the directory's user logs in as `{spelled}`, and never as `{typed}`");
 }
 
 /// False also if the caller may not read the settings.
