@@ -69,9 +69,21 @@ impl Source {
         self.size
     }
 
+    /// Refuses a workbook that would take too much of a shared server, before any of it is kept.
+    pub fn check_unpacked_size(&self) -> Result<()> {
+        if self.is_workbook()? {
+            workbook::size::check(self.file.try_clone()?)?;
+        }
+        Ok(())
+    }
+
+    fn is_workbook(&self) -> io::Result<bool> {
+        Ok(self.bytes(0..self.size.min(4))? == b"PK\x03\x04")
+    }
+
     /// Returns the source itself, or the chosen sheet of a workbook.
     pub(crate) fn unpacked(&self, options: &Options) -> Result<Self> {
-        if self.bytes(0..self.size.min(4))? != b"PK\x03\x04" {
+        if !self.is_workbook()? {
             return Ok(self.clone());
         } else if options.follows {
             return Err(Error::Invalid(

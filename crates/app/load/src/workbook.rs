@@ -4,6 +4,7 @@
 
 mod codes;
 mod formats;
+pub(crate) mod size;
 
 use crate::{Error, Options, Result};
 use calamine::{DataRef, ExcelDateTime, Reader as _, Xlsx, XlsxError};

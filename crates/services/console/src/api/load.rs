@@ -47,6 +47,12 @@ struct Request {
 }
 
 pub(super) async fn create(access: Access, bytes: Bytes) -> Reply {
+    // The name of the table is chosen later, and checked before it is written.
+    access
+        .caller
+        .require_on_some_topic(web::Operation::Write)
+        .await?;
+
     let NewUpload { name, size } = body(&bytes)?;
     check_size(size)?;
     let id = access
@@ -122,6 +128,8 @@ fn plan_and_write(
     for (name, value) in &request.options {
         options.set(name, value)?;
     }
+
+    source.check_unpacked_size()?;
 
     let topics = Target {
         runtime: Handle::current(),
