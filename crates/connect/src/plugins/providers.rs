@@ -17,12 +17,19 @@ use client::{Properties, TopicPattern};
 use connect_api::{
     managed,
     resources::{self, Resource},
+    table_sink,
 };
 use std::{
     collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
 };
+use table::manifest::is_of_service;
+
+const CAPTURE_CLASSES: [&str; 2] = [
+    "io.debezium.connector.postgresql.PostgresConnector",
+    "io.debezium.connector.mysql.MySqlConnector",
+];
 
 /// The providers of a worker.
 #[derive(Clone, Debug, Default)]
@@ -109,7 +116,7 @@ impl Providers {
     /// Looks up all references in the values. Text in braces that names no provider stays as it is.
     /// It reads files, so call it where it may block.
     pub(crate) fn resolve(&self, settings: &Settings) -> Result<Settings> {
-        let is_managed = settings.contains_key(managed::ID);
+        let is_managed = is_like_a_statement(settings);
         let resolved = settings.iter().map(|(key, value)| {
             let value = self.resolve_value(value, is_managed);
             let value = value.map_err(|error| {
@@ -194,6 +201,25 @@ impl Provider {
             }
         }
     }
+}
+
+/// Whether these are settings that `CREATE SOURCE` or `CREATE SINK` can have made. SQL sends them
+/// with its caller's login, so the mark alone proves nothing. Such a connector moves only tables,
+/// and has nothing that could put a variable into a record.
+fn is_like_a_statement(settings: &Settings) -> bool {
+    let setting = |key: &str| settings.get(key).map_or("", String::as_str);
+    let class = setting("connector.class");
+    let is_source = CAPTURE_CLASSES.contains(&class) && !setting("mainstem.source.name").is_empty();
+    let is_sink = class.ends_with("SinkConnector") && is_of_service(setting(table_sink::MANIFEST));
+    let changes_records = [
+        "transforms",
+        "predicates",
+        "errors.deadletterqueue.topic.name",
+    ]
+    .iter()
+    .any(|key| !setting(key).is_empty());
+
+    settings.contains_key(managed::ID) && (is_source || is_sink) && !changes_records
 }
 
 fn read(path: &Path) -> Result<Vec<u8>> {

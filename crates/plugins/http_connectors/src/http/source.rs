@@ -6,6 +6,7 @@
 
 mod field_types;
 mod json;
+mod link_secrets;
 mod paging;
 mod position;
 mod request;
@@ -26,6 +27,7 @@ use connect_api::{
 };
 use connector_support::service::{choice, refusal};
 use field_types::{FIELD_TYPES, FieldTypes, Misfit};
+use link_secrets::LinkSecrets;
 use paging::{History, Page, Paging};
 use position::Position;
 use request::{ENTITY, Service};
@@ -74,6 +76,7 @@ struct Entity {
     name: String,
     partition: SourcePartition,
     position: Position,
+    secrets: LinkSecrets,
     due: Instant,
     check_due: Instant,
     idle_polls: u32,
@@ -91,7 +94,11 @@ struct Entity {
 impl Entity {
     fn place(&self) -> String {
         let of = if self.name.is_empty() { "" } else { " of " };
-        format!("at the offset `{}`{of}{}", self.position.offset, self.name)
+        format!(
+            "at the offset `{}`{of}{}",
+            self.secrets.hide(&self.position.offset),
+            self.name
+        )
     }
 
     fn learn_types(&mut self, items: &[Value]) {
@@ -154,6 +161,7 @@ impl Task {
             partition: document([("entity", name.as_str().into())]).into(),
             name,
             position: paging.start(),
+            secrets: service.secrets.clone(),
             due: Instant::now(),
             check_due: Instant::now(),
             idle_polls: 0,
@@ -231,8 +239,10 @@ impl Task {
             return self.enqueue(index, page);
         };
 
-        self.positions
-            .insert(self.entities[index].partition.clone(), earlier.to_offset());
+        self.positions.insert(
+            self.entities[index].partition.clone(),
+            self.service.secrets.hide_all(earlier.to_offset()),
+        );
         self.entities[index].position = earlier;
         Ok(())
     }
@@ -339,8 +349,10 @@ impl Task {
         let count = batch.items.len();
         entity.idle_polls = if count == 0 { entity.idle_polls + 1 } else { 0 };
         if count == 0 && batch.end != entity.position {
-            self.positions
-                .insert(entity.partition.clone(), batch.end.to_offset());
+            self.positions.insert(
+                entity.partition.clone(),
+                entity.secrets.hide_all(batch.end.to_offset()),
+            );
         }
 
         (entity.position, entity.due, entity.notice) =
@@ -384,7 +396,10 @@ impl Task {
             records.push(SourceRecord {
                 record,
                 partition: entity.partition.clone(),
-                offset: self.queue.is_empty().then(|| entity.position.to_offset()),
+                offset: self
+                    .queue
+                    .is_empty()
+                    .then(|| entity.secrets.hide_all(entity.position.to_offset())),
             });
         }
 
@@ -404,7 +419,9 @@ impl SourceTask for Task {
         Box::pin(async move {
             for entity in &mut self.entities {
                 if let Some(offset) = from.get(&entity.partition) {
-                    entity.position = self.paging.resume(offset)?;
+                    entity.position = self
+                        .paging
+                        .resume(&entity.secrets.restore_all(offset.clone()))?;
                 }
             }
             Ok(())

@@ -1,5 +1,6 @@
 //! Makes the request for an entity and an offset, and sends it.
 
+use super::link_secrets::LinkSecrets;
 use crate::http::{login::Login, settings, target::Target};
 use connect_api::{Error, Result, config_def::Config, connector::Step};
 use connector_support::service::{self, choice, refusal};
@@ -16,6 +17,7 @@ pub(super) struct Service {
     body: String,
     headers: Vec<(String, String)>,
     login: Login,
+    pub secrets: LinkSecrets,
     has_cursors: bool,
     /// The beginning of the URL, if the cursor is the rest of it. `path` then has only the
     /// parameters.
@@ -78,6 +80,7 @@ impl Service {
             .find(|it| choice::is(config, "http.request.method", it.as_str()));
         Ok(Self {
             client,
+            secrets: LinkSecrets::new([&url, &path.replace(' ', "%20")]),
             server: target.server,
             method: method.unwrap_or(Method::GET),
             path: path.replace(' ', "%20"),
