@@ -16,6 +16,7 @@ mod names;
 pub(crate) mod new_features;
 pub(crate) mod objects;
 mod rebuilds;
+pub(crate) mod reencryption;
 pub(crate) mod validation;
 pub(crate) mod view_swaps;
 pub(crate) mod writer;

@@ -111,7 +111,7 @@ pub struct Server {
     pub(super) part: Part,
     pub(super) name: String,
     pub(super) origin: Origin,
-    endpoint: Arc<dyn Endpoint>,
+    pub(super) endpoint: Arc<dyn Endpoint>,
 }
 
 impl Server {

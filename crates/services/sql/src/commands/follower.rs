@@ -1,5 +1,5 @@
 //! Follows the command topic, and starts and stops the queries that its commands name.
-use super::{log::CommandLog, rebuilds::Rebuilder, view_swaps};
+use super::{log::CommandLog, rebuilds::Rebuilder, reencryption::next_command, view_swaps};
 use crate::{
     catalogue::DeclaredTiming,
     cluster::interface::{ClusterError, Read, Reader, TopicRecord},
@@ -52,9 +52,15 @@ impl CommandFollower {
         let mut last_error = ClusterError("the reader has ended".to_owned());
         while let Some(read) = reader.recv().await {
             match read {
-                Ok(Read::Record(TopicRecord { mut record, .. })) => {
+                Ok(Read::Record(TopicRecord { record, .. })) => {
                     // Skipping a command would give this server another catalog than the others.
-                    self.commands.decrypt(&mut record)?;
+                    let offset = record.offset;
+                    let next_offset = self.engine.current().next_offset();
+                    let Some(record) = next_command(&self.commands, record, next_offset)? else {
+                        self.pass_copy(offset);
+                        continue;
+                    };
+
                     let is_ready = self.commands.is_ready();
                     if is_ready {
                         self.apply_new(&record);
@@ -79,6 +85,14 @@ impl CommandFollower {
             }
         }
         Err(last_error)
+    }
+
+    /// Moves past the copy of a command that is applied already.
+    fn pass_copy(&self, offset: i64) {
+        self.engine.change(|engine| engine.pass(offset));
+        if self.commands.is_ready() {
+            self.commands.mark_applied(offset + 1);
+        }
     }
 
     /// Applies a command from before the start. It starts no query, because a later command may end

@@ -32,6 +32,11 @@ impl CommandResult {
 }
 
 impl Engine {
+    /// Notes that the record at this offset of the command topic is no command.
+    pub(crate) fn pass(&mut self, offset: i64) {
+        self.next_offset = self.next_offset.max(offset.saturating_add(1));
+    }
+
     /// Takes a record of the command topic.
     pub fn apply(&mut self, offset: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> Vec<Action> {
         self.next_offset = self.next_offset.max(offset.saturating_add(1));

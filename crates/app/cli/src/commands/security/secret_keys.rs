@@ -1,11 +1,15 @@
 //! `mainstem security secrets`: makes and rotates the key files of Connect and SQL.
 
 use crate::{
+    cluster::ClusterArguments,
+    commands::platform::PlatformArguments,
     failure::{Exit, Failure},
     output, profiles,
+    runtime::block_on,
     secrets::{unwritable, write_private},
 };
 use clap::{Args, Subcommand};
+use inspect::health::{CheckError, Part};
 use security::keyring::{KeyId, Keyring};
 use std::{
     fs,
@@ -36,6 +40,20 @@ pub(crate) enum Command {
   mainstem security secrets rotate connect/secrets.keys sql/secrets.keys
   mainstem security secrets rotate secrets.keys --stage")]
     Rotate(Rotate),
+    /// Encrypt all stored SQL statements with the active key, so that old keys can be removed.
+    ///
+    /// Name one server of each service, and upgrade all of them first. Connect does this by itself.
+    #[command(before_help = "Examples:
+  mainstem security secrets reencrypt --sql https://localhost:8088")]
+    Reencrypt(Box<Reencrypt>),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Reencrypt {
+    #[command(flatten)]
+    cluster: ClusterArguments,
+    #[command(flatten)]
+    platform: PlatformArguments,
 }
 
 #[derive(Debug, Args)]
@@ -62,6 +80,7 @@ pub(super) fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Enable(arguments) => enable(&arguments),
         Command::Rotate(arguments) => rotate(&arguments),
+        Command::Reencrypt(arguments) => block_on(reencrypt(*arguments)),
     }
 }
 
@@ -130,6 +149,36 @@ fn rotate(arguments: &Rotate) -> Result<(), Failure> {
         write(&keys)?;
     }
     report(&keys, id)
+}
+
+async fn reencrypt(arguments: Reencrypt) -> Result<(), Failure> {
+    let cluster = arguments.cluster.connect().await?;
+    let platform = arguments
+        .platform
+        .find(&cluster, &arguments.cluster, &[Part::Queries])
+        .await?;
+
+    let results = platform
+        .encrypt_statements()
+        .await
+        .map_err(|error| match error {
+            CheckError::Denied(reason) => Failure::new(Exit::Authorisation, reason),
+            CheckError::Failed(reason) => Failure::new(Exit::Other, reason),
+            other => Failure::new(Exit::Other, format!("the SQL server {other}")),
+        })?;
+    if results.is_empty() {
+        return Err(Failure::new(Exit::Usage, "no SQL server is known").next_step("add --sql URL"));
+    }
+
+    for result in results {
+        let count = terminal::counted(result.statements, "statement");
+        output::say(&format!(
+            "encrypted {count} with key {}; this service needs no other key now",
+            result.key
+        ))?;
+    }
+    note!("note: brokers keep the earlier records for a while; `mainstem undo purge` deletes them");
+    Ok(())
 }
 
 fn report(keys: &Keyring, id: KeyId) -> Result<(), Failure> {

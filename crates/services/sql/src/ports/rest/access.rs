@@ -1,7 +1,7 @@
-//! The routes with which `mainstem acl who` and `mainstem user delete` learn about grants.
+//! The routes for `mainstem acl who`, `user delete` and `security secrets reencrypt`.
 use super::{RestResult, body};
 use crate::{
-    commands::grant_expiry::expire_grants,
+    commands::{grant_expiry::expire_grants, reencryption::encrypt_again},
     engine::{Engine, objects::View},
     materialized::copies::copies_of,
     persistent::applications::Applications,
@@ -24,6 +24,11 @@ pub(super) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
         .post("/readers", SEES_ACLS, readers)
         .get("/grants", SEES_ACLS, grants)
         .post("/grants/expire", Need::Cluster(Operation::Alter), expire)
+        .post(
+            "/secrets/reencrypt",
+            Need::Cluster(Operation::Alter),
+            reencrypt,
+        )
 }
 
 #[derive(Deserialize)]
@@ -140,6 +145,13 @@ async fn expire(server: Server) -> RestResult<Json<Value>> {
     let expired = Box::pin(expire_grants(&server.components.follower)).await;
     expired.map_err(|error| Failure::internal(error.to_string()))?;
     grants(server).await
+}
+
+async fn reencrypt(server: Server) -> RestResult<Json<Value>> {
+    let components = &server.components;
+    let (key, count) =
+        Box::pin(encrypt_again(&components.environment, &components.commands)).await?;
+    Ok(Json(json!({ "key": key.to_string(), "statements": count })))
 }
 
 async fn with_fresh_rules(server: &Server) -> RestResult<&Applications> {
